@@ -246,7 +246,8 @@ impl<'a> ServerBuilder<'a> {
             problems: problems.clone(),
             clock: Arc::clone(&clock),
         };
-        let node_tls = nodes::load_tls(&settings.control.nodes, &reloader)?;
+        let address = settings.control.log.address.as_deref();
+        let node_tls = nodes::load_tls(&settings.control.nodes, address, &reloader)?;
         let purge = allocator::release_memory_near_limit(settings.server.max_memory.0);
         stages.control.spawn_until_stopped("allocator", purge);
         let stores = store::ObjectStoreHandles::open(

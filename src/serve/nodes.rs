@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures::{FutureExt as _, StreamExt as _};
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
-use takt_kit::Tasks;
+use rustls::pki_types::{CertificateDer, ServerName};
+use takt_http::{Acceptor, ClientCertPolicy, ServerTls, TlsError, verify_as_peer};
+use takt_kit::{Clock, Tasks};
 use takt_log::{AuditArchive, ClientTls, Dialer, TcpDialer, TlsCredentials};
 use takt_server::VoterAllowlist;
 use tokio::net::{TcpListener, TcpStream};
@@ -46,8 +46,13 @@ pub(super) struct NodeTls {
     pub(super) identity: watch::Sender<String>,
 }
 
-/// Loads this node's TLS files and follows their changes, if `control.tls` is set.
-pub(super) fn load_tls(nodes: &NodePortConfig, reloader: &FileReloader) -> Result<Option<NodeTls>> {
+/// Loads this node's TLS files and follows their changes, if `control.tls` is set. Other nodes reach this one at
+/// `address`.
+pub(super) fn load_tls(
+    nodes: &NodePortConfig,
+    address: Option<&str>,
+    reloader: &FileReloader,
+) -> Result<Option<NodeTls>> {
     let Some(files) = nodes.tls.clone() else {
         if let Some(listen) = nodes.listen.filter(|listen| !listen.ip().is_loopback()) {
             tracing::warn!(%listen, "anyone who can reach this port can modify the control plane; set `control.tls` or keep the port private");
@@ -70,14 +75,45 @@ pub(super) fn load_tls(nodes: &NodePortConfig, reloader: &FileReloader) -> Resul
     };
     reloader.report_expiry("control.tls", tls.server.clone());
     let (shared, clock) = (tls.clone(), Arc::clone(&reloader.clock));
+    let name = address.and_then(server_name);
+    // A replacement must pass only the checks that the files in use have passed. Other nodes may trust another CA than
+    // this one does, or never connect to it.
+    let mut passed = peer_errors(&credentials, name.as_ref(), &*clock).map(|it| it.is_none());
     reloader.watch("control.tls", credentials, read, move |credentials| {
+        let errors = peer_errors(credentials, name.as_ref(), &*clock);
+        let passes = errors.each_ref().map(Option::is_none);
+        for (error, is_required) in errors.into_iter().zip(passed) {
+            if is_required && let Some(error) = error {
+                return Err(error.into());
+            }
+        }
         // The server's checks include the client's, so either both sides change or neither does.
         shared.server.replace(&server_tls(credentials), &*clock)?;
         shared.client.replace(credentials)?;
         shared.identity.send_replace(own_identity(credentials)?);
+        passed = passes;
         Ok(())
     });
     Ok(Some(tls))
+}
+
+/// Returns the name that other nodes expect in the certificate when they connect to `address`, which is `host:port`.
+fn server_name(address: &str) -> Option<ServerName<'static>> {
+    let (host, _) = address.rsplit_once(':')?;
+    ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()
+}
+
+/// Returns why a node with the same CA file would reject this one as a client, and as the server `name`.
+fn peer_errors(
+    credentials: &TlsCredentials,
+    name: Option<&ServerName<'_>>,
+    clock: &dyn Clock,
+) -> [Option<TlsError>; 2] {
+    let (own, authority) = (&credentials.certificate, &credentials.authority);
+    [
+        verify_as_peer(own, authority, None, clock).err(),
+        name.and_then(|name| verify_as_peer(own, authority, Some(name), clock).err()),
+    ]
 }
 
 fn own_identity(credentials: &TlsCredentials) -> Result<String> {

@@ -47,7 +47,7 @@ impl FileReloader {
         setting: &'static str,
         mut current: T,
         read: impl Fn() -> Result<T> + Clone + Send + Sync + 'static,
-        apply: impl Fn(&T) -> Result<()> + Send + 'static,
+        mut apply: impl FnMut(&T) -> Result<()> + Send + 'static,
     ) {
         let problems = self.problems.clone();
         self.tasks.spawn_until_stopped("reload", async move {

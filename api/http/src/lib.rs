@@ -38,7 +38,9 @@ pub use browser::{BrowserPolicy, matches_pattern};
 pub use certificate::{CertificateNameRule, certificate_names, certificate_subject};
 pub use revocable::RevocableBody;
 use slots::{ConnectionSlot, ConnectionSlots};
-pub use tls::{Acceptor, ClientCertPolicy, ServerTls, TlsError, check_last_pem_line};
+pub use tls::{
+    Acceptor, ClientCertPolicy, ServerTls, TlsError, check_last_pem_line, verify_as_peer,
+};
 
 /// Delay after `accept` fails, for example because the process has run out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

@@ -1,12 +1,15 @@
 //! Server-side TLS with rustls.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::RwLock;
 use rustls::RootCertStore;
 use rustls::ServerConfig;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::pem::{Error as PemError, PemObject as _};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use takt_kit::Clock;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -57,6 +60,10 @@ pub enum TlsError {
     Unusable(#[source] rustls::Error),
     #[error("the new certificate has expired or is not valid yet")]
     OutsideValidity,
+    #[error(
+        "other nodes would reject the certificate; it needs a CA from `ca_file`, the name in `control.advertise_address`, and the key usages for servers and clients"
+    )]
+    Unverifiable(#[source] rustls::Error),
 }
 
 const CERTIFICATES: &str = "certificates";
@@ -121,6 +128,36 @@ impl Acceptor {
         let config = Arc::clone(&self.0.read().config);
         TlsAcceptor::from(config).accept(stream)
     }
+}
+
+/// Verifies a node's own `certificates` as a peer that trusts `authorities` would: as those of the server named
+/// `server`, or as those of a client if that is `None`.
+///
+/// # Errors
+/// Fails if the PEM data is invalid, or if the peer would reject the certificate.
+pub fn verify_as_peer(
+    certificates: &[u8],
+    authorities: &[u8],
+    server: Option<&ServerName<'_>>,
+    clock: &dyn Clock,
+) -> Result<(), TlsError> {
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let roots = Arc::new(root_store(authorities)?);
+    let chain = parse_certificates(certificates, CERTIFICATES)?;
+    let (own, intermediates) = chain.split_first().ok_or(TlsError::Empty(CERTIFICATES))?;
+    let now = UnixTime::since_unix_epoch(Duration::from_secs(clock.now().as_secs()));
+    let error = if let Some(name) = server {
+        let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
+        let verifier = verifier.map_err(TlsError::Authorities)?;
+        verifier
+            .verify_server_cert(own, intermediates, name, &[], now)
+            .err()
+    } else {
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider).build();
+        let verifier = verifier.map_err(TlsError::Authorities)?;
+        verifier.verify_client_cert(own, intermediates, now).err()
+    };
+    error.map(TlsError::Unverifiable).map_or(Ok(()), Err)
 }
 
 /// Checks only the server's own certificate, because clients may not need the rest of the chain.

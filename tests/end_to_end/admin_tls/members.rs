@@ -89,7 +89,7 @@ pub(super) async fn start_node(dir: &Path, node: &str, port: u16, more: &str) ->
     Server::start(binary, &own, &config).await.unwrap()
 }
 
-async fn is_denied(dir: &Path, caller: &str, port: u16) -> bool {
+pub(super) async fn is_denied(dir: &Path, caller: &str, port: u16) -> bool {
     let url = format!("https://127.0.0.1:{port}/takt.query.v1.LiveService/Open");
     let request = tls_client(dir, Some(caller)).post(url);
     let request = request.header("content-type", "application/grpc");

@@ -4,11 +4,11 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::ensure;
-use rcgen::{CertificateParams, KeyPair};
+use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair};
 use takt_testkit::{Server, eventually, free_ports};
 
 use super::Authority;
-use super::members::{issue, start_node};
+use super::members::{is_denied, issue, start_node};
 use crate::directory;
 
 const SOON: Duration = Duration::from_secs(60);
@@ -49,4 +49,35 @@ async fn an_expired_certificate_is_reported_until_it_is_renewed() {
 
     replace_certificate(&authority, &valid_params());
     wait_for_problems(&server, "control.tls.cert_file", 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_keeps_its_certificate_if_other_nodes_would_reject_the_replacement() {
+    let temporary = directory();
+    let (dir, [port]) = (temporary.path(), free_ports().unwrap());
+    let (ours, next) = (Authority::new(dir, "ours"), Authority::new(dir, "next"));
+    issue(&ours, "a");
+    issue(&ours, "outsider");
+    let server = start_node(dir, "a", port, "").await;
+
+    let other_name = CertificateParams::new(vec!["elsewhere".to_owned()]).unwrap();
+    let mut server_only = valid_params();
+    server_only.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    for params in [other_name, server_only] {
+        replace_certificate(&ours, &params);
+        wait_for_problems(&server, "control.tls", 1).await;
+        replace_certificate(&ours, &valid_params());
+        wait_for_problems(&server, "control.tls", 0).await;
+    }
+
+    // The certificate of a new CA waits until the CA file has that CA.
+    replace_certificate(&next, &valid_params());
+    wait_for_problems(&server, "control.tls", 1).await;
+    assert!(
+        is_denied(dir, "outsider", port).await,
+        "the handshake still works"
+    );
+    let both = ["ours.ca", "next.ca"].map(|name| fs::read_to_string(dir.join(name)).unwrap());
+    fs::write(dir.join("ours.ca"), both.concat()).unwrap();
+    wait_for_problems(&server, "control.tls", 0).await;
 }
