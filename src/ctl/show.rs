@@ -456,6 +456,8 @@ fn format_key_values(message: &DynamicMessage) -> String {
                 .trim_end()
                 .to_owned()
         }
+        // Protobuf omits a zero, but a sample rate of zero is a setting.
+        [] if descriptor.get_field_by_name("share").is_some() => "share=0%".to_owned(),
         set => {
             let pairs = set.iter().map(|(field, value)| match value {
                 Value::Message(inner) => {

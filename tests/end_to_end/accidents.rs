@@ -131,6 +131,8 @@ async fn dismisses_lost_disk(server: &mut Server, spans: u64) {
     server.run().await.expect("it starts again");
     let server = &*server;
     attention(server, "A disk was lost", true).await;
+    let decision = ctl(server, &["decision", "get", "single-tenant", "abc"]);
+    assert_eq!(decision.matches("a disk was lost").count(), 1, "{decision}");
     let (_, why) = count(server, "").await.expect("a result");
     assert!(why.is_some_and(|it| it.contains("a disk was lost")));
 
