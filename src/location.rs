@@ -1,7 +1,7 @@
 //! Locations that are given as a path or a URL: backups, the audit archive, and the `--store` flag of `takt block`.
 
 use std::collections::BTreeMap;
-use std::path::{Path, absolute};
+use std::path::{Component, Path, PathBuf, absolute};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
@@ -21,7 +21,8 @@ impl StorageLocation {
     /// Fails if the URL is not supported, or the credentials in the environment are incomplete or unsupported.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         if !text.contains("://") {
-            return Self::from_path(Path::new(text));
+            return Self::from_path(Path::new(text))
+                .with_context(|| format!("cannot use `{text}` as a storage location"));
         }
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
@@ -46,8 +47,15 @@ impl StorageLocation {
     }
 
     fn from_path(path: &Path) -> Result<Self> {
-        let path = absolute(path)?;
-        let path = object_store::path::Path::from_absolute_path(path)?;
+        let mut resolved = PathBuf::new();
+        for component in absolute(path)?.components() {
+            resolved.push(component);
+            // An object's path cannot contain `..`. Ask the file system, because it can follow a symbolic link.
+            if component == Component::ParentDir {
+                resolved = resolved.canonicalize()?;
+            }
+        }
+        let path = object_store::path::Path::from_absolute_path(resolved)?;
         let store = Arc::new(LocalFileSystem::new().with_fsync(true));
         Ok(Self { store, path })
     }

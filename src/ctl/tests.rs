@@ -376,7 +376,8 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
     let server = Server::start().await;
     server.ctl("tenant create team-1").await;
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("backup");
+    std::fs::create_dir(dir.path().join("other")).unwrap();
+    let file = dir.path().join("other/../backup");
     let to = format!("log backup --to {}", file.display());
     let said = server.ctl(&to).await;
     let size = std::fs::metadata(&file).unwrap().len();
