@@ -16,7 +16,7 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 use super::call::AdminClient;
 use super::schema::MethodCommand;
 use super::{flags, string_arg};
-use crate::config::{self, Settings};
+use crate::config::{self, Backend, Settings};
 use crate::location::StorageLocation;
 use crate::serve::wiring;
 use crate::store::open_ownership_checker;
@@ -27,6 +27,9 @@ pub(super) const RESTORE: &str = "restore";
 
 const LOCATION_HELP: &str = "A path, or a URL such as s3://bucket/key, gs://bucket/key or az://container/key; \
     credentials are read from environment variables such as AWS_ACCESS_KEY_ID";
+
+const NEXT_STEPS: &str = "repeat later changes such as token revocations, and then run `takt store take-over`, \
+    first with `--dry-run`";
 
 /// Adds the `--to` flag and the `restore` subcommand, which the API schema does not define, to the `log` command.
 pub(super) fn add_backup_commands(log: Command) -> Command {
@@ -116,7 +119,7 @@ pub(super) async fn restore(
     let file = matches.get_one::<PathBuf>("config");
     let settings = Box::new(config::load(file.map(PathBuf::as_path), None)?.settings);
     let mut bucket = cluster_bucket(&settings)?;
-    if let Some(configured) = &bucket {
+    if let Some((configured, _)) = &bucket {
         let exists = configured.has_control_plane().await;
         if !exists.context("cannot read the cluster's bucket")? {
             emit(
@@ -127,11 +130,11 @@ pub(super) async fn restore(
     }
     let found = location.store.get(&location.path).await;
     let found = found.with_context(|| format!("cannot read `{from}`"))?;
-    if let Some(bucket) = bucket {
+    if let Some((bucket, root)) = bucket {
         let bytes = found.bytes().await;
         let bytes = bytes.with_context(|| format!("cannot read `{from}`"))?;
         emit("checking the backup, and that the cluster has stopped; this takes 20 seconds\n")?;
-        let restored = restore_cluster(&bucket, bytes, matches.get_flag("force")).await;
+        let restored = restore_cluster(&bucket, &root, bytes, matches.get_flag("force")).await;
         return emit(&restored.with_context(|| format!("cannot restore `{from}`"))?);
     }
     let bytes = found.into_stream().map_err(std::io::Error::other);
@@ -145,7 +148,7 @@ pub(super) async fn restore(
         ))?;
     }
     emit(&format!(
-        "restored revisions {} to {} into {}; start this node, then let the other nodes join it\n",
+        "restored revisions {} to {} into {}; start Takt, {NEXT_STEPS}\n",
         restored.oldest,
         restored.newest,
         settings.control.log.dir.display()
@@ -162,29 +165,36 @@ async fn restore_browser_marker(settings: &Settings) -> Result<()> {
     Ok(())
 }
 
-/// Returns the bucket of the cluster that `settings` describe, or `None` for a single process.
-fn cluster_bucket(settings: &Settings) -> Result<Option<ControlPlaneBucket>> {
+/// Returns the bucket of the cluster that `settings` describe and its URL or path, or `None` for a single process.
+fn cluster_bucket(settings: &Settings) -> Result<Option<(ControlPlaneBucket, String)>> {
     let Some(cluster) = &settings.cluster else {
         return Ok(None);
     };
-    let (store, prefix) = takt_store::client(&wiring::journal_store_settings(settings, cluster))?;
+    let journals = wiring::journal_store_settings(settings, cluster);
+    let (store, prefix) = takt_store::client(&journals)?;
     let bucket = ControlPlaneBucket::new(store, prefix, cluster.restore_after);
-    Ok(Some(bucket))
+    let root = match &journals.backend {
+        Backend::Local { path } => path.components().as_path().display().to_string(),
+        Backend::S3(s3) => format!("s3://{}", s3.bucket),
+        Backend::Gcs(gcs) => format!("gs://{}", gcs.bucket_name),
+        Backend::Azure(azure) => format!("az://{}", azure.container_name),
+    };
+    Ok(Some((bucket, root)))
 }
 
 /// Restores `backup` into a cluster's bucket, and returns the operator's next steps.
 async fn restore_cluster(
     bucket: &ControlPlaneBucket,
+    root: &str,
     backup: Bytes,
     force: bool,
 ) -> Result<String> {
     let restored = bucket.restore_manual_backup(backup.into(), force).await?;
     let undo = restored.previous_backup.map_or_else(String::new, |path| {
-        format!("to undo this restore, restore `{path}` from the cluster's bucket\n")
+        format!("to undo this restore, run this command with `--from {root}/{path}`\n")
     });
     Ok(format!(
-        "restored revision {} into the cluster's bucket; start the cluster, repeat later changes such as token \
-         revocations, and then run `takt store take-over`, first with `--dry-run`\n{undo}",
+        "restored revision {} into the cluster's bucket; start the cluster, {NEXT_STEPS}\n{undo}",
         restored.revision
     ))
 }

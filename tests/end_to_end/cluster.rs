@@ -455,7 +455,9 @@ async fn a_stopped_cluster_restores_a_manual_backup() {
     b.stop().await.expect("it drains");
     a.stop().await.expect("it drains");
     let output = run_with_config(&world, "a", &restore).expect("the backup is restored");
-    assert!(output.contains("control/1/backup"), "{output}");
+    for part in ["`--from s3://", "/takt-cluster/control/1/backup`"] {
+        assert!(output.contains(part), "{output}");
+    }
 
     for server in [&mut a, &mut b] {
         server.spawn().expect("it starts again");

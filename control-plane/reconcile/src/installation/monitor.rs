@@ -605,7 +605,7 @@ fn recent_restore_warning(restore: LogRestoreRecord, now: UnixNano) -> Option<Pr
             RESTORED,
             format!(
                 "It was restored up to revision {}. Later changes are lost: check the last entries of `takt ctl audit list-entries`. \
-                 Spans that were only in a journal on the lost disk are lost too. This notice is shown for three days.",
+                 If a disk was lost, so are the spans that were only in its journal. This notice is shown for three days.",
                 restore.revision
             ),
         )
