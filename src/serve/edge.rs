@@ -23,7 +23,7 @@ use takt_query::{Executor, QuerierService};
 use takt_query_api::{BuildInfo, StatusPages, StreamingService};
 use takt_remote_sampling::RemoteSampling;
 use takt_wire::methods::AdminMethod;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::timeout;
 use tonic::service::Routes;
 use tower::ServiceExt as _;
@@ -39,6 +39,9 @@ use oauth::OAuthDiscovery;
 /// Maximum time that an admin response waits for the change to reach this process's copy of the settings (view).
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Maximum number of connections that wait to be accepted on one port. All senders reconnect at once after a restart.
+const LISTEN_BACKLOG: u32 = 4096;
+
 /// All sockets of the process, bound but not yet served.
 #[derive(Debug)]
 pub(super) struct BoundPorts {
@@ -52,7 +55,7 @@ pub(super) struct BoundPorts {
 impl BoundPorts {
     pub(super) async fn bind(settings: &Settings) -> Result<Self> {
         let nodes = match settings.control.nodes.listen {
-            Some(listen) => Some(bind("control.listen_address", listen).await?),
+            Some(listen) => Some(bind("control.listen_address", listen)?),
             None => None,
         };
         Ok(Self {
@@ -61,21 +64,26 @@ impl BoundPorts {
             http: bind(
                 "server.http_listen_address",
                 settings.server.http_listen_address,
-            )
-            .await?,
+            )?,
             grpc: bind(
                 "server.grpc_listen_address",
                 settings.server.grpc_listen_address,
-            )
-            .await?,
+            )?,
         })
     }
 }
 
-pub(super) async fn bind(field: &str, address: SocketAddr) -> Result<TcpListener> {
-    TcpListener::bind(address)
-        .await
-        .with_context(|| format!("cannot listen on {address} (`{field}`)"))
+pub(super) fn bind(field: &str, address: SocketAddr) -> Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    };
+    let listener = socket.and_then(|socket| {
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(LISTEN_BACKLOG)
+    });
+    listener.with_context(|| format!("cannot listen on {address} (`{field}`)"))
 }
 
 /// The cluster-specific part of a process's readiness.
@@ -374,4 +382,19 @@ pub(super) fn serve_router(
     let answering = move |peer| router.clone().layer(Extension(peer));
     let serving = takt_http::serve(listener, settings, answering, tasks.clone());
     tasks.spawn("http", serving);
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_burst_of_connections_waits_to_be_accepted() {
+        let listener = bind("test", SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+        let address = listener.local_addr().unwrap();
+        // A connection stays in the queue after its client has closed it.
+        for _ in 0..300 {
+            std::net::TcpStream::connect_timeout(&address, Duration::from_secs(10)).unwrap();
+        }
+    }
 }

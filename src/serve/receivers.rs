@@ -49,9 +49,7 @@ impl ReceiverSockets {
                     socket.with_context(|| format!("cannot listen on {address} (`{field}`)"))?;
                 sockets.datagrams.push((transport, socket));
             } else {
-                sockets
-                    .streams
-                    .push((transport, bind(field, address).await?));
+                sockets.streams.push((transport, bind(field, address)?));
             }
         }
         Ok(sockets)
