@@ -195,11 +195,9 @@ fn check_versions(nodes: &[Node]) -> Option<CheckResult> {
 }
 
 fn cluster_problem_to_check(need: Need) -> CheckResult {
-    let summary = format!("{} ({})", need.what, need.why);
-    let advice = "see the console's first page for details; docs/backup.md and docs/runbooks.md have the next steps";
     match need.grave {
-        true => CheckResult::problem(summary, advice),
-        false => CheckResult::warning(summary, advice),
+        true => CheckResult::problem(need.what, need.why),
+        false => CheckResult::warning(need.what, need.why),
     }
 }
 

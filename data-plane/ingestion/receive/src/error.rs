@@ -9,6 +9,15 @@ use takt_model::IdError;
 /// Reason code for a request that is too large for a rate limit of another cell. That cell has counted the rejection.
 pub(crate) const CELL_RATE_LIMITED: &str = "CELL_RATE_LIMITED";
 
+/// Returns advice for a browser's CORS preflight request, and nothing for other methods.
+fn cors_hint(method: &http::Method) -> &'static str {
+    if method == http::Method::OPTIONS {
+        "; to accept OTLP from web pages, set `receivers.otlp.http.cors`"
+    } else {
+        ""
+    }
+}
+
 /// Why a request was rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReceiveError {
@@ -34,7 +43,7 @@ pub(crate) enum ReceiveError {
     Otlp,
     #[error("unknown path `{0}`; this port accepts only spans, not metrics or logs")]
     NotSpans(String),
-    #[error("method `{0}` is not supported, use `POST`")]
+    #[error("method `{0}` is not supported, use `POST`{hint}", hint = cors_hint(.0))]
     Method(http::Method),
     #[error("content type `{given}` is not supported, use {supported}")]
     ContentType {

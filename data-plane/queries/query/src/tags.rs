@@ -140,7 +140,7 @@ pub async fn tag_values_v2(
     request: &request::TagValuesRequest,
 ) -> Result<QueryResponse<tempopb::SearchTagValuesV2Response>, QueryError> {
     let field = takt_traceql::parse_tag(&request.tag).ok_or_else(|| {
-        InvalidRequest::message(format!("please provide a valid tagName: `{}` is neither an intrinsic nor an attribute like `span.name` or `.name`", request.tag))
+        InvalidRequest::message(format!("please provide a valid tagName: `{tag}` is neither an intrinsic nor an attribute with a scope, such as `resource.{tag}`, `span.{tag}` or `.{tag}`", tag = request.tag))
     })?;
     let found = field_values(context, tenants, field, request).await?;
     Ok(found.map(|TagList { entries, metrics }| {

@@ -309,8 +309,11 @@ async fn preflight(world: &World) -> reqwest::Response {
 
 #[tokio::test]
 async fn pages_of_other_origins_send_spans_where_that_is_allowed() {
-    let answer = preflight(&World::start().await).await;
+    let without_cors = World::start().await;
+    let answer = preflight(&without_cors).await;
     assert_eq!(answer.status(), 405);
+    let text = answer.text().await.unwrap();
+    assert!(text.contains("`receivers.otlp.http.cors`"), "{text}");
 
     let origin = http::HeaderValue::from_static("https://shop.example.com");
     let cors = CorsLayer::new().allow_origin(origin.clone());
