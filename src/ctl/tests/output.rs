@@ -43,6 +43,14 @@ fn tables_show_money_as_money_and_json_shows_millionths() {
 }
 
 #[test]
+fn a_sample_rate_of_zero_is_shown() {
+    let spec = json!({ "rule": { "probabilistic": { "share": 0 } } });
+    let policy = response("GetPolicyResponse", json!({ "policy": { "spec": spec } }));
+    let shown = table(&policy);
+    assert!(shown.contains("probabilistic: share=0%"), "{shown}");
+}
+
+#[test]
 fn usage_has_a_row_for_every_quantity() {
     let quantities = json!({
         "received_bytes": 30, "received_spans": 2, "kept_bytes": 20, "queried_cpu_nanoseconds": 123_456_789,
