@@ -72,4 +72,5 @@ async fn senders_leave_files_for_storage_and_probes_under_a_low_hard_limit() {
         let warning = "the limit of 200 open files allows only 50 connections";
         assert!(text.contains(warning), "{text}");
     }
+    assert!(server.log().contains("the port's connection limit"));
 }

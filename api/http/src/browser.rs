@@ -35,7 +35,7 @@ impl BrowserPolicy {
         };
         let Some(problems) = &self.warn_only else {
             let message = format!(
-                "{violation} is not allowed for requests from a browser; if it is yours, add its host name to `server.allowed_hosts`"
+                "{violation} is not allowed for requests from a browser; if it is yours, add its host name to `server.allowed_hosts`, but a page that sends spans needs `receivers.otlp.http.cors` instead"
             );
             return Err(ApiError::new(
                 ErrorCode::Denied,

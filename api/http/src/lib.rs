@@ -132,10 +132,16 @@ where
     B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
 {
     let slots = ConnectionSlots::new(&settings);
+    let limit_warnings = Throttle::once_per(WARN_EVERY);
     let port = Arc::new((settings, make_service, Throttle::once_per(WARN_EVERY)));
     while let Some((stream, address)) = accept_next(&listener, &tasks).await {
         let Some(slot) = slots.acquire(address) else {
             port.0.rejected.inc();
+            if limit_warnings.allow() {
+                let limit = port.0.max_connections;
+                let port = listener.local_addr().ok().map(|local| local.port());
+                tracing::warn!(client = %address, port, limit, "rejected a connection because of the port's connection limit; see \"Connections and open files\" in docs/sizing.md; this message is logged at most once a minute");
+            }
             continue;
         };
         // Use a child group, so that a panic ends only this connection.

@@ -179,7 +179,9 @@ pub struct BackupSummary {
 /// Error from restoring a backup. A failed restore removes its partial log file.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    #[error("`{0}` already exists; restore into an empty directory")]
+    #[error(
+        "`{0}` already exists; stop Takt, move its `control` directory away, and restore again"
+    )]
     Exists(PathBuf),
     #[error("cannot read the backup")]
     Read(#[from] io::Error),
