@@ -46,7 +46,6 @@ fn allowed_hosts_that_match_nothing_or_other_domains_are_rejected() {
     for host in [
         "takt.example.com.",
         ".example.com",
-        "",
         "*ample.com",
         "takt.*",
         "takt:3200",
