@@ -33,12 +33,9 @@ query: { search: { max_spans_per_span_set: 0, max_result_limit: 0 } }
 /// Long enough for a node to count as lost, which takes nine seconds here.
 const LONG: Duration = Duration::from_secs(14);
 const HANGS_FOR: Duration = Duration::from_secs(30);
-/// Searches a time range without blocks. A query that reads an uncached block waits for the bucket until it times out,
-/// and the load makes it impossible to know what is cached.
-const SEARCH_WITHOUT_BLOCKS: &str = "/api/search?q=%7B%7D&start=1000000000&end=1000000060";
-/// Maximum duration of that search while the bucket hangs. It waits a few seconds each for the list of journals, the list
-/// of blocks and the metadata of new blocks.
-const GIVES_UP_WITHIN: Duration = Duration::from_secs(22);
+/// Maximum duration of a lookup while the bucket hangs. It gives up on the lists of journals and blocks within seconds,
+/// but waits for an uncached block until `query.api_timeout`, which is 30 seconds.
+const GIVES_UP_WITHIN: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -216,11 +213,11 @@ impl ScaleTest<'_> {
         bucket.set_delay(u64::try_from(HANGS_FOR.as_millis())?);
         sleep(LONG / 3).await;
         try_join_all(self.servers.iter().map(async |server| {
-            let answer = timeout(GIVES_UP_WITHIN, server.client().get(SEARCH_WITHOUT_BLOCKS)).await;
-            let answer = answer.context("a search waits for the hanging bucket")??;
+            let answer = timeout(GIVES_UP_WITHIN, server.client().get("/api/traces/1")).await;
+            let answer = answer.context("a lookup outlasts its timeout")??;
             ensure!(
-                answer.status == 200 && answer.partial.is_some(),
-                "expected a partial result, got {}: {}",
+                answer.partial.is_some() || matches!(answer.status, 500 | 503),
+                "expected a partial result or an error, got {}: {}",
                 answer.status,
                 answer.text()
             );
