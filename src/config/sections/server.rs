@@ -118,8 +118,8 @@ fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Option<Vec<String>> {
     Some(hosts)
 }
 
-/// Whether `pattern` is a host name with an optional leading `*.`, or only `*`. Any other `*` could match the domains
-/// of other owners.
+/// Whether `pattern` is a host name with an optional leading `*.`, or only `*`. Any other wildcard could match
+/// unrelated domains.
 fn is_host_pattern(pattern: &str) -> bool {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     let is_label = |label: &str| !label.is_empty() && label.chars().all(is_legal);
