@@ -31,6 +31,12 @@ TEST_DURATIONS = [
     re.compile(r"(?P<time>\d+\.\d{3})(?P<unit>s) +\w+ \((?P<name>.*)\)"),
     re.compile(r" *✓ +\d+ (?P<name>.*) \((?P<time>[\d.]+)(?P<unit>s|m)\)"),
 ]
+# The lines that name a failed test or its error: of nextest and Rust, Python, Go, Node, Vitest and Playwright.
+FAILURE = re.compile(
+    r"(FAIL|FAILED|TIMEOUT|SIG[A-Z]+) |thread .* panicked at |(FAIL|ERROR): |[\w.]*Error: |--- FAIL: |✖ |\d+\) \["
+)
+MAX_FAILURE_LINES = 4
+MAX_LINE_LENGTH = 200
 OUTPUT = threading.Lock()
 
 
@@ -42,9 +48,16 @@ class Stage:
     cpu_seconds: float = 0
     tests: int = 0
     durations: dict[str, float] = field(default_factory=dict)
+    failures: list[str] = field(default_factory=list)
+    last_lines: list[str] = field(default_factory=list)
 
     def read(self, line: str) -> None:
-        """Takes test counts and durations from one line of the stage's output."""
+        """Takes test counts, durations and failures from one line of the stage's output."""
+        text = line.strip()[:MAX_LINE_LENGTH]
+        if FAILURE.match(text) and text not in self.failures:
+            self.failures = [*self.failures, text][:MAX_FAILURE_LINES]
+        if text and not re.match(r"make(\[\d+])?: ", text):
+            self.last_lines = [*self.last_lines, text][-MAX_FAILURE_LINES:]
         if count := TEST_COUNT.match(line):
             self.tests += int(next(filter(None, count.groups())))
         for pattern in TEST_DURATIONS:
@@ -112,7 +125,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("queues", nargs="+", metavar="QUEUE")
     parser.add_argument("--then", nargs="+", action="append", default=[], metavar="QUEUE")
-    parser.add_argument("--note", help="the last line of the summary")
+    parser.add_argument("--note", help="a line to print after the summary")
     args = parser.parse_args()
     start = time.monotonic()
     stages = run_phases([args.queues, *args.then])
@@ -124,6 +137,10 @@ def main() -> int:
         print(f"To repeat the failed stages, run: make --keep-going {' '.join(failed)}")
     if args.note:
         print(args.note)
+    # These lines come last, because a CI service may keep only the end of the log.
+    for stage in stages:
+        if not stage.passed:
+            print(f"\n{stage.target} failed:", *(stage.failures or stage.last_lines), sep="\n  ")
     return 1 if failed else 0
 
 

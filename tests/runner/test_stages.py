@@ -14,6 +14,10 @@ good later:
 \t@echo 'Ran 3 tests in 0.1s'
 bad:
 \t@exit 1
+failing-test:
+\t@echo 'FAIL: test_sum (Math.test_sum)'; echo 'AssertionError: 1 != 2'; seq 10; exit 1
+failing-tool:
+\t@seq 10; exit 1
 """
 
 
@@ -38,6 +42,29 @@ class Stages(unittest.TestCase):
         done = self.run_stages("later", "--note", "Goodbye.")
         self.assertEqual(done.returncode, 0)
         self.assertRegex(done.stdout, r"good +passed .*\nlater +passed .*\n\nPassed. .*\nGoodbye.\n$")
+
+    def test_the_output_ends_with_the_failed_tests_or_the_last_lines_of_each_failed_stage(self) -> None:
+        done = self.run_stages("failing-test good failing-tool")
+        test = "failing-test failed:\n  FAIL: test_sum (Math.test_sum)\n  AssertionError: 1 != 2\n"
+        tool = "failing-tool failed:\n  7\n  8\n  9\n  10\n"
+        self.assertTrue(done.stdout.endswith(f"\n{test}\n{tool}"), done.stdout)
+
+    def test_failures_are_read_from_each_test_runner(self) -> None:
+        for line in [
+            "        FAIL [   1.250s] (12/20) takt::end_to_end outage::restart",
+            "    thread 'outage::restart' (7) panicked at tests/outage.rs:9:5:",
+            "ERROR: test_view (test_releases.Releases.test_view)",
+            "urllib.error.HTTPError: HTTP Error 503: Service Unavailable",
+            "FAILED  a token file is read again",
+            "--- FAIL: TestWatch (0.01s)",
+            "✖ a watch ends (3.1ms)",
+            " FAIL  src/format.test.ts > bytes",
+            "  1) [console] › tests/e2e/signin.e2e.ts:9:1 › signs in",  # noqa: RUF001
+        ]:
+            stage = Stage("test")
+            stage.read("        PASS [   1.250s] (11/20) takt::end_to_end outage::no_error")
+            stage.read(line)
+            self.assertEqual(stage.failures, [line.strip()])
 
     def test_counts_and_durations_are_read_from_each_test_runner(self) -> None:
         stage = Stage("test")
