@@ -67,7 +67,7 @@ class World:
         self.log = stack.enter_context(open(self.dir / "log", "w+"))
         self.contract = Contract(self.dir)
         self.driver = None
-        port, issuer, self.otlp_port = free_ports(3)
+        port, issuer, self.otlp_port = (reserve_port(stack) for _ in range(3))
         self.spawn(["node", ROOT / "tests/services/issuer.mjs", str(issuer), TOOLS], stdout=self.log, stderr=self.log)
         certify(self.dir)
         config = (HERE / "takt.yaml").read_text().replace("${PORT}", str(port)).replace("${OTLP_PORT}", str(self.otlp_port))
@@ -217,9 +217,12 @@ def certify(directory: Path):
     make("client", *leaf)
 
 
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as held:
-        return [held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+def reserve_port(stack: ExitStack) -> int:
+    """Returns a free port. It stays bound without listening, so that no other test is given the same port."""
+    reservation = stack.enter_context(socket.socket())
+    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reservation.bind(("127.0.0.1", 0))
+    return reservation.getsockname()[1]
 
 
 def await_answer(url: str, tls=None):
