@@ -1,5 +1,5 @@
 import { createClient } from "@connectrpc/connect";
-import type { Page } from "@playwright/test";
+import type { Page, Route } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
@@ -262,4 +262,18 @@ test("a page outlives its server, and goes on with the next one", async ({ page,
   await expect(page.getByText(/^Revision/)).toBeVisible();
   await page.getByRole("dialog").getByRole("button", { name: "Create tenant" }).click();
   await expect(page.getByRole("heading", { name: "after" })).toBeVisible();
+});
+
+test("a click in the menu wins over the start page's redirect", async ({ page }) => {
+  const hold = (url: string) => new Promise<Route>((held) => void page.route(url, held));
+  const [access, code] = [hold("**/api/refusals"), hold("**/assets/ExplainLookup-*.js")];
+  await page.goto("");
+  const accessCheck = await access;
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Dropped traces" }).click();
+  const response = page.waitForResponse("**/api/refusals");
+  await accessCheck.continue();
+  await (await response).finished();
+  await page.evaluate(() => new Promise(requestAnimationFrame));
+  await (await code).continue();
+  await expect(page.getByLabel("Trace ID")).toBeVisible();
 });
