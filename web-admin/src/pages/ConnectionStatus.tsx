@@ -2,6 +2,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { useTransport } from "@connectrpc/connect-query";
 import { useQueryClient } from "@tanstack/react-query";
 import { useEffect, useState } from "react";
+import { watchControlLog } from "../api/liveUpdates";
 import { formatCount } from "../format/quantity";
 import css from "./Shell.module.css";
 
@@ -21,7 +22,6 @@ export function ConnectionStatus() {
     const begin = async () => {
       stop = new AbortController();
       const { signal } = stop;
-      const { watchControlLog } = await import("../api/liveUpdates");
       while (!signal.aborted) {
         const onHeartbeat = (revision: bigint) => {
           setRevision(revision);
