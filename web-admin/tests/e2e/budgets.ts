@@ -1,5 +1,5 @@
 import { createClient } from "@connectrpc/connect";
-import type { CDPSession, Page } from "@playwright/test";
+import type { CDPSession, Locator, Page, Request } from "@playwright/test";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { UsageService } from "takt-admin/gen/takt/control/v1/usage_pb";
 import { forEachConcurrently } from "../../src/api/concurrency";
@@ -39,6 +39,18 @@ async function watch(page: Page) {
     bytes += encodedDataLength;
   });
   return { browser, loaded: () => bytes / 1000 };
+}
+
+/** Returns the size in kB of a page's scripts, styles and fonts, with their headers. API responses do not count. */
+async function downloadSize(page: Page, url: string, content: Locator): Promise<number> {
+  const requests: Request[] = [];
+  page.on("request", (request) => request.url().includes("/console/") && requests.push(request));
+  await page.goto(url);
+  await content.waitFor();
+  await page.getByText(/^Revision/).waitFor();
+  await page.evaluate(() => document.fonts.ready);
+  const sizes = await Promise.all(requests.map((request) => request.sizes()));
+  return sizes.reduce((sum, size) => sum + size.responseHeadersSize + size.responseBodySize, 0) / 1000;
 }
 
 /** What a frame costs while `scroller` moves by `step` pixels in each. */
@@ -88,17 +100,13 @@ const ALL_TENANTS = '[role=table][aria-rowcount="10001"]';
 
 test("pages are small", async ({ browser, page, start }) => {
   const takt = await start();
-  const { loaded } = await watch(page);
-  await page.goto(`${takt.console}tenants`);
-  await page.getByText("No tenants yet.").waitFor();
-  checkBudget({ what: "download size of the tenant list page", is: loaded(), budget: 250, unit: "kB" });
+  const tenants = await downloadSize(page, `${takt.console}tenants`, page.getByText("No tenants yet."));
+  checkBudget({ what: "download size of the tenant list page", is: tenants, budget: 250, unit: "kB" });
   await sendTrace(takt.otlp, 1, [{ name: "GET /" }]);
   // Somebody else's, who has none of it yet.
   const other = await browser.newPage();
-  const search = await watch(other);
-  await other.goto(`${takt.console}traces`);
-  await other.getByRole("table", { name: "Traces" }).waitFor();
-  checkBudget({ what: "download size of the search page", is: search.loaded(), budget: 420, unit: "kB" });
+  const search = await downloadSize(other, `${takt.console}traces`, other.getByRole("table", { name: "Traces" }));
+  checkBudget({ what: "download size of the search page", is: search, budget: 420, unit: "kB" });
 });
 
 test(
