@@ -31,10 +31,9 @@ TEST_DURATIONS = [
     re.compile(r"(?P<time>\d+\.\d{3})(?P<unit>s) +\w+ \((?P<name>.*)\)"),
     re.compile(r" *✓ +\d+ (?P<name>.*) \((?P<time>[\d.]+)(?P<unit>s|m)\)"),
 ]
-# The lines that name a failed test or its error: of nextest and Rust, Python, Go, Node, Vitest and Playwright.
-FAILURE = re.compile(
-    r"(FAIL|FAILED|TIMEOUT|SIG[A-Z]+) |thread .* panicked at |(FAIL|ERROR): |[\w.]*Error: |--- FAIL: |✖ |\d+\) \["
-)
+# The lines in which nextest, Vitest, the SDK scenario, unittest, Go, Node and Playwright name a failed test.
+FAILED_TEST = re.compile(r"(FAIL|FAILED|TIMEOUT|SIG[A-Z]+) |(FAIL|ERROR): \w+ \(|--- FAIL: |✖ |\d+\) \[")
+ERROR = re.compile(r"thread .* panicked at |[\w.]*Error: ")
 MAX_FAILURE_LINES = 4
 MAX_LINE_LENGTH = 200
 OUTPUT = threading.Lock()
@@ -48,14 +47,18 @@ class Stage:
     cpu_seconds: float = 0
     tests: int = 0
     durations: dict[str, float] = field(default_factory=dict)
-    failures: list[str] = field(default_factory=list)
+    # The first error of each failed test.
+    failures: dict[str, str] = field(default_factory=dict)
     last_lines: list[str] = field(default_factory=list)
 
     def read(self, line: str) -> None:
         """Takes test counts, durations and failures from one line of the stage's output."""
         text = line.strip()[:MAX_LINE_LENGTH]
-        if FAILURE.match(text) and text not in self.failures:
-            self.failures = [*self.failures, text][:MAX_FAILURE_LINES]
+        if FAILED_TEST.match(text):
+            self.failures.setdefault(text, "")
+        elif self.failures and ERROR.match(text):
+            test = next(reversed(self.failures))
+            self.failures[test] = self.failures[test] or text
         if text and not re.match(r"make(\[\d+])?: ", text):
             self.last_lines = [*self.last_lines, text][-MAX_FAILURE_LINES:]
         if count := TEST_COUNT.match(line):
@@ -63,6 +66,13 @@ class Stage:
         for pattern in TEST_DURATIONS:
             if test := pattern.fullmatch(line):
                 self.durations[test["name"]] = float(test["time"]) * (60 if test["unit"] == "m" else 1)
+
+    def failure_report(self) -> list[str]:
+        """Returns the first failed tests with their errors, or else the last lines of the output."""
+        lines = [line for failure in list(self.failures.items())[:MAX_FAILURE_LINES] for line in failure if line]
+        if len(self.failures) > MAX_FAILURE_LINES:
+            lines.append(f"and {len(self.failures) - MAX_FAILURE_LINES} more")
+        return lines or self.last_lines
 
 
 def run_stage(target: str, niceness: int) -> Stage:
@@ -140,7 +150,7 @@ def main() -> int:
     # These lines come last, because a CI service may keep only the end of the log.
     for stage in stages:
         if not stage.passed:
-            print(f"\n{stage.target} failed:", *(stage.failures or stage.last_lines), sep="\n  ")
+            print(f"\n{stage.target} failed:", *stage.failure_report(), sep="\n  ")
     return 1 if failed else 0
 
 

@@ -52,9 +52,7 @@ class Stages(unittest.TestCase):
     def test_failures_are_read_from_each_test_runner(self) -> None:
         for line in [
             "        FAIL [   1.250s] (12/20) takt::end_to_end outage::restart",
-            "    thread 'outage::restart' (7) panicked at tests/outage.rs:9:5:",
             "ERROR: test_view (test_releases.Releases.test_view)",
-            "urllib.error.HTTPError: HTTP Error 503: Service Unavailable",
             "FAILED  a token file is read again",
             "--- FAIL: TestWatch (0.01s)",
             "✖ a watch ends (3.1ms)",
@@ -62,9 +60,15 @@ class Stages(unittest.TestCase):
             "  1) [console] › tests/e2e/signin.e2e.ts:9:1 › signs in",  # noqa: RUF001
         ]:
             stage = Stage("test")
-            stage.read("        PASS [   1.250s] (11/20) takt::end_to_end outage::no_error")
+            stage.read("ConnectionError: logged by a test that passes")
             stage.read(line)
-            self.assertEqual(stage.failures, [line.strip()])
+            self.assertEqual(stage.failure_report(), [line.strip()])
+
+    def test_failures_beyond_the_limit_are_counted(self) -> None:
+        stage = Stage("test")
+        for number in range(6):
+            stage.read(f"--- FAIL: Test{number}")
+        self.assertEqual(stage.failure_report()[-2:], ["--- FAIL: Test3", "and 2 more"])
 
     def test_counts_and_durations_are_read_from_each_test_runner(self) -> None:
         stage = Stage("test")
