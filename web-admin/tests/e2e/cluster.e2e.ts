@@ -8,8 +8,9 @@ import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { PolicySpecSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { accessibilityViolations } from "./accessibility";
 import { createIncidents, createVendorKey } from "./incidents";
+import { freePort } from "./ports";
 import { seed } from "./seed";
-import { expect, freePort, type Takt, test } from "./server";
+import { expect, type Takt, test } from "./server";
 
 const DAY = 86_400_000;
 const NODE = "control: { node: takt-1, zone: zone-a, auth: { anonymous: admin } }";

@@ -1,10 +1,10 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test as base } from "@playwright/test";
 import { collectPageErrors } from "./pageErrors";
+import { freePort } from "./ports";
 
 const READY_WITHIN = 60_000;
 
@@ -24,15 +24,6 @@ export type Takt = {
   kill: () => Promise<void>;
   stop: () => Promise<void>;
 };
-
-export const freePort = () =>
-  new Promise<number>((found, failed) => {
-    const probe = createServer().on("error", failed);
-    probe.listen(0, "127.0.0.1", () => {
-      const { port } = probe.address() as { port: number };
-      probe.close(() => found(port));
-    });
-  });
 
 /** The real server over an empty directory. `more` is YAML; `TAKT` is the program. */
 export async function startServer(more = "control: { auth: { anonymous: admin } }"): Promise<Takt> {

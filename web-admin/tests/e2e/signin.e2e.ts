@@ -4,7 +4,8 @@ import { createClient } from "@connectrpc/connect";
 import { AccessPolicyService, OidcIssuerService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
-import { expect, freePort, type Takt, test } from "./server";
+import { freePort } from "./ports";
+import { expect, type Takt, test } from "./server";
 import { sendTrace } from "./spans";
 
 /** A real provider, of the packages that `make tools` installs. It sends people back to `redirect`. */
