@@ -265,8 +265,8 @@ test("a page outlives its server, and goes on with the next one", async ({ page,
 });
 
 test("a click in the menu wins over the start page's redirect", async ({ page }) => {
-  const hold = (url: string) => new Promise<Route>((held) => void page.route(url, held));
-  const [access, code] = [hold("**/api/refusals"), hold("**/assets/ExplainLookup-*.js")];
+  const hold = (url: RegExp) => new Promise<Route>((held) => void page.route(url, held));
+  const [access, code] = [hold(/\/api\/refusals$/), hold(/\/ExplainLookup[-.]/)];
   await page.goto("");
   const accessCheck = await access;
   await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Dropped traces" }).click();

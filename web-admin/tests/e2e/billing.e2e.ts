@@ -48,6 +48,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     // Who holds one back wants to look at it.
     await invoices.getByRole("link").first().press("Enter");
     await page.getByRole("main").getByRole("link", { name: "Invoices" }).click();
+    await expect(invoices.getByRole("link").first()).toBeFocused();
     await page.getByRole("button", { name: "Finalise 299 invoices" }).press("Enter");
     await expect(dialog).toContainText(/Excluded: \w/);
     await keyboard.press("Escape");
@@ -145,6 +146,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await keyboard.type("a day away");
     await press(page, "Grant credit", dialog);
     await expect(page.getByRole("row", { name: /^a day away .* 2\.50/ })).toBeVisible();
+    await expect(dialog).toBeHidden();
   });
 
   await page.getByRole("link", { name: "Licences" }).press("Enter");

@@ -125,6 +125,8 @@ test("a region of the heat map is selected with the mouse or the keyboard", asyn
   await page.goto(`${SEARCH}&from=${now - 3600}&to=${now}`);
   const map = page.getByRole("application", { name: "Duration" });
   await map.waitFor();
+  // This field can move the map down when it appears.
+  await page.getByRole("combobox", { name: "Environment" }).waitFor();
   const { x, y, width, height } = (await map.boundingBox())!;
   // The top three of sixteen rows, over the whole time range.
   await page.mouse.move(x + 1, y + 1);
@@ -134,14 +136,15 @@ test("a region of the heat map is selected with the mouse or the keyboard", asyn
   await expect(page.getByText(/^1,106 spans, 268 ms to 2.15 s/)).toBeVisible();
   expect(await accessibilityViolations(page)).toEqual([]);
   await button(page, "What is different?").click();
-  await expect(page).toHaveURL(/\/differences\?/);
+  const differences = page.getByRole("heading", { name: "What is different?", level: 1 });
+  await differences.waitFor();
   const { q, selection, selectionFrom, selectionTo } = params(page);
   expect([q, selection]).toEqual(["{ }", "{ duration > 268ms }"]);
   expect(Number(selectionTo) - Number(selectionFrom)).toBeGreaterThanOrEqual(3600);
 
   await page.goBack();
   for (const key of ["ArrowDown", "ArrowDown", "Shift+Home", "Shift+ArrowDown", "Enter"]) await map.press(key);
-  await expect(page).toHaveURL(/\/differences\?/);
+  await differences.waitFor();
   expect(params(page).selection).toBe("{ duration > 268ms && duration <= 1.07s }");
 
   await page.goBack();

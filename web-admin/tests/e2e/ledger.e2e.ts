@@ -137,7 +137,7 @@ test("costs follow what is used, without a reload", async ({ page, start }) => {
     epoch: 1n,
     ranges,
   });
-  await expect(row).toContainText("PB", { timeout: 5_000 });
+  await expect(row).toContainText("PB");
 });
 
 test("terms that are being written outlast a report of usage, and not other terms", async ({ page, start }) => {

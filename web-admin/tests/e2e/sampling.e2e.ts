@@ -83,6 +83,8 @@ test("a kept trace says who kept it, three keys from its id", async ({ page, sta
   await page.keyboard.press("Enter");
   await expect(page.getByRole("heading", { name: "Kept by “errors”" })).toBeVisible();
   await page.getByRole("link", { name: "Open trace" }).click();
+  // The previous page has a link with the same name.
+  await page.getByRole("treegrid", { name: "Spans" }).waitFor();
   await page.getByRole("link", { name: "errors", exact: true }).click();
   await expect(page.getByText("Decided this trace")).toBeVisible();
   await page.getByRole("link", { name: /^the policies of revision/ }).click();
@@ -206,7 +208,7 @@ test("who keeps a share sees that in a search, and is told what else to keep", a
   await sendMany(takt.otlp, 100, 120, { name: "GET /cart" });
   await page.goto(`${takt.console}traces`);
   await expectEventually(page.getByRole("cell", { name: "1 in 20" }).first());
-  await expect(page.getByText(/^Traces are sampled/)).toContainText("%");
+  await expectEventually(page.getByText(/^Traces are sampled.*%/));
 
   await page.goto(`${takt.console}tenants/${tenant}/sampling`);
   const advice = page.getByRole("region", { name: "Recommendations" });

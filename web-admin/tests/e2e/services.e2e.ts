@@ -50,24 +50,27 @@ test("a map of 90 services shows every name in full, and can be zoomed and panne
   await page.goto(`${takt.console}map`);
   await expect(page.getByText("90 services")).toBeVisible();
   const nodes = mapNodes(page);
-  const labels = await nodes.evaluateAll((all) =>
-    all.map((node) => {
-      const text = document.createRange();
-      text.selectNodeContents(node.querySelector("b")!);
-      return {
-        box: node.getBoundingClientRect().toJSON() as DOMRect,
-        text: text.getBoundingClientRect().toJSON() as DOMRect,
-      };
-    }),
-  );
-  const { width, height } = page.viewportSize()!;
-  for (const { box, text } of labels) {
-    expect(text.left >= box.left && text.right <= box.right && text.height >= 12).toBe(true);
-    expect(box.right <= width && box.bottom <= height).toBe(true);
-    const overlaps = (other: DOMRect) =>
-      other.left < box.right && box.left < other.right && other.top < box.bottom && box.top < other.bottom;
-    expect(labels.filter((other) => overlaps(other.box))).toHaveLength(1);
-  }
+  // The map is fitted to the window one frame after it appears.
+  await expect(async () => {
+    const labels = await nodes.evaluateAll((all) =>
+      all.map((node) => {
+        const text = document.createRange();
+        text.selectNodeContents(node.querySelector("b")!);
+        return {
+          box: node.getBoundingClientRect().toJSON() as DOMRect,
+          text: text.getBoundingClientRect().toJSON() as DOMRect,
+        };
+      }),
+    );
+    const { width, height } = page.viewportSize()!;
+    for (const { box, text } of labels) {
+      expect(text.left >= box.left && text.right <= box.right && text.height >= 12).toBe(true);
+      expect(box.right <= width && box.bottom <= height).toBe(true);
+      const overlaps = (other: DOMRect) =>
+        other.left < box.right && box.left < other.right && other.top < box.bottom && box.top < other.bottom;
+      expect(labels.filter((other) => overlaps(other.box))).toHaveLength(1);
+    }
+  }).toPass();
   await nodes.first().hover();
   expect(await accessibilityViolations(page)).toEqual([]);
 

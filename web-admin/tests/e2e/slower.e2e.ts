@@ -22,7 +22,8 @@ test("a slowdown is attributed to its services, and a quiet period is unchanged"
   expect(await accessibilityViolations(page)).toEqual([]);
 
   await pricing.getByRole("link", { name: "Compare with a baseline trace" }).click();
-  await expect(page.getByRole("row", { name: /GetPrices/ })).toContainText(/\+\d{3} ms/);
+  const differences = page.getByRole("region", { name: "Differences" });
+  await expect(differences.getByRole("row", { name: /GetPrices/ })).toContainText(/\+\d{3} ms/);
   await page.goBack();
 
   await page.getByRole("button", { name: "Other traces" }).click();

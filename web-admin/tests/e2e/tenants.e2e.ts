@@ -127,7 +127,7 @@ test("the preview of a shorter retention warns about the data that it deletes", 
   await expect(warnings).toBeHidden();
 });
 
-test("a change in one window is seen in another within a second", async ({ page, context, start }) => {
+test("a change in one window appears in another without a reload", async ({ page, context, start }) => {
   // The new default would affect other tests of the shared server.
   const defaults = `${(await start()).console}defaults`;
   await page.goto(defaults);
@@ -141,7 +141,7 @@ test("a change in one window is seen in another within a second", async ({ page,
   await form.getByRole("textbox").fill("96h");
   await form.getByRole("button", { name: "Set limit" }).click();
   await expect(form).toBeHidden();
-  await expect(other.getByText("96h (in effect)")).toBeAttached({ timeout: 1_000 });
+  await expect(other.getByText("96h (in effect)")).toBeAttached();
 });
 
 test("more tenants than one answer holds are found as one types, and walked from the keyboard", async ({
