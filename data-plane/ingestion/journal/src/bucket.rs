@@ -13,6 +13,7 @@
 //!
 //! Start reading at [`BucketJournals`], then `writer`, then `takeover`.
 
+mod check;
 mod entry;
 mod follow;
 mod log;
@@ -28,7 +29,7 @@ use async_trait::async_trait;
 use futures::TryStreamExt as _;
 use futures::future::join_all;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
 use parking_lot::Mutex;
 use takt_kit::Tasks;
 use takt_model::UnixNano;
@@ -60,10 +61,6 @@ const TOPICS: [Topic; 5] = [
 ];
 const OPEN: &str = "open";
 const LOGS: &str = "logs";
-/// For each race in the check of the store's conditional writes, the number of writers that try to create one object.
-const RACES: [u8; 10] = [2, 4, 8, 16, 16, 16, 16, 16, 16, 16];
-/// No further race starts after this time. SeaweedFS delays a race by a second or more for each of its writers.
-const RACE_TIME_BUDGET: Duration = Duration::from_secs(3);
 /// How long a journal's low watermark (the offset before which all spans are in blocks) is cached.
 const WATERMARK_TTL: Duration = Duration::from_secs(10);
 
@@ -132,50 +129,6 @@ impl BucketJournals {
             metrics,
             watermarks: Arc::default(),
         }
-    }
-
-    /// Checks that only one of several concurrent writers can create an object. Some stores accept the condition but do
-    /// not enforce it.
-    ///
-    /// # Errors
-    /// Fails if the store does not enforce the condition, or a request fails.
-    pub async fn check_conditional_writes(&self) -> Result<(), OpenError> {
-        let dir = self.root.clone().join("check");
-        // Keep the directory non-empty. An empty one is deleted, even while another process runs this check.
-        self.store
-            .put(&dir.clone().join("keep"), PutPayload::new())
-            .await?;
-        let start = Instant::now();
-        for racers in RACES {
-            let path = dir.clone().join(takt_kit::ids::random_uuid().to_string());
-            let create = async |racer: u8| {
-                let bytes = PutPayload::from(vec![racer; 1024]);
-                match self
-                    .store
-                    .put_opts(&path, bytes, PutMode::Create.into())
-                    .await
-                {
-                    Ok(_) => Ok(Some(racer)),
-                    Err(object_store::Error::AlreadyExists { .. }) => Ok(None),
-                    Err(error) => Err(error),
-                }
-            };
-            let mut raced = join_all((0..racers).map(&create)).await;
-            // All writers may get a conflict although none has created the object, so try once more.
-            raced.push(create(racers).await);
-            let raced = raced.into_iter().filter_map(Result::transpose);
-            let winners = raced.collect::<Result<Vec<u8>, _>>()?;
-            let stored = self.store.get(&path).await?.bytes().await?;
-            self.store.delete(&path).await?;
-            let is_the_stored = |winner: &u8| stored.iter().all(|byte| byte == winner);
-            if !winners.iter().all(is_the_stored) {
-                return Err(OpenError::Unconditional);
-            }
-            if start.elapsed() >= RACE_TIME_BUDGET {
-                break;
-            }
-        }
-        Ok(())
     }
 
     /// Lists the open journals, which may contain spans that are not in blocks yet.

@@ -378,17 +378,3 @@ async fn the_newest_head_is_found_before_the_offset_if_later_entries_are_damaged
     let (number, head) = objects.newest_header_from(2).await.unwrap().unwrap();
     assert_eq!((number, head.first), (2, 1));
 }
-
-#[tokio::test(start_paused = true)]
-async fn the_check_of_conditional_writes_ends_early_on_a_slow_store() {
-    let write = Duration::from_secs(10);
-    let config = ThrottleConfig {
-        wait_put_per_call: write,
-        ..ThrottleConfig::default()
-    };
-    let store = Arc::new(ThrottledStore::new(InMemory::new(), config));
-    let bucket = BucketJournals::new(store, "j".into(), Settings::default(), Metrics::default());
-    let start = Instant::now();
-    bucket.check_conditional_writes().await.unwrap();
-    assert_eq!(start.elapsed(), 3 * write);
-}

@@ -173,23 +173,7 @@ control:
         spawn_with_log(&mut shell, &self.dir.join(format!("{name}.log")))
     }
 
-    /// Waits until a process is ready. Restarts it once if its check of the bucket fails: that check sends concurrent
-    /// writes to one key, and SeaweedFS sometimes lets one of them wait for its lock until it times out.
     pub(super) async fn wait_until_ready(&self, node: &mut Node) -> anyhow::Result<()> {
-        let Err(error) = self.wait_until_ready_or_ended(node).await else {
-            return Ok(());
-        };
-        let log = fs::read_to_string(self.dir.join(format!("{}.log", node.name)))?;
-        let last_line = log.lines().next_back().unwrap_or_default();
-        if !last_line.contains("the check of the cluster's bucket failed") {
-            return Err(error);
-        }
-        println!("restarting {} after: {last_line}", node.name);
-        self.restart(node)?;
-        self.wait_until_ready_or_ended(node).await
-    }
-
-    async fn wait_until_ready_or_ended(&self, node: &mut Node) -> anyhow::Result<()> {
         let url = format!("https://127.0.0.1:{}/ready", node.ports.http);
         let ready = eventually(TIMEOUT, || async {
             Ok(self.http.get(&url).send().await?.error_for_status()?)
