@@ -57,8 +57,8 @@ class Stage:
         if FAILED_TEST.match(text):
             self.failures.setdefault(text, "")
         elif self.failures and ERROR.match(text):
-            test = next(reversed(self.failures))
-            self.failures[test] = self.failures[test] or text
+            latest = next(reversed(self.failures))
+            self.failures[latest] = self.failures[latest] or text
         if text and not re.match(r"make(\[\d+])?: ", text):
             self.last_lines = [*self.last_lines, text][-MAX_FAILURE_LINES:]
         if count := TEST_COUNT.match(line):
