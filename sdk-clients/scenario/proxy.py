@@ -19,6 +19,7 @@ class Proxy(grpc.GenericRpcHandler):
         self.upstream, self.contract = upstream, contract
         self.faults: list[str] = []
         self.heard: list[dict] = []
+        self.revision_before_cut: str | None = None
         self.server = grpc.server(ThreadPoolExecutor(8), handlers=[self])
         self.port = self.server.add_insecure_port("127.0.0.1:0")
         self.server.start()
@@ -69,6 +70,8 @@ class Proxy(grpc.GenericRpcHandler):
                         if fault == "cut_in_parts":
                             context.abort(grpc.StatusCode.UNAVAILABLE, "cut between two parts")
                     answer.ClearField("changes")
+                if fault == "cut_in_parts":
+                    self.revision_before_cut = str(answer.revision)
                 yield answer
         except grpc.RpcError as refusal:
             pass_on(refusal, context)

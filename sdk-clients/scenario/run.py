@@ -158,6 +158,9 @@ class World:
     def heard(self, _):
         return self.proxy.heard
 
+    def revision_before_cut(self, _: None) -> str | None:
+        return self.proxy.revision_before_cut
+
     def environment(self, variables, command=None):
         if self.driver:
             end(self.driver)

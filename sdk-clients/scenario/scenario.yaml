@@ -85,13 +85,15 @@ a watch that breaks between two parts goes on after the last whole revision:
     expect: { changes: [] }
   - ctl: tenant create farm
   - next:
-    expect: { revision: $farm, reset: false, changes: [{ row: { tenant: { tenant: farm } } }] }
+    expect: { reset: false, changes: [{ row: { tenant: { tenant: farm } } }] }
   # Other changes, such as the server's first usage report, can advance the revision before the break.
+  - revision_before_cut:
+    expect: $before
   - heard:
     expect:
       - { from_now: true }
-      - { from_now: false, after_revision: "!farm" }
-      - { from_now: false, after_revision: "!farm", resources: [RESOURCE_TENANT] }
+      - { from_now: false, after_revision: $before }
+      - { from_now: false, after_revision: $before, resources: [RESOURCE_TENANT] }
 
 a watch that is refused ends:
   - connect: {}
