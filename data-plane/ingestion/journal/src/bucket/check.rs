@@ -33,10 +33,13 @@ impl BucketJournals {
         let start = Instant::now();
         for _ in 0..ROUNDS {
             let races = (0..RACES_PER_ROUND).map(|_| self.race(&dir));
-            join_all(races)
-                .await
-                .into_iter()
-                .collect::<Result<(), _>>()?;
+            // Proof that the store is unsafe matters more than a failed request in another race.
+            let errors = join_all(races).await.into_iter().filter_map(Result::err);
+            if let Some(error) =
+                errors.max_by_key(|error| matches!(error, OpenError::Unconditional))
+            {
+                return Err(error);
+            }
             if start.elapsed() >= TIME_BUDGET {
                 break;
             }
@@ -61,15 +64,26 @@ impl BucketJournals {
         writes.push(create(WRITERS).await);
         let stored = async { self.store.get(&path).await?.bytes().await }.await;
         let deleted = self.store.delete(&path).await;
-        let winners = writes.into_iter().filter_map(Result::transpose);
-        let winners = winners.collect::<Result<Vec<u8>, _>>()?;
+        let winner = only_winner(writes)?;
         let stored = stored?;
-        let is_stored = |winner: &u8| stored.iter().all(|byte| byte == winner);
-        if !winners.iter().all(is_stored) {
+        if winner.is_some_and(|winner| stored.iter().any(|byte| *byte != winner)) {
             return Err(OpenError::Unconditional);
         }
         Ok(deleted?)
     }
+}
+
+/// Returns the writer that created the object. Two winners prove the store unsafe, even if another write failed.
+fn only_winner(writes: Vec<object_store::Result<Option<u8>>>) -> Result<Option<u8>, OpenError> {
+    let (mut winner, mut failure) = (None, None);
+    for write in writes {
+        match write {
+            Ok(Some(_)) if winner.is_some() => return Err(OpenError::Unconditional),
+            Ok(created) => winner = winner.or(created),
+            Err(error) => failure = Some(error),
+        }
+    }
+    failure.map_or(Ok(winner), |error| Err(error.into()))
 }
 
 #[cfg(test)]
@@ -99,6 +113,8 @@ mod tests {
         Correct,
         /// Checks the condition, and writes the object a moment later.
         NotAtomic,
+        /// Not atomic for the second object. The writes of all other objects time out.
+        NotAtomicOrHanging,
         /// Like SeaweedFS: a writer waits four seconds for each writer of the same object that is ahead of it. The
         /// writers of the first `after_objects` objects do not wait.
         SlowLock {
@@ -113,9 +129,19 @@ mod tests {
         objects: InMemory,
         /// The number of conditional writes in progress, for every object that has had one.
         writers: Mutex<HashMap<Path, u32>>,
+        /// The objects in the order of their first conditional write.
+        paths: Mutex<Vec<Path>>,
     }
 
     impl Store {
+        fn is_second_object(&self, path: &Path) -> bool {
+            let mut paths = self.paths.lock();
+            if !paths.contains(path) {
+                paths.push(path.clone());
+            }
+            paths.get(1) == Some(path)
+        }
+
         async fn wait_for_lock(&self, path: &Path, after_objects: usize) -> Result<()> {
             let wait = {
                 let mut writers = self.writers.lock();
@@ -165,7 +191,10 @@ mod tests {
             if options.mode == PutMode::Create {
                 match self.behavior {
                     Behavior::Correct => {}
-                    Behavior::NotAtomic => {
+                    Behavior::NotAtomicOrHanging if !self.is_second_object(path) => {
+                        respond_after(REQUEST_TIMEOUT).await?;
+                    }
+                    Behavior::NotAtomic | Behavior::NotAtomicOrHanging => {
                         if self.objects.head(path).await.is_err() {
                             options.mode = PutMode::Overwrite;
                         }
@@ -218,6 +247,7 @@ mod tests {
             behavior,
             objects: InMemory::new(),
             writers: Mutex::default(),
+            paths: Mutex::default(),
         });
         let (settings, metrics) = (Settings::default(), Metrics::default());
         let bucket = BucketJournals::new(Arc::clone(&store), "j".into(), settings, metrics);
@@ -236,6 +266,28 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_store_that_lets_two_concurrent_writers_win_fails() {
         let checked = check(Behavior::NotAtomic).await;
+        assert!(
+            matches!(checked, Err(OpenError::Unconditional)),
+            "{checked:?}"
+        );
+    }
+
+    #[test]
+    fn a_failed_write_does_not_hide_two_winners() {
+        let failed = Err(Error::Generic {
+            store: "test",
+            source: "timed out".into(),
+        });
+        let winner = only_winner(vec![failed, Ok(Some(1)), Ok(None), Ok(Some(3))]);
+        assert!(
+            matches!(winner, Err(OpenError::Unconditional)),
+            "{winner:?}"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_race_does_not_hide_two_winners_of_another() {
+        let checked = check(Behavior::NotAtomicOrHanging).await;
         assert!(
             matches!(checked, Err(OpenError::Unconditional)),
             "{checked:?}"
