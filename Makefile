@@ -84,10 +84,11 @@ test: native ## runs every test that needs only Rust, Node and Python
 FAULT_SIZES := CLUSTER_SECONDS=10 KILLS=4 AWAY_SECONDS=10 LAG_SECONDS=5 ACCIDENT_SEEDS=10
 
 # The simulations and the fuzzer have their own clocks, so they can use the processor time in which the other tests wait.
+# `test-docs` cannot have a low priority: it runs each page in a new Linux session, and `nice` has no effect between sessions.
 test-all: test ## also runs the tests that need servers, Go, Java or a browser, and installs those
 	@$(FAULT_SIZES) $(STAGES) 'build-programs test-programs' test-random tools --then \
-		'test-servers test-console crash-test cluster-test scale-test sampling-test short-soak' \
-		'low: test-sdks test-deploy test-docs test-compat-kafka test-applications' \
+		'test-servers test-console crash-test cluster-test scale-test sampling-test short-soak test-docs' \
+		'low: test-sdks test-deploy test-compat-kafka test-applications' \
 		'idle: sim fuzz' 'idle: sim-journal accident-test' --note 'The fault tests ran with $(FAULT_SIZES).'
 
 build-tests: native $(CONSOLE)

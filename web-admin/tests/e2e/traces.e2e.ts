@@ -118,16 +118,15 @@ test("two traces are compared", async ({ page, takt }) => {
 });
 
 test("a trace of a hundred thousand spans opens and is walked from the keyboard", async ({ page, start }) => {
+  // The test server is unoptimized. `make budgets` measures how fast this trace opens.
+  test.slow();
   const takt = await start(`control: { auth: { anonymous: admin } }
 overrides: { defaults: { global: { max_bytes_per_trace: 0 } } }`);
   const id = 0xb16;
   await sendImport(takt.otlp, id);
-  await page.goto(`${takt.console}traces`);
-  const opened = Date.now();
   await page.goto(`${takt.console}traces/${id.toString(16)}`);
   const tree = page.getByRole("treegrid", { name: "Spans" });
-  await expect(tree.getByText("× 99,979")).toBeVisible();
-  console.log(`100,000 spans stand after ${Date.now() - opened} ms`);
+  await expect(tree.getByText("× 99,979")).toBeVisible({ timeout: 90_000 });
   await tree.focus();
   await page.keyboard.press("e");
   await expect(tree.getByRole("row", { selected: true })).toContainText("COMMIT");
