@@ -156,7 +156,15 @@ async fn audited(log: &LogHandle, from: UnixNano) -> (Vec<Revision>, Revision) {
 
 /// Checks that each method of reading past batches agrees with `decided`, the revisions of user changes, newest first.
 async fn check(log: &LogHandle, decided: &[Revision]) {
-    let mut all = log.batches_before(ALL, 1000).await.unwrap();
+    // A snapshot in the background can trim routine batches between two reads.
+    let (mut all, oldest_first) = loop {
+        let start = log.history_start_revision().await.unwrap();
+        let before = log.batches_before(ALL, 1000).await.unwrap();
+        let after = log.batches_after(Revision(0), 1000).await.unwrap();
+        if log.history_start_revision().await.unwrap() == start {
+            break (before, after);
+        }
+    };
     assert_eq!(people(&all), decided);
     let newest = log.newest_batches(1000).await.unwrap();
     let whole = newest.windows(2);
@@ -166,7 +174,7 @@ async fn check(log: &LogHandle, decided: &[Revision]) {
             .all(|two| two[0].batch.decided_at == two[1].revision)
     );
     all.reverse();
-    assert_eq!(log.batches_after(Revision(0), 1000).await.unwrap(), all);
+    assert_eq!(oldest_first, all);
     let [.., second, last] = all.as_slice() else {
         panic!("{all:?}");
     };

@@ -397,13 +397,13 @@ async fn the_members_can_be_seen_and_changed_from_any_node() {
     assert_eq!(cluster.members.len(), 4);
     let leading = cluster.leader.unwrap();
     let next = (1..=4).find(|node| *node != leading).unwrap();
-    let moved = asked
-        .transfer_leader(wire::TransferLeaderRequest { node: next })
-        .await;
-    assert_eq!(
-        moved.unwrap().into_inner().cluster.unwrap().leader,
-        Some(next)
-    );
+    // Raft sends a transfer only once, so it can fail if the next leader is slow.
+    eventually("the next leader", || async {
+        let transfer = wire::TransferLeaderRequest { node: next };
+        let moved = follower.cluster().transfer_leader(transfer).await;
+        moved.is_ok_and(|moved| moved.into_inner().cluster.unwrap().leader == Some(next))
+    })
+    .await;
     asked
         .remove_member(wire::RemoveMemberRequest { node: 4 })
         .await

@@ -109,7 +109,8 @@ async fn a_node_that_is_heard_gets_partitions_and_gives_them_back() {
     };
     let drained = nodes.drain_node(drain).await.unwrap().into_inner();
     assert_eq!(drained.node.unwrap().state(), NodeState::Draining);
-    assert!(voter.beat(heartbeat("a0")).await.draining);
+    let is_told_to_drain = async || voter.beat(heartbeat("a0")).await.draining;
+    eventually("the node is told to drain", is_told_to_drain).await;
     let forget = wire::ForgetNodeRequest {
         change: None,
         node: "a0".into(),

@@ -159,7 +159,7 @@ impl Node {
     }
 
     /// Waits until the token's first use is recorded, so that this write does not change the state later in the test.
-    async fn used(&self, name: &str) {
+    pub(crate) async fn used(&self, name: &str) {
         let name = Name::new(name).unwrap();
         let is_written = async || {
             while self.log.local_state().access.tokens()[&name]

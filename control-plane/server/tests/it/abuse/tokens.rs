@@ -36,6 +36,7 @@ async fn a_token_that_was_replaced_opens_nothing_under_its_old_secret() {
         node.call(METHOD, &format!("Bearer {old}"), &[]).await.code,
         Code::Ok
     );
+    node.used("rotated").await;
     let deleted = node.ask(AdminMethod::TokenDeleteToken, &delete).await;
     assert_eq!(deleted.code, Code::Ok);
     let new = make().await;
@@ -44,6 +45,7 @@ async fn a_token_that_was_replaced_opens_nothing_under_its_old_secret() {
         node.call(METHOD, &format!("Bearer {new}"), &[]).await.code,
         Code::Ok
     );
+    node.used("rotated").await;
     node.revoke("rotated").await;
     refused(&node, &new, "TOKEN_REVOKED").await;
     node.stop().await;
