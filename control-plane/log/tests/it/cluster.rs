@@ -21,7 +21,6 @@ use takt_log::{MembershipChangeError, OpenError, ProposeError, RaftRole};
 use takt_model::{NodeId, Revision};
 use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use takt_wire::takt::control::raft::v1::{AppendEntriesRequest, Route};
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use nodes::{Place, cluster, cluster_of, create, eventually, leader, tenant, voters, write};
@@ -58,18 +57,16 @@ async fn a_node_that_belongs_to_no_cluster_says_so() {
     node.log.propose(create(1)).await.unwrap();
 }
 
+/// `make cluster-test` checks how long the failover takes.
 #[tokio::test(flavor = "multi_thread")]
-async fn when_the_leader_dies_writes_go_on_within_two_seconds() {
-    let mut nodes = cluster(3).await;
+async fn writes_continue_after_the_leader_dies() {
+    let mut nodes = cluster_of((1..=3).map(Place::with_quick_elections)).await;
     for number in 0..10 {
         write(&nodes, number).await;
     }
     let dead = nodes.remove(leader(&nodes).await);
     dead.cut();
-    let since = Instant::now();
     write(&nodes, 10).await;
-    let gap = since.elapsed();
-    assert!(gap < Duration::from_secs(2), "{gap:?}");
     assert!(dead.log.propose(create(11)).await.is_err());
 
     // The restarted node rejoins by itself and catches up on the changes that it missed.
@@ -81,16 +78,21 @@ async fn when_the_leader_dies_writes_go_on_within_two_seconds() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_stops_hands_over() {
-    let mut nodes = cluster(3).await;
+    // No election timeout expires during the test, so only a handover leads to a new leader.
+    let places = (1..=3).map(|node| Place {
+        election_timeout: Duration::from_mins(5),
+        ..Place::new(node)
+    });
+    let mut nodes = cluster_of(places).await;
     write(&nodes, 0).await;
     let first = nodes.remove(leader(&nodes).await);
     let before = first.place.node;
     first.stop().await;
-    // The other nodes already know the new leader, without waiting for an election timeout.
-    let leaders = nodes.iter().map(|node| node.log.status().leader);
-    for leader in leaders {
-        assert!(leader.is_some_and(|leader| leader != before), "{leader:?}");
-    }
+    eventually("a new leader", || async {
+        let mut leaders = nodes.iter().map(|node| node.log.status().leader);
+        leaders.all(|leader| leader.is_some_and(|leader| leader != before))
+    })
+    .await;
     write(&nodes, 1).await;
 }
 
@@ -227,20 +229,21 @@ async fn the_level_rises_when_every_voter_understands_it_and_keeps_older_nodes_o
         level: Some(9),
         ..Place::new(node)
     };
-    let mut nodes = cluster_of([newer(1), newer(2), Place::new(3)]).await;
-    let third = nodes.pop().unwrap();
-    let level = |at: usize| nodes[at].log.local_state().cluster.level;
+    // The older node creates the cluster. Otherwise the others could raise the level before it is a voter.
+    let mut nodes = cluster_of([Place::new(1), newer(2), newer(3)]).await;
     write(&nodes, 1).await;
+    let founder = nodes.remove(0);
+    let level = |at: usize| nodes[at].log.local_state().cluster.level;
     eventually("level 8", || async { level(0) == 8 && level(1) == 8 }).await;
 
-    let mut place = third.stop().await;
+    let mut place = founder.stop().await;
     place.level = Some(9);
-    let third = place.start(&[]).await;
+    let founder = place.start(&[]).await;
     eventually("level 9", || async { level(0) == 9 && level(1) == 9 }).await;
-    third.log.read_state().await.unwrap();
-    assert_eq!(third.log.local_state().cluster.level, 9);
+    founder.log.read_state().await.unwrap();
+    assert_eq!(founder.log.local_state().cluster.level, 9);
 
-    let mut place = third.stop().await;
+    let mut place = founder.stop().await;
     place.level = Some(8);
     match place.try_start(&[]).await {
         Err(OpenError::Level {

@@ -24,7 +24,7 @@ async fn stays_a_follower(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_founder_that_replays_its_own_past_does_not_elect_itself() {
-    let node = Place::new(1).start(&[]).await;
+    let node = Place::with_quick_elections(1).start(&[]).await;
     let address = format!("http://{}", node.place.address);
     let mut client = PeerServiceClient::connect(address).await.unwrap();
     let route = Some(wire::Route {

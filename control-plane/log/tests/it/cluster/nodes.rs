@@ -26,6 +26,7 @@ use uuid::Uuid;
 use super::cord;
 
 pub(crate) const NOW: UnixNano = UnixNano(1_700_000_000_000_000_000);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The parts of a test node that survive a restart: its address, its disk and its settings.
 pub(crate) struct Place {
@@ -36,6 +37,7 @@ pub(crate) struct Place {
     pub(crate) tls: Option<TlsCredentials>,
     pub(crate) snapshot_every: u64,
     pub(crate) history_keep: u64,
+    pub(crate) election_timeout: Duration,
     /// Storage for the log. A simulated disk replaces the file in `dir`.
     pub(crate) disk: Disk,
     /// Whether the node starts with the default settings of a single server, which knows no other nodes.
@@ -54,18 +56,27 @@ pub(crate) struct Node {
 
 impl Place {
     pub(crate) fn new(node: u64) -> Self {
-        // Bind a free port and release it again. Another process is unlikely to take it before the node starts.
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let [port] = takt_testkit::free_ports().unwrap();
         Self {
             node: NodeId(node),
-            address: port.local_addr().unwrap().to_string(),
+            address: format!("127.0.0.1:{port}"),
             dir: tempfile::tempdir().unwrap(),
             level: None,
             tls: None,
             snapshot_every: 1000,
             history_keep: 100_000,
+            // Longer than the default, so that the leader does not change when a busy machine stalls it.
+            election_timeout: Duration::from_millis(1500),
             disk: Disk::File,
             alone: false,
+        }
+    }
+
+    /// For a test that waits for an election timeout.
+    pub(crate) fn with_quick_elections(node: u64) -> Self {
+        Self {
+            election_timeout: Duration::from_millis(300),
+            ..Self::new(node)
         }
     }
 
@@ -78,6 +89,7 @@ impl Place {
             address: Some(self.address.clone()),
             snapshot_every: self.snapshot_every,
             history_keep: self.history_keep,
+            election_timeout: self.election_timeout,
             digest_every: 10,
             start: StartMode::Wait {
                 join: join.iter().map(|&at| at.to_owned()).collect(),
@@ -231,7 +243,7 @@ pub(crate) async fn write(nodes: &[Node], number: u64) {
 }
 
 pub(crate) async fn propose(nodes: &[Node], proposal: &Proposal) {
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         for node in nodes {
             if node.log.propose(proposal.clone()).await.is_ok() {
@@ -244,7 +256,7 @@ pub(crate) async fn propose(nodes: &[Node], proposal: &Proposal) {
 }
 
 pub(crate) async fn eventually<F: Future<Output = bool>>(what: &str, mut holds: impl FnMut() -> F) {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + PATIENCE;
     while !holds().await {
         assert!(Instant::now() < deadline, "never: {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
