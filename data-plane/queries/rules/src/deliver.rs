@@ -246,9 +246,9 @@ impl<T: Send + Sync + 'static> DeliveryWorker<T> {
                 );
                 return false;
             };
+            self.retries.inc();
             // Shutdown ends the wait early, for one last attempt.
             let _stopped_or_waited = timeout_at(next, tasks.stopped()).await;
-            self.retries.inc();
         }
     }
 

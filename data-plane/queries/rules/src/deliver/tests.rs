@@ -7,6 +7,7 @@ use http::HeaderValue;
 use http::header::RETRY_AFTER;
 use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
+use prometheus_client::metrics::family::Family;
 use takt_model::UnixNano;
 use tokio::net::TcpListener;
 
@@ -98,14 +99,9 @@ impl World {
         self.tasks.stop();
         assert_eq!(self.tasks.drain(Duration::from_secs(20)).await, [""; 0]);
         self.serving.stop();
-        let label = QueueLabel {
-            queue: remote_write::NAME.to_owned(),
-        };
-        let count = |of: &prometheus_client::metrics::family::Family<QueueLabel, Counter>| {
-            of.get_or_create(&label).get()
-        };
+        let count = |of: &Family<QueueLabel, Counter>| of.get_or_create(&label()).get();
         let metrics = &self.metrics;
-        assert_eq!(metrics.waiting.get_or_create(&label).get(), 0);
+        assert_eq!(metrics.waiting.get_or_create(&label()).get(), 0);
         let requests = self.server.seen.lock().len();
         (
             requests,
@@ -119,6 +115,18 @@ impl World {
         while self.server.seen.lock().len() < count {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+    }
+}
+
+fn label() -> QueueLabel {
+    QueueLabel {
+        queue: remote_write::NAME.to_owned(),
+    }
+}
+
+async fn wait_for_count(counters: &Family<QueueLabel, Counter>, count: u64) {
+    while counters.get_or_create(&label()).get() < count {
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
@@ -230,8 +238,7 @@ async fn after_the_deadline_it_is_given_up() {
     let world = World::new(&[(500, None); 9], Duration::from_millis(350)).await;
     world.queue.try_push(&tenant(), points(1)).unwrap();
     world.queue.try_push(&tenant(), points(1)).unwrap();
-    // The first batch is tried immediately, within 100 ms and within 300 ms. The next batch follows.
-    world.requests(4).await;
+    wait_for_count(&world.metrics.lost, 2).await;
     let (_, delivered, lost, _) = world.end().await;
     assert_eq!((delivered, lost), (0, 2));
 }
@@ -260,11 +267,11 @@ async fn a_full_queue_refuses_and_has_room_again() {
 
 #[tokio::test]
 async fn what_waits_when_the_process_stops_is_tried_once_more() {
-    let world = World::new(&[(503, None), (200, None), (503, None)], PATIENT).await;
+    let world = World::new(&[(503, Some("25")), (200, None), (503, None)], PATIENT).await;
     world.queue.try_push(&tenant(), points(1)).unwrap();
     world.queue.try_push(&tenant(), points(1)).unwrap();
     world.queue.try_push(&tenant(), points(1)).unwrap();
-    world.requests(1).await;
+    wait_for_count(&world.metrics.retries, 1).await;
     // The first batch is retried, the second is rejected and dropped, and the third is delivered.
     assert_eq!(world.end().await, (4, 2, 1, 1));
 }
