@@ -119,9 +119,8 @@ async fn the_rules_of_a_tenant_are_set_from_a_file_and_printed_as_one() {
 
 #[tokio::test]
 async fn nobody_there_is_told_apart_from_a_refusal() {
-    let free = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = format!("http://{}", free.local_addr().unwrap());
-    drop(free);
+    let [port] = takt_testkit::free_ports().unwrap();
+    let endpoint = format!("http://127.0.0.1:{port}");
     let error = ask(&endpoint, "tenant list").await.unwrap_err();
     assert_eq!(exit_code(&error), EXIT_UNAVAILABLE);
     assert!(error.to_string().contains(&endpoint), "{error}");

@@ -74,9 +74,10 @@ async fn a_url_that_is_too_long_is_answered_with_the_way_out() {
 
 #[tokio::test]
 async fn nobody_holds_a_place_without_a_word() {
+    let read_timeout = Duration::from_secs(60);
     let settings = Settings {
         max_connections: 1,
-        read_timeout: Duration::from_millis(50),
+        read_timeout,
         ..Settings::default()
     };
     let (open, refused) = (settings.open.clone(), settings.rejected.clone());
@@ -88,6 +89,9 @@ async fn nobody_holds_a_place_without_a_word() {
     }
     assert_eq!(say(at, "").await, "");
     assert_eq!(refused.get(), 1);
+    tokio::time::pause();
+    tokio::time::advance(read_timeout).await;
+    tokio::time::resume();
     assert_eq!(silent.read(&mut [0]).await.unwrap(), 0);
 }
 

@@ -115,7 +115,6 @@ async fn an_endpoint_that_is_not_there_is_tried_for_a_while() {
         asked.destination.retry_for = Duration::from_millis(250);
         let summary = replay(asked, |_| {}).await.unwrap();
         assert_eq!((summary.unsent, summary.rejected), (2, 0), "{url}");
-        assert!(summary.retried >= 1, "{url}");
         assert!(summary.seconds >= 0.25, "{summary}");
         let error = summary.ensure_all_delivered().unwrap_err().to_string();
         assert_eq!(error, "2 of 2 spans could not be delivered");

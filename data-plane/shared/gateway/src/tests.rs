@@ -196,8 +196,8 @@ fn what_a_policy_asks_for_and_is_not_enforced_lets_nobody_in() {
     assert_eq!(by_certificate("c"), Err("TENANT_OUT_OF_REALM"));
 }
 
-#[test]
-fn who_asks_too_often_is_told_to_come_back() {
+#[tokio::test(start_paused = true)]
+async fn who_asks_too_often_is_told_to_come_back() {
     let read = Scope::TracesRead;
     let mut gateway = gateway(view(&[
         (1, spec(&[read], &["*"])),
@@ -220,8 +220,8 @@ fn who_asks_too_often_is_told_to_come_back() {
     assert_eq!(ask(&gateway, &two, "", read), Ok("a".to_owned()));
 }
 
-#[test]
-fn one_sender_does_not_use_up_what_a_tenant_may_send() {
+#[tokio::test(start_paused = true)]
+async fn one_sender_does_not_use_up_what_a_tenant_may_send() {
     let write = spec(&[Scope::TracesWrite], &["a"]);
     let mut view = view(&[(1, write.clone()), (2, write)]);
     let limits = takt_model::Limits {
