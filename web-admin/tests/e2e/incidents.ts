@@ -65,7 +65,8 @@ export async function createIncidents({ url, otlp, token, replace }: Takt, key: 
       displayName: "Shop Ltd",
       issuer,
       audiences: ["takt-console"],
-      jwksUrl: `${issuer}/jwks`,
+      // The server fetches this URL, and must not contact an outside host.
+      jwksUrl: `${url}/jwks`,
       algorithms: ["ES256"],
       mappings: [{ claim: "groups", pattern: "takt-(.*)" }],
     },
