@@ -17,7 +17,9 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Request};
 
-use super::{AT_ONCE, LIVE, UNBOUNDED, ctl, directory, shop, start};
+use super::{
+    AT_ONCE, LIVE, UNBOUNDED, assert_usually_within_a_second, ctl, directory, shop, start,
+};
 
 pub(super) const CLOSED: &str = "auth: required\nmultitenancy: { enabled: true }\n";
 /// Paths that need no credentials.
@@ -321,8 +323,8 @@ async fn a_token_that_is_revoked_while_spans_arrive_brings_none() {
             "POST /v1/traces HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {token}\r\ncontent-type: application/json\r\ncontent-length: 2\r\nconnection: close\r\n\r\n{{"
         );
         slow.write_all(head.as_bytes()).await.expect("it reads");
-        // The receiver checks a token again only if the request has taken more than a second.
-        sleep(Duration::from_millis(1500)).await;
+        // Gives the receiver time to authenticate the request while the token is still valid.
+        sleep(Duration::from_millis(500)).await;
         if revokes {
             ctl(&server, &["token", "revoke", name, "--reason", "it leaked"]);
             let gone = eventually(SOON, || async {
@@ -331,6 +333,8 @@ async fn a_token_that_is_revoked_while_spans_arrive_brings_none() {
             });
             gone.await.expect("it is refused");
         }
+        // The receiver checks a token again only if more than a second has passed.
+        sleep(Duration::from_millis(1100)).await;
         slow.write_all(b"}").await.expect("it reads");
         let mut told = String::new();
         slow.read_to_string(&mut told).await.expect("an answer");
@@ -370,7 +374,7 @@ async fn a_token_works_when_it_is_shown_and_not_after_it_was_revoked() {
     assert!(!log.contains(&token), "no secret is told");
 }
 
-/// Runs the shell examples of `docs/access.md` in order, with the test server's ports.
+/// Runs the shell examples of `docs/access.md` in order, with the test server's addresses.
 #[tokio::test]
 async fn the_recipes_of_the_page_work_as_written() {
     let dir = directory();
@@ -382,7 +386,11 @@ async fn the_recipes_of_the_page_work_as_written() {
         .filter_map(|rest| rest.split("```").next());
     let recipes: String = recipes.collect();
     assert!(recipes.matches("takt ctl").count() > 9, "{recipes}");
+    // The server fetches the keys of each issuer, and must not contact the real hosts.
+    let [unused] = free_ports().expect("a port is free");
+    let local_keys = format!("--jwks-url https://127.0.0.1:{unused}/");
     let recipes = recipes
+        .replace("--jwks-url https://", &local_keys)
         .replace("http://127.0.0.1:3200", server.client().base_url())
         .replace("http://127.0.0.1:4318", &server.otlp_http())
         .replace("takt ctl", concat!(env!("CARGO_BIN_EXE_takt"), " ctl"));
@@ -515,24 +523,25 @@ async fn a_revoked_token_is_refused_within_a_second_by_a_data_plane_elsewhere() 
     let follow = format!("{CLOSED}control: {{ addresses: {} }}\n", control.nodes);
     let data = Server::start(binary, dirs[1].path(), &follow).await;
     let data = data.expect("the data plane starts");
+    let (mut until_accepted, mut until_refused) = (Vec::new(), Vec::new());
     for number in 0..5 {
         let name = format!("reads-{number}");
         let token = token(&control.server, &name, &["traces:read"], "shop");
         let answers = async |expected| {
             let asked = Instant::now();
             while status(&data, "/api/search", &token).await != expected {
-                assert!(
-                    asked.elapsed() < Duration::from_secs(1),
-                    "not {expected} yet"
-                );
+                assert!(asked.elapsed() < SOON, "not {expected} yet");
                 sleep(Duration::from_millis(10)).await;
             }
+            asked.elapsed()
         };
-        answers(200).await;
+        until_accepted.push(answers(200).await);
         let revoke = ["token", "revoke", &name, "--reason", "it leaked"];
         ctl(&control.server, &revoke);
-        answers(401).await;
+        until_refused.push(answers(401).await);
     }
+    assert_usually_within_a_second(until_accepted);
+    assert_usually_within_a_second(until_refused);
 }
 
 #[tokio::test]

@@ -177,6 +177,8 @@ async fn traces_live_in_one_place_and_a_dead_process_is_missed_taken_over_and_bi
         .await
         .expect("they start");
     ctl(&a, &["tenant", "create", "single-tenant"]);
+    // A process that does not know all members yet would route traces differently.
+    wait_for_admin_changes(&[&a, &b, &c]).await;
     let (bytes, spans) = world.send(&[&a, &b, &c], 0..30).await;
     assert_eq!(
         count(&b, "").await.expect("an answer"),
@@ -234,6 +236,7 @@ async fn each_block_is_read_by_one_process_whoever_is_asked() {
         spans += world.corpus.request_span_count(0) as u64;
         let stored = eventually(SOON, || async {
             ensure!(sum("takt_ingest_spans_stored").await == spans, "not yet");
+            ensure!(sum("tempo_live_store_live_traces").await == 0, "still live");
             Ok(())
         });
         stored.await.expect("they come into blocks");
@@ -363,7 +366,9 @@ async fn a_redaction_names_the_copies_that_it_cannot_remove_in_a_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn spans_acknowledged_from_the_disk_outlast_the_bucket_and_the_process() {
-    let world = World::new("").await;
+    let mut world = World::new("").await;
+    // A query waits this long for the unavailable bucket.
+    world.more = world.more.replace("journal_wait: 10s", "journal_wait: 2s");
     let [mut a] = world
         .cluster(", ack: disk")
         .start(["a"])

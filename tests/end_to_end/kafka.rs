@@ -40,15 +40,13 @@ const APART: [(&str, &str); 9] = [
     ("worker", "backend-worker"),
 ];
 
-/// Returns a deployment whose queries wait up to ten seconds for Kafka, which allows for a busy machine.
 pub(super) fn deployment(dir: &TempDir, broker: &Broker, more: &str) -> Deployment {
-    let patient = UNBOUNDED.replace("query: {", "query: { journal_wait: 10s,");
     let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
     Deployment::new(
         binary,
         dir.path(),
         slice::from_ref(broker),
-        &(patient + more),
+        &format!("{UNBOUNDED}{more}"),
     )
     .expect("a port is free")
 }

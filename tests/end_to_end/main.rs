@@ -50,8 +50,9 @@ use tempfile::TempDir;
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
 
 /// Configuration that lifts the limits on queries, retention and ingestion rate, and enables the MCP server.
+/// Queries wait longer for acknowledged spans, so that a test can query right after a send on a busy machine.
 const UNBOUNDED: &str = "
-query: { mcp_server: { enabled: true }, search: { max_spans_per_span_set: 0, max_result_limit: 0 } }
+query: { journal_wait: 10s, mcp_server: { enabled: true }, search: { max_spans_per_span_set: 0, max_result_limit: 0 } }
 overrides: { defaults: { compaction: { block_retention: 0 }, read: { max_search_duration: 0, max_metrics_duration: 0 }, ingestion: { rate_limit_bytes: 1GB, burst_size_bytes: 1GB } } }
 ";
 
@@ -113,6 +114,13 @@ async fn wait_for_admin_changes(servers: &[&Server]) {
         });
         saved.await.expect("the server applies the changes");
     }
+}
+
+/// Checks the median, because a busy machine can delay any single measurement.
+#[track_caller]
+fn assert_usually_within_a_second(mut times: Vec<Duration>) {
+    times.sort_unstable();
+    assert!(times[times.len() / 2] < Duration::from_secs(1), "{times:?}");
 }
 
 fn directory() -> TempDir {

@@ -59,6 +59,7 @@ async fn overrides_come_over_copies_go_back_and_what_one_side_lacks_is_found() {
     let mut tempo = start(&there, LIVE).await;
     let back = format!(
         "{LIVE}forwarders: {{ tempo: {{ endpoint: '{}' }} }}
+query: {{ journal_wait: 10s }}
 overrides: {{ defaults: {{ forwarders: [tempo], compaction: {{ block_retention: 0 }} }} }}",
         tempo.otlp_grpc()
     );

@@ -411,6 +411,11 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
     assert!(failed > 0);
     finds(&errors, "", failed).await;
     finds(&rest, "", all - failed).await;
+    let emptied = eventually(SOON, || async {
+        ensure!(waiting().await == 0);
+        Ok(())
+    });
+    emptied.await.expect("nothing waits any more");
     assert_eq!(
         first
             .metric("tempo_receiver_accepted_spans")
@@ -418,11 +423,6 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
             .expect("an answer"),
         2 * all
     );
-    let emptied = eventually(SOON, || async {
-        ensure!(waiting().await == 0);
-        Ok(())
-    });
-    emptied.await.expect("nothing waits any more");
     assert!(
         !first.log().contains("forwarding spans failed"),
         "{}",

@@ -117,14 +117,20 @@ async fn an_alert_on_traces_is_told_and_a_series_is_written() {
     .await
     .expect("the series is written");
 
-    let shown = server.client().get("/prometheus/api/v1/rules").await;
-    let shown = shown
-        .and_then(|answer| answer.json())
-        .expect("the rules are shown");
-    let rules = &shown["data"]["groups"][0]["rules"];
-    assert_eq!(
-        (&rules[0]["state"], &rules[0]["health"]),
-        (&"firing".into(), &"ok".into())
-    );
-    assert_eq!(rules[1]["health"], "ok");
+    eventually(Duration::from_secs(30), || async {
+        let shown = server
+            .client()
+            .get("/prometheus/api/v1/rules")
+            .await?
+            .json()?;
+        let rules = &shown["data"]["groups"][0]["rules"];
+        ensure!(rules[0]["state"] == "firing", "{rules}");
+        ensure!(
+            rules[0]["health"] == "ok" && rules[1]["health"] == "ok",
+            "{rules}"
+        );
+        Ok(())
+    })
+    .await
+    .expect("the rules are shown");
 }

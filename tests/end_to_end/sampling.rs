@@ -309,7 +309,9 @@ async fn kept_spans_say_how_many_they_stand_for_and_none_is_lost_on_the_way() {
 async fn dropped_traces_stay_for_a_while() {
     let dir = directory();
     let corpus = shop();
-    let server = start(&dir, QUICK).await;
+    // The first trace must still be waiting when all have been sent.
+    let config = QUICK.replace("decision_wait: 2s", "decision_wait: 8s");
+    let server = start(&dir, &config).await;
     keep_errors_and_half(&server).await;
     let mut sent = BTreeMap::new();
     send(&server, &corpus, 1, &mut sent).await;

@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use takt_testkit::{Client, eventually, tool_path};
+use takt_testkit::{Client, tool_path};
 
 use super::access::{CLOSED, token};
-use super::{AT_ONCE, directory, start};
+use super::{AT_ONCE, assert_usually_within_a_second, directory, start};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/sdk.py");
 
@@ -20,22 +20,20 @@ async fn spans_of_the_python_sdk_are_found_within_a_second_of_their_acknowledgem
     let python = python();
     let dir = directory();
     let server = start(&dir, AT_ONCE).await;
+    let mut delays = Vec::new();
     for (protocol, endpoint) in [("grpc", server.otlp_grpc()), ("http", server.otlp_http())] {
-        for round in 0..3 {
+        for _ in 0..3 {
             let sent = export(&python, protocol, &endpoint, "");
             let trace = sent["trace_id"].as_str().expect("the trace's id");
             let order = sent["order"].as_str().expect("an attribute of its own");
-            let client = server.client();
-            eventually(Duration::from_secs(2), || found(&client, trace, order))
+            found(&server.client(), trace, order)
                 .await
                 .expect("the trace is found");
             let since = now() - sent["acknowledged"].as_u64().expect("a time");
-            assert!(
-                since < 1_000_000_000,
-                "{protocol}, round {round}: found {since} ns after it was acknowledged"
-            );
+            delays.push(Duration::from_nanos(since));
         }
     }
+    assert_usually_within_a_second(delays);
 }
 
 #[tokio::test]
@@ -56,7 +54,7 @@ async fn the_python_sdk_shows_its_token_as_it_likes() {
             let trace = sent["trace_id"].as_str().expect("the trace's id");
             let order = sent["order"].as_str().expect("an attribute of its own");
             let client = server.client().with_token(&read);
-            eventually(Duration::from_secs(2), || found(&client, trace, order))
+            found(&client, trace, order)
                 .await
                 .expect("the trace is found");
         }

@@ -84,12 +84,12 @@ async fn as_a_role_it_counts_what_it_finds_and_stops_with_its_server() {
     let failed = r#"takt_canary_failures_total{kind="unlikely",check="metering"}"#;
     let found = eventually(SOON, || async {
         ensure!(metric(&server, failed).await? > 0);
+        ensure!(server.log().contains("canary check failed"));
         Ok(())
     });
     found.await.expect("a round is over");
     let searched = r#"takt_canary_freshness_seconds_count{kind="late",check="search"}"#;
     assert!(metric(&server, searched).await.unwrap() > 0);
-    assert!(server.log().contains("canary check failed"));
     assert!(server.stop().await.expect("the server stops").success());
 }
 

@@ -5,6 +5,7 @@ use serde_json::json;
 use takt_kit::{Clock as _, SystemClock};
 
 use super::*;
+use crate::cluster::count;
 use crate::complaint;
 
 fn policy(server: &Server, verb: &str, more: &[&str]) -> Value {
@@ -15,8 +16,10 @@ fn policy(server: &Server, verb: &str, more: &[&str]) -> Value {
     serde_json::from_str(&told).expect("JSON")
 }
 
-/// Sends a fifth of the corpus with current times and new trace IDs, and waits until the sampler has decided on them.
+/// Sends a fifth of the corpus with current times and new trace IDs, and waits until queries find them.
 async fn send_now(server: &Server, salt: u64) {
+    wait_for_admin_changes(&[server]).await;
+    let mut expected = kept_and_dropped_spans(server).await.expect("a count");
     let (corpus, mut sender) = (shop(), server.sender().await.expect("OTLP is served"));
     let shift = SystemClock
         .now()
@@ -28,13 +31,20 @@ async fn send_now(server: &Server, salt: u64) {
             .send(corpus.request(index, ReplayOptions { salt, shift }))
             .await
             .expect("a request is taken");
+        expected += corpus.request_span_count(index) as u64;
     }
-    get(server, "/api/sampling/explain/1").await;
     let decided = eventually(SOON, || async {
-        ensure!(metric(server, "takt_sampler_spans_waiting").await? == 0);
+        let found = kept_and_dropped_spans(server).await?;
+        ensure!(found == expected, "{found} of {expected}");
         Ok(())
     });
     decided.await.expect("all is decided");
+}
+
+async fn kept_and_dropped_spans(server: &Server) -> anyhow::Result<u64> {
+    let (kept, _) = count(server, " with (extrapolate=false)").await?;
+    let (dropped, _) = count(server, " with (dropped=true, extrapolate=false)").await?;
+    Ok(kept + dropped)
 }
 
 #[tokio::test]

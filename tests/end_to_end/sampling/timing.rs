@@ -360,8 +360,11 @@ async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash()
     assert_eq!(told["outcome"], "waiting", "{told}");
     let told = ctl_sampling(&server, &["explain", TRACE]);
     assert!(told.contains("waiting for its root"), "{told}");
-    let held = metric(&server, "takt_sampler_traces_held_total").await;
-    assert_eq!(held.expect("a metric"), 1);
+    let held = eventually(SOON, || async {
+        ensure!(metric(&server, "takt_sampler_traces_held_total").await? == 1);
+        Ok(())
+    });
+    held.await.expect("one trace is held");
 
     server.kill().expect("the server runs");
     server.run().await.expect("the server starts again");

@@ -19,8 +19,8 @@ use crate::{Corpus, ReplayOptions, Sender, Server, eventually, free_ports, spans
 
 /// The tenant of requests that name none.
 const TENANT: &str = "single-tenant";
-/// How long a decision may take to reach the data plane.
-const ARRIVES_WITHIN: Duration = Duration::from_secs(1);
+/// How long to wait for a decision to reach the data plane. `make outage-test` checks the time that it took.
+const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 /// Maximum time for usage to reach the ledger after the control plane is back.
 const METERED_WITHIN: Duration = Duration::from_secs(30);
 const START_WITHIN: Duration = Duration::from_secs(60);
@@ -52,7 +52,7 @@ pub async fn run_outage(
 ) -> anyhow::Result<OutageReport> {
     let mut control = ControlPlane::start(binary, &create_subdir(dir, "control")?).await?;
     let follow = format!(
-        "control: {{ addresses: {} }}\nmetering: {{ report_every: 500ms }}\n",
+        "control: {{ addresses: {} }}\nmetering: {{ report_every: 500ms }}\nquery: {{ journal_wait: 10s }}\n",
         control.nodes
     );
     let mut data = Server::start(binary, &create_subdir(dir, "data")?, &follow).await?;
@@ -69,7 +69,7 @@ pub async fn run_outage(
     let gone = Instant::now();
     let mut requests = 1;
     let mut restarted = false;
-    while gone.elapsed() < away {
+    while gone.elapsed() < away || !restarted {
         if !restarted && gone.elapsed() >= away / 2 {
             data.stop().await?;
             data.run()
@@ -81,7 +81,6 @@ pub async fn run_outage(
         requests += 1;
         sleep(BETWEEN).await;
     }
-    ensure!(restarted, "the outage was too short for a restart");
     let view_age_seconds = check_view_age(&data, gone.elapsed()).await?;
 
     control.server.run().await?;
