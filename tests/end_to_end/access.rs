@@ -324,7 +324,7 @@ async fn a_token_that_is_revoked_while_spans_arrive_brings_none() {
         );
         slow.write_all(head.as_bytes()).await.expect("it reads");
         // Gives the receiver time to authenticate the request while the token is still valid.
-        sleep(Duration::from_millis(500)).await;
+        sleep(Duration::from_millis(1500)).await;
         if revokes {
             ctl(&server, &["token", "revoke", name, "--reason", "it leaked"]);
             let gone = eventually(SOON, || async {

@@ -112,10 +112,11 @@ async fn a_message_is_a_warning_if_no_span_was_rejected() {
 async fn an_endpoint_that_is_not_there_is_tried_for_a_while() {
     for url in ["http://127.0.0.1:1", "grpc://127.0.0.1:1"] {
         let mut asked = replay_of(&["otlp.json"], url);
-        asked.destination.retry_for = Duration::from_millis(250);
+        asked.destination.retry_for = Duration::from_secs(2);
         let summary = replay(asked, |_| {}).await.unwrap();
         assert_eq!((summary.unsent, summary.rejected), (2, 0), "{url}");
-        assert!(summary.seconds >= 0.25, "{summary}");
+        assert!(summary.retried >= 1, "{url}");
+        assert!(summary.seconds >= 2.0, "{summary}");
         let error = summary.ensure_all_delivered().unwrap_err().to_string();
         assert_eq!(error, "2 of 2 spans could not be delivered");
     }

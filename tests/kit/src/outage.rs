@@ -24,6 +24,8 @@ const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 /// Maximum time for usage to reach the ledger after the control plane is back.
 const METERED_WITHIN: Duration = Duration::from_secs(30);
 const START_WITHIN: Duration = Duration::from_secs(60);
+/// A slow machine extends the outage until this many requests have been sent and found.
+const MIN_REQUESTS: usize = 3;
 const BETWEEN: Duration = Duration::from_millis(500);
 
 /// The measurements of an outage test.
@@ -35,7 +37,7 @@ pub struct OutageReport {
     pub requests: usize,
     /// Total size of the acknowledged requests, which equals the usage in the ledger at the end.
     pub received_bytes: u64,
-    /// From the first decision after the control plane came back to the data plane acting on it.
+    /// The longest time from a decision to the data plane acting on it, before or after the outage.
     pub arrived_within: Duration,
 }
 
@@ -59,9 +61,9 @@ pub async fn run_outage(
     control.change_tenant(TenantChange::Create).await?;
     control.change_tenant(TenantChange::Suspend).await?;
     let mut bytes = 0;
-    wait_for_acceptance(&data, corpus, false, &mut bytes).await?;
+    let suspended = wait_for_acceptance(&data, corpus, false, &mut bytes).await?;
     control.change_tenant(TenantChange::Resume).await?;
-    wait_for_acceptance(&data, corpus, true, &mut bytes).await?;
+    let resumed = wait_for_acceptance(&data, corpus, true, &mut bytes).await?;
     let ready = data.client().get("/ready").await?.text();
     ensure!(ready.contains("control plane connected"), "{ready}");
 
@@ -69,7 +71,7 @@ pub async fn run_outage(
     let gone = Instant::now();
     let mut requests = 1;
     let mut restarted = false;
-    while gone.elapsed() < away || !restarted {
+    while gone.elapsed() < away || !restarted || requests <= MIN_REQUESTS {
         if !restarted && gone.elapsed() >= away / 2 {
             data.stop().await?;
             data.run()
@@ -91,7 +93,7 @@ pub async fn run_outage(
     })
     .await?;
     control.change_tenant(TenantChange::Suspend).await?;
-    let arrived_within = wait_for_acceptance(&data, corpus, false, &mut bytes).await?;
+    let suspended_again = wait_for_acceptance(&data, corpus, false, &mut bytes).await?;
     eventually(METERED_WITHIN, || async {
         let metered = control.received_bytes().await?;
         ensure!(
@@ -105,7 +107,7 @@ pub async fn run_outage(
         view_age_seconds,
         requests,
         received_bytes: bytes,
-        arrived_within,
+        arrived_within: suspended.max(resumed).max(suspended_again),
     })
 }
 

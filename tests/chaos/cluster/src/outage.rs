@@ -26,7 +26,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let outage = takt_testkit::run_outage(&arguments.takt, dir.path(), &corpus, away).await?;
     println!(
-        "control plane gone for {away:?} and the data plane restarted: {} requests taken and found, view {:.1} s old in the end, the next decision arrived within {:?}",
+        "control plane gone for {away:?} and the data plane restarted: {} requests taken and found, view {:.1} s old in the end, every decision arrived within {:?}",
         outage.requests, outage.view_age_seconds, outage.arrived_within
     );
     ensure!(

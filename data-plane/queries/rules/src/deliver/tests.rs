@@ -235,12 +235,13 @@ async fn a_refusal_is_final_and_the_next_parcel_goes_on() {
 
 #[tokio::test]
 async fn after_the_deadline_it_is_given_up() {
-    let world = World::new(&[(500, None); 9], Duration::from_millis(350)).await;
+    let world = World::new(&[(500, None); 99], Duration::from_secs(2)).await;
     world.queue.try_push(&tenant(), points(1)).unwrap();
     world.queue.try_push(&tenant(), points(1)).unwrap();
     wait_for_count(&world.metrics.lost, 2).await;
-    let (_, delivered, lost, _) = world.end().await;
+    let (requests, delivered, lost, _) = world.end().await;
     assert_eq!((delivered, lost), (0, 2));
+    assert!(requests >= 4, "the batches are retried: {requests}");
 }
 
 #[tokio::test]
