@@ -1,4 +1,5 @@
-//! Basic types that both planes share: IDs, units, tenant limits, alerting rules, time ranges and RE2 expressions.
+//! Basic types that both planes share: IDs, units, secrets, tenant limits, alerting rules, time ranges and RE2
+//! expressions.
 //!
 //! Almost every crate uses this one. It does no I/O, reads no clock and depends on no other Takt crate. Start with
 //! [`TenantId`], which is validated on construction, and [`Limits`].
@@ -10,6 +11,7 @@ mod limits;
 mod named;
 pub mod re2;
 pub mod rules;
+mod secret;
 mod spans;
 mod time;
 mod units;
@@ -24,6 +26,7 @@ pub use limits::{
     is_user_configurable, is_valid_cell_name, sanitise_label_name, suggest_similar_names,
 };
 pub use rules::RuleGroups;
+pub use secret::{MASK, Secret, SecretUrl};
 pub use spans::{KINDS, STATUSES};
 pub use time::{TimeRange, UnixNano};
 pub use units::{
