@@ -24,8 +24,8 @@ use crate::codec;
 use crate::digest::StateDigestTracker;
 use crate::snapshot_schedule::SnapshotSchedule;
 use crate::store::{
-    APPLIED, LogStore, QueuedHistoryBatch, Snapshot, StoredSnapshot, corruption_error, put_value,
-    set_current_snapshot, subjects,
+    APPLIED, LogStore, QueuedHistoryBatch, Snapshot, StoredSnapshot, corruption_error,
+    has_newer_snapshot, put_value, set_current_snapshot, subjects,
 };
 use crate::types::{AppliedRaftPosition, RaftLogId, RaftMembership, SnapshotMeta, TypeConfig};
 
@@ -228,6 +228,10 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuildTask {
 
     /// Writes a snapshot, then deletes the expired part of the history. Batches may be deleted only after a snapshot
     /// contains their changes.
+    ///
+    /// The leader may have sent a newer snapshot meanwhile. That one stays current, because this
+    /// node has neither the entries nor the events that lie between the two. openraft likewise
+    /// ignores the older snapshot that this function then returns.
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let (store, state, applied) = (
             self.store.clone(),
@@ -236,15 +240,22 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuildTask {
         );
         let sealing = move || store.write_snapshot(&state, &applied);
         let snapshot = self.store.disk().run_blocking(sealing).await?;
-        self.bytes.store(snapshot.bytes, Ordering::Relaxed);
         let sealed = snapshot.clone();
         let (state, keep) = (Arc::clone(&self.state), self.retention.clone());
-        self.store
+        let is_current = self
+            .store
             .write(Durability::Immediate, move |txn| {
+                if has_newer_snapshot(txn, &sealed)? {
+                    return Ok(false);
+                }
                 set_current_snapshot(txn, &sealed)?;
-                checkpoints::checkpoint_and_trim_history(txn, &state, &sealed, &keep)
+                checkpoints::checkpoint_and_trim_history(txn, &state, &sealed, &keep)?;
+                Ok(true)
             })
             .await?;
+        if is_current {
+            self.bytes.store(snapshot.bytes, Ordering::Relaxed);
+        }
         let store = self.store.clone();
         self.store
             .disk()

@@ -22,7 +22,9 @@ use takt_wire::takt::control::log::v1 as stored;
 pub use disk::{Disk, DiskSimulator};
 #[cfg(test)]
 pub(crate) use snapshots::CHUNK_BYTES;
-pub(crate) use snapshots::{SnapshotWriter, StoredSnapshot, set_current_snapshot, snapshot_reader};
+pub(crate) use snapshots::{
+    SnapshotWriter, StoredSnapshot, has_newer_snapshot, set_current_snapshot, snapshot_reader,
+};
 pub(crate) use write_queue::QueuedHistoryBatch;
 
 use crate::codec;

@@ -325,6 +325,21 @@ fn next_occupied_slot(
     Ok(first.map(|(key, _)| key.value().0))
 }
 
+/// Returns whether the current snapshot covers more of the Raft log than `snapshot`.
+pub(crate) fn has_newer_snapshot(
+    txn: &WriteTransaction,
+    snapshot: &StoredSnapshot,
+) -> Result<bool, redb::Error> {
+    let values = txn.open_table(VALUES)?;
+    let Some(reference) = values.get(CURRENT_SNAPSHOT)? else {
+        return Ok(false);
+    };
+    let current = stored::SealedSnapshot::decode(reference.value()).map_err(corruption_error)?;
+    let applied = current.applied.unwrap_or_default();
+    let applied = codec::applied_position_from_stored(applied).map_err(corruption_error)?;
+    Ok(applied.last > snapshot.applied.last)
+}
+
 /// Records `snapshot` as the current snapshot.
 pub(crate) fn set_current_snapshot(
     txn: &WriteTransaction,
