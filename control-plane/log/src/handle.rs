@@ -27,6 +27,7 @@ use crate::metrics::Metrics;
 use crate::proposer::{CommandResult, Proposal, ProposeError, QueuedProposal};
 use crate::read::LinearizableReader;
 use crate::store::LogStore;
+use crate::types::RaftMembership;
 
 pub use history::{AuditError, AuditPage, HistoryPage};
 
@@ -112,7 +113,7 @@ impl LogHandle {
     ) -> BoxFuture<'_, Result<CommandResult, ProposeError>> {
         async move {
             let id = proposal.id;
-            let answer = self.submit_proposal(proposal).await?;
+            let answer = self.submit_proposal(proposal, None).await?;
             Ok(self.restore_retried_result(id, answer).await)
         }
         .boxed()
@@ -147,12 +148,22 @@ impl LogHandle {
         command_result
     }
 
-    async fn submit_proposal(&self, proposal: Proposal) -> Result<CommandResult, ProposeError> {
+    /// Queues a command for the proposer, and waits for its result. See [`QueuedProposal`].
+    pub(crate) async fn submit_proposal(
+        &self,
+        proposal: Proposal,
+        required_membership: Option<Arc<RaftMembership>>,
+    ) -> Result<CommandResult, ProposeError> {
         if self.members.identity.admission().is_none() {
             return Err(ProposeError::NoCluster);
         }
         let (reply, answer) = oneshot::channel();
-        match self.jobs.try_send(QueuedProposal { proposal, reply }) {
+        let job = QueuedProposal {
+            proposal,
+            required_membership,
+            reply,
+        };
+        match self.jobs.try_send(job) {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => return Err(ProposeError::Busy),
             Err(TrySendError::Closed(_)) => return Err(ProposeError::Stopped),

@@ -1,8 +1,9 @@
 //! Background tasks that maintain the cluster and monitor Raft. The leader keeps three facts in the log up to date: the
-//! cluster ID, the leader's address, and the newest version of the event format that all voters support.
+//! cluster ID, the leader's address, and the newest version of the event format that all members support.
 
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -15,9 +16,10 @@ use takt_kit::Tasks;
 use uuid::Uuid;
 
 use crate::handle::{Leader, LogHandle};
-use crate::members::{MembershipManager, RaftRole};
+use crate::members::MembershipManager;
 use crate::metrics::{Metrics, PeerLabel};
 use crate::proposer::Proposal;
+use crate::types::RaftMembership;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const ACTOR: &str = "control-plane";
@@ -39,13 +41,10 @@ pub(crate) async fn run_leader_housekeeping(
         if let Err(error) = members.update_own_address().await {
             tracing::debug!(%error, "cannot record this node's address in the control log yet");
         }
-        let commands = [
-            record_cluster_id_command(members),
-            raise_format_level_command(members).await,
-        ];
-        for (cluster, command) in commands.into_iter().flatten() {
-            propose_cluster_command(&handle, cluster, command).await;
+        if let Some((cluster, command)) = record_cluster_id_command(members) {
+            propose_cluster_command(&handle, cluster, command, None).await;
         }
+        raise_format_level(&handle).await;
     }
 }
 
@@ -119,7 +118,7 @@ impl LogHandle {
             let is_needed =
                 self.local_state().cluster.id.is_none() && self.leader() == Leader::Here;
             if let Some(id) = self.members.identity.cluster().filter(|_| is_needed) {
-                propose_cluster_command(self, id, Command::Bootstrap { id }).await;
+                propose_cluster_command(self, id, Command::Bootstrap { id }, None).await;
             }
         }
         .boxed()
@@ -134,27 +133,41 @@ fn record_cluster_id_command(members: &MembershipManager) -> Option<(ClusterId, 
     (!known && !members.other_members().is_empty()).then_some((id, Command::Bootstrap { id }))
 }
 
-/// Returns the command that moves the cluster to a newer version of the event format. Returns `None` unless every
-/// voter responds and supports a newer version than the current one.
-async fn raise_format_level_command(members: &MembershipManager) -> Option<(ClusterId, Command)> {
-    let id = members.identity.cluster()?;
+/// Moves the cluster to the newest version of the event format that every member supports. Does
+/// nothing unless all members respond.
+///
+/// Learners count too: they may be about to become voters, and a node stops at a level that it does
+/// not support. The proposer rejects the command if the members are no longer those that responded.
+async fn raise_format_level(handle: &LogHandle) {
+    let members = &handle.members;
     let committed = members.published.state.load().cluster.level;
+    let Some(id) = members.identity.cluster() else {
+        return;
+    };
     if members.level <= committed {
-        return None;
+        return;
     }
+
+    let surveyed = members.membership();
     let cluster = members.describe_cluster().await;
-    let voters = cluster
+    let announced: Option<Vec<u32>> = cluster
         .members
         .iter()
-        .filter(|member| member.role != RaftRole::Learner);
-    let announced: Option<Vec<u32>> = voters
-        .map(|voter| voter.description.as_ref().map(|status| status.level))
+        .map(|member| member.description.as_ref().map(|status| status.level))
         .collect();
-    let level = announced?.into_iter().min()?;
-    (level > committed).then_some((id, Command::RaiseLevel { level }))
+    let supported = announced.and_then(|levels| levels.into_iter().min());
+    if let Some(level) = supported.filter(|level| *level > committed) {
+        let command = Command::RaiseLevel { level };
+        propose_cluster_command(handle, id, command, Some(surveyed)).await;
+    }
 }
 
-async fn propose_cluster_command(handle: &LogHandle, cluster: ClusterId, command: Command) {
+async fn propose_cluster_command(
+    handle: &LogHandle,
+    cluster: ClusterId,
+    command: Command,
+    required_membership: Option<Arc<RaftMembership>>,
+) {
     let name = match &command {
         Command::Bootstrap { .. } => "found".to_owned(),
         Command::RaiseLevel { level } => format!("level {level}"),
@@ -167,7 +180,7 @@ async fn propose_cluster_command(handle: &LogHandle, cluster: ClusterId, command
         command: command.into(),
         dry_run: false,
     };
-    match handle.propose(proposal).await {
+    match handle.submit_proposal(proposal, required_membership).await {
         Ok(answer) => tracing::info!(revision = answer.revision.0, what = %name, "recorded"),
         Err(error) => {
             tracing::warn!(%error, what = %name, "cannot record a cluster event in the control log yet")

@@ -164,6 +164,8 @@ pub(crate) struct MembershipManager {
     pub(crate) timeout: Duration,
     /// Whether nodes are promoted only explicitly, and may rejoin after removal. See [`crate::Settings::elastic`].
     pub(crate) elastic: bool,
+    /// Held during a membership change, and while the proposer writes a command that depends on the
+    /// membership.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     /// When a leader last sent entries or a heartbeat.
     pub(crate) last_leader_contact: Arc<parking_lot::Mutex<Option<tokio::time::Instant>>>,

@@ -233,6 +233,7 @@ pub async fn open(
     let proposer = Proposer {
         node: settings.node,
         raft: raft.clone(),
+        changing_membership: Arc::clone(&members.changing),
         published: Arc::clone(&published),
         store: store.clone(),
         clock: deps.clock,

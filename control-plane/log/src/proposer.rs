@@ -19,7 +19,7 @@ use takt_domain::{
 };
 use takt_kit::{Backoff, Clock, Tasks};
 use takt_model::{NodeId, Revision, UnixNano};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::codec::required_format_level;
@@ -27,7 +27,7 @@ use crate::disk_reserve::DiskSpaceStatus;
 use crate::machine::{Raft, SharedAppliedState};
 use crate::metrics::{Metrics, OutcomeLabel};
 use crate::store::LogStore;
-use crate::types::TypeConfig;
+use crate::types::{RaftMembership, TypeConfig};
 
 /// Maximum number of commands in one round, a group of commands that is proposed to Raft together.
 const ROUND_MAX: usize = 1024;
@@ -86,10 +86,10 @@ pub enum ProposeError {
          existing members in `control.join`"
     )]
     NoCluster,
-    /// A retry can succeed once every voter has been upgraded.
+    /// A retry can succeed once every member has been upgraded.
     #[error(
-        "this change needs event format level {needed}, but at least one voter supports only level \
-         {committed}; upgrade all voters first"
+        "this change needs event format level {needed}, but the cluster still uses level \
+         {committed}; upgrade all members of the control plane, and remove those that are gone"
     )]
     Level { needed: u32, committed: u32 },
     #[error(
@@ -104,6 +104,9 @@ pub enum ProposeError {
 #[derive(Debug)]
 pub(crate) struct QueuedProposal {
     pub(crate) proposal: Proposal,
+    /// If set, the command is written only under this membership, and otherwise fails with
+    /// [`ProposeError::Conflict`].
+    pub(crate) required_membership: Option<Arc<RaftMembership>>,
     pub(crate) reply: oneshot::Sender<Result<CommandResult, ProposeError>>,
 }
 
@@ -111,11 +114,19 @@ pub(crate) struct QueuedProposal {
 pub(crate) struct Proposer {
     pub(crate) node: NodeId,
     pub(crate) raft: Raft,
+    /// The lock that this node holds while it changes the membership.
+    pub(crate) changing_membership: Arc<Mutex<()>>,
     pub(crate) published: Arc<SharedAppliedState>,
     pub(crate) store: LogStore,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) timeout: Duration,
     pub(crate) metrics: Metrics,
+}
+
+/// The newest membership in the Raft log. This node cannot change it while this value exists.
+struct LockedMembership<'a> {
+    current: Arc<RaftMembership>,
+    _guard: MutexGuard<'a, ()>,
 }
 
 /// The result of evaluating one command against the state: events to propose to Raft, or an immediate response.
@@ -229,7 +240,9 @@ impl Proposer {
         &self,
         jobs: &[QueuedProposal],
     ) -> Result<Vec<Result<UnsentCommandResult, ProposeError>>, RaftAttemptError> {
-        let (decisions, batches, expected) = self.evaluate_proposals(jobs);
+        let locked = self.lock_membership_if_required(jobs).await?;
+        let membership = locked.as_ref().map(|locked| &locked.current);
+        let (decisions, batches, expected) = self.evaluate_proposals(jobs, membership);
         let mut applied = self.replicate(batches).await?.into_iter();
         let mut results = Vec::with_capacity(jobs.len());
         let mut from_state = false;
@@ -263,19 +276,50 @@ impl Proposer {
         Ok(results)
     }
 
+    /// Locks the membership if one of `jobs` depends on it. Returns `None` if none does, or if a
+    /// membership change is in progress, for which the other commands must not wait.
+    ///
+    /// Every attempt calls this, because another leader may have changed the membership since the
+    /// last one. It reads Raft's own state, because the metrics lag behind the log.
+    async fn lock_membership_if_required(
+        &self,
+        jobs: &[QueuedProposal],
+    ) -> Result<Option<LockedMembership<'_>>, RaftAttemptError> {
+        if jobs.iter().all(|job| job.required_membership.is_none()) {
+            return Ok(None);
+        }
+        let Ok(guard) = self.changing_membership.try_lock() else {
+            return Ok(None);
+        };
+        let current = self
+            .raft
+            .with_raft_state(|state| Arc::clone(state.membership_state.effective()))
+            .await
+            .map_err(RaftAttemptError::Fatal)?;
+        Ok(Some(LockedMembership {
+            current,
+            _guard: guard,
+        }))
+    }
+
     /// Evaluates each command against the state that the earlier ones will produce. Returns each command's evaluation,
     /// the batches of events to replicate, and the revision that the state will have after them.
     fn evaluate_proposals(
         &self,
         jobs: &[QueuedProposal],
+        membership: Option<&Arc<RaftMembership>>,
     ) -> (Vec<CommandEvaluation>, Vec<EventBatch>, Revision) {
         let (at, space) = (self.clock.now(), self.store.disk_space());
         let mut state = State::clone(&self.published.state.load());
         let mut batches = Vec::new();
         let decisions = jobs
             .iter()
-            .map(|QueuedProposal { proposal, .. }| {
-                evaluate_proposal(&mut state, &mut batches, proposal, at, space)
+            .map(|job| {
+                let required = job.required_membership.as_ref();
+                if required.is_some() && required != membership {
+                    return CommandEvaluation::Immediate(Err(ProposeError::Conflict));
+                }
+                evaluate_proposal(&mut state, &mut batches, &job.proposal, at, space)
             })
             .collect();
         (decisions, batches, state.revision)

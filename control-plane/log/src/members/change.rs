@@ -30,6 +30,8 @@ impl MembershipManager {
             source,
         })?;
         let node = described.node;
+        // Check this first, so that a rejected node causes no removal.
+        self.check_format_level(node, described.level)?;
         if described.cluster.is_none() && self.address_of(node).is_some() {
             self.remove_from_membership(node).await?;
         }
@@ -60,12 +62,13 @@ impl MembershipManager {
         Ok(RaftRole::Learner)
     }
 
-    /// Waits for a learner to catch up, then promotes it to voter.
+    /// Waits for a learner to catch up, then promotes it to voter if it supports the cluster's
+    /// event format level. It may have restarted with an older version since it was added.
     pub(crate) async fn promote(&self, node: NodeId) -> Result<(), MembershipChangeError> {
         self.ensure_leader().await?;
-        if self.address_of(node).is_none() {
+        let Some(address) = self.address_of(node) else {
             return Err(MembershipChangeError::Unknown(node));
-        }
+        };
         let deadline = Instant::now() + self.timeout;
         loop {
             match self.replication_lag(node) {
@@ -78,6 +81,10 @@ impl MembershipManager {
                     return Err(MembershipChangeError::Behind { node, entries });
                 }
             }
+        }
+        if !self.voters().contains(&node) {
+            let learner = self.fetch_member_status(node, &address).await?;
+            self.check_format_level(node, learner.level)?;
         }
         self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([node.0])))
             .await
@@ -166,11 +173,7 @@ impl MembershipManager {
         match self.address_of(node) {
             Some(known) if known == address => {}
             Some(_) => self.set_address(node, address).await?,
-            None => {
-                let learner = BTreeMap::from([(node.0, BasicNode::new(address))]);
-                self.change_membership(ChangeMembers::AddNodes(learner))
-                    .await?;
-            }
+            None => self.add_to_membership(address, described).await?,
         }
         let applied = self.own_member_status().applied;
         let admitted = self
@@ -182,6 +185,29 @@ impl MembershipManager {
             address: address.to_owned(),
             source,
         })
+    }
+
+    /// Commits a membership with a new learner. Removes the learner again if the event format level
+    /// has risen above its own meanwhile.
+    ///
+    /// An earlier check cannot see a new level that is in the log but not committed yet. This check
+    /// is final: every entry before the new membership is applied, and the level rises after it
+    /// only if the learner supports that.
+    async fn add_to_membership(
+        &self,
+        address: &str,
+        described: &MemberStatus,
+    ) -> Result<(), MembershipChangeError> {
+        let node = described.node;
+        let learner = BTreeMap::from([(node.0, BasicNode::new(address))]);
+        self.change_membership(ChangeMembers::AddNodes(learner))
+            .await?;
+
+        let supported = self.check_format_level(node, described.level);
+        if supported.is_err() {
+            self.remove_from_membership(node).await?;
+        }
+        supported
     }
 
     /// Returns whether Raft is in joint consensus, between the two log entries of a voter change.

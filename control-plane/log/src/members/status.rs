@@ -1,6 +1,7 @@
 //! Read-only queries about the membership, as this node sees it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use futures::future::join_all;
 use openraft::Instant as _;
@@ -9,6 +10,7 @@ use takt_model::{NodeId, Term};
 
 use super::{ClusterStatus, DESCRIBE_TIMEOUT, Member, MembershipManager, RaftRole};
 use crate::calls::MemberStatus;
+use crate::types::RaftMembership;
 
 /// Number of election timeouts after which this node considers its contact with the cluster lost. By then, the other
 /// nodes may have committed changes without this node.
@@ -79,6 +81,13 @@ impl MembershipManager {
             revision: self.published.state.load().revision,
             applied: raft.last_applied.map_or(0, |id| id.index),
         }
+    }
+
+    /// Returns the newest membership in this node's log, which may not be committed yet.
+    pub(crate) fn membership(&self) -> Arc<RaftMembership> {
+        let metrics = self.raft.metrics();
+        let raft = metrics.borrow_watched();
+        Arc::clone(&raft.membership_config)
     }
 
     /// Returns the address that the membership records for a node.

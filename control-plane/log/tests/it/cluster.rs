@@ -8,6 +8,7 @@ mod admission;
 mod divergence;
 mod failover;
 mod full;
+mod levels;
 mod newer;
 mod nodes;
 mod past;
@@ -209,21 +210,20 @@ async fn the_level_rises_when_every_voter_understands_it_and_keeps_older_nodes_o
         level: Some(9),
         ..Place::new(node)
     };
-    // The older node creates the cluster. Otherwise the others could raise the level before it is a voter.
-    let mut nodes = cluster_of([Place::new(1), newer(2), newer(3)]).await;
+    let mut nodes = cluster_of([newer(1), newer(2), Place::new(3)]).await;
     write(&nodes, 1).await;
-    let founder = nodes.remove(0);
+    let third = nodes.pop().unwrap();
     let level = |at: usize| nodes[at].log.local_state().cluster.level;
     eventually("level 8", || async { level(0) == 8 && level(1) == 8 }).await;
 
-    let mut place = founder.stop().await;
+    let mut place = third.stop().await;
     place.level = Some(9);
-    let founder = place.start(&[]).await;
+    let third = place.start(&[]).await;
     eventually("level 9", || async { level(0) == 9 && level(1) == 9 }).await;
-    founder.log.read_state().await.unwrap();
-    assert_eq!(founder.log.local_state().cluster.level, 9);
+    third.log.read_state().await.unwrap();
+    assert_eq!(third.log.local_state().cluster.level, 9);
 
-    let mut place = founder.stop().await;
+    let mut place = third.stop().await;
     place.level = Some(8);
     match place.try_start(&[]).await {
         Err(OpenError::Level {

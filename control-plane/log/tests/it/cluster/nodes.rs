@@ -62,6 +62,7 @@ pub(crate) struct Node {
     pub(crate) place: Place,
     tasks: Tasks,
     join_requests: Arc<AtomicUsize>,
+    status_requests: Arc<AtomicUsize>,
 }
 
 impl Place {
@@ -136,15 +137,21 @@ impl Place {
             server = server.tls_config(tls).unwrap();
         }
         let join_requests = Arc::new(AtomicUsize::new(0));
-        let counter = Arc::clone(&join_requests);
-        let count_joins = move |request: Request<Body>| {
-            if request.uri().path().ends_with("/Join") {
-                counter.fetch_add(1, Ordering::SeqCst);
+        let status_requests = Arc::new(AtomicUsize::new(0));
+        let counters = [
+            ("/Join", Arc::clone(&join_requests)),
+            ("/Describe", Arc::clone(&status_requests)),
+        ];
+        let count_requests = move |request: Request<Body>| {
+            for (method, counter) in &counters {
+                if request.uri().path().ends_with(*method) {
+                    counter.fetch_add(1, Ordering::SeqCst);
+                }
             }
             request
         };
         let server = server
-            .layer(MapRequestLayer::new(count_joins))
+            .layer(MapRequestLayer::new(count_requests))
             .add_service(log.peer_server());
         let serving = match self.transport {
             Transport::InMemory => server.serve_with_incoming(self.host.listen()).boxed(),
@@ -161,6 +168,7 @@ impl Place {
             place: self,
             tasks,
             join_requests,
+            status_requests,
         })
     }
 }
@@ -173,6 +181,11 @@ impl Node {
     /// Returns the number of requests to join that this node has received.
     pub(crate) fn join_requests(&self) -> usize {
         self.join_requests.load(Ordering::SeqCst)
+    }
+
+    /// Returns how often other nodes have requested this node's status.
+    pub(crate) fn status_requests(&self) -> usize {
+        self.status_requests.load(Ordering::SeqCst)
     }
 
     /// Returns a client with which a test acts as another node.

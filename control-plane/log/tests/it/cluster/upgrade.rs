@@ -37,13 +37,15 @@ async fn a_build_with_a_new_level_comes_and_goes_while_commands_flow() {
     for node in 1..=3 {
         cluster.restart(node, NEW).await;
     }
+    // The learner still runs the old build, so the level rises only after it is upgraded too.
+    assert!(cluster.levels().iter().all(|level| *level == OLD));
+    assert!(!listener.is_stopped());
+    let mut place = listener.stop().await;
+    place.level = Some(NEW);
+    cluster.nodes.push(place.start(&[]).await);
+    cluster.serve();
     let raised = || async { cluster.levels().iter().all(|level| *level == NEW) };
     eventually("the new level", raised).await;
-    // The level is raised without waiting for the learner, which must stop instead of skipping unknown events.
-    eventually("the end of the old build", || async {
-        listener.is_stopped()
-    })
-    .await;
     cluster.commands(20).await;
 
     let mut place = cluster.nodes.remove(0).stop().await;
