@@ -15,6 +15,7 @@ use takt_kit::Clock;
 use takt_peers::Peers;
 use takt_placement::Placement;
 use takt_query::PARTIAL_HEADER;
+use takt_query_api::Params;
 
 use super::{SpanStorage, peer_http};
 
@@ -84,9 +85,9 @@ async fn merge_cluster_usage(
     request: Request,
     next: Next,
 ) -> Response {
+    let query = request.uri().query().unwrap_or_default();
     let is_wanted = request.uri().path() == "/usage_metrics"
-        && (request.uri().query())
-            .is_some_and(|query| query.split('&').any(|pair| pair == "scope=cluster"));
+        && Params::parse(query).get("scope") == Some("cluster");
     if !is_wanted {
         return next.run(request).await;
     }

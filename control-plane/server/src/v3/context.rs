@@ -1,7 +1,7 @@
 //! The context of one HTTP request: parses its parts, and makes the resulting gRPC calls.
 
 use axum::body::Body;
-use axum::extract::RawPathParams;
+use axum::extract::{Query, RawPathParams};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Version};
@@ -134,7 +134,7 @@ impl<'a> HttpRequestContext<'a> {
     where
         Page: Future<Output = Result<(Vec<T>, String)>>,
     {
-        let (size, mut token) = page_parameters(self.head.uri.query().unwrap_or_default())?;
+        let (size, mut token) = page_parameters(&self.head.uri)?;
         let mut items = Vec::new();
         loop {
             let (rows, next) = page(size.unwrap_or(0), token).await?;
@@ -189,20 +189,21 @@ impl<'a> HttpRequestContext<'a> {
     }
 }
 
-/// Parses `page_size` and `page_token` from a query string.
-fn page_parameters(query: &str) -> Result<(Option<u32>, String)> {
+/// Parses `page_size` and `page_token` from the query string, which is URL-encoded.
+fn page_parameters(uri: &http::Uri) -> Result<(Option<u32>, String)> {
+    let Query(parameters) = Query::<Vec<(String, String)>>::try_from_uri(uri)
+        .map_err(|error| invalid_argument("QUERY_INVALID", error.body_text()))?;
     let (mut size, mut token) = (None, String::new());
-    for pair in query.split('&') {
-        match pair.split_once('=') {
-            Some(("page_size", text)) => {
-                let read = text.parse().ok().filter(|size| *size > 0);
+    for (name, value) in parameters {
+        match name.as_str() {
+            "page_size" => {
+                let read = value.parse().ok().filter(|size| *size > 0);
                 size = Some(read.ok_or_else(|| {
                     invalid_argument("QUERY_INVALID", "`page_size` must be a positive integer")
                 })?);
             }
-            // Page tokens are resource names, which need no percent-decoding.
-            Some(("page_token", text)) => text.clone_into(&mut token),
-            Some(_) | None => {}
+            "page_token" => token = value,
+            _ => {}
         }
     }
     Ok((size, token))

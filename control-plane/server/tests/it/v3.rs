@@ -280,6 +280,16 @@ async fn long_lists_come_in_pages() {
         names(&all.json)
     );
     assert!(all.json["next_page_token"].is_null());
+
+    // A client may percent-encode any character of a parameter or of a name in the path.
+    let escapes: Vec<String> = token.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let encoded = escapes.concat();
+    let page = format!("accesspolicies?page%5Fsize=%32&page_token={encoded}");
+    let page = node.get(&page).await.expect(200);
+    assert_eq!(names(&page.json), names(&rest.json));
+    let tenant = node.get("tenants/%6Dine").await.expect(200);
+    assert_eq!(tenant.json["name"], json!("mine"));
+
     for odd in ["0", "-1", "many"] {
         let odd = node.get(&format!("tokens?page_size={odd}")).await;
         odd.refused(400, "QUERY_INVALID");
