@@ -6,7 +6,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 PROTO = ROOT / "api/proto/takt/reasons/v1/reasons.proto"
-SOURCES = ["control-plane/*/src/**/*.rs", "api/oidc/src/*.rs", "api/policy/src/token.rs"]
+SOURCES = ["control-plane/*/src/**/*.rs", "api/kit/src/panics.rs", "api/oidc/src/*.rs", "api/policy/src/token.rs"]
 # Names of invariants and of lint findings, the HTTP API, and tests.
 ELSEWHERE = re.compile(r"/(invariants|lint|v3|tests)(/|\.rs)")
 NO_REASONS = {"CARGO_PKG_VERSION", "DRY_RUN"}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use axum::middleware::from_fn;
 use futures::{FutureExt as _, StreamExt as _};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -19,6 +20,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use super::members::certificate_identity;
+use super::panics::respond_to_panic;
 use super::reload::FileReloader;
 use super::tls::read_file;
 use crate::config::NodePortConfig;
@@ -155,7 +157,8 @@ pub(super) fn serve(listener: TcpListener, routes: Routes, tls: Option<&NodeTls>
         .max_frame_size(FRAME_BYTES)
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
         .initial_stream_window_size(WINDOW_BYTES);
-    let router = server.add_routes(routes);
+    let routes = routes.into_axum_router().layer(from_fn(respond_to_panic));
+    let router = server.add_routes(Routes::from(routes));
     // tonic's own `tcp_nodelay` setting applies only to listeners that it binds itself.
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     let incoming = incoming.filter_map(pause_on_error);

@@ -14,6 +14,7 @@ pub mod file;
 mod hedge;
 pub mod ids;
 mod metrics;
+mod panics;
 pub mod problems;
 pub mod rate;
 #[cfg(debug_assertions)]
@@ -30,6 +31,7 @@ pub use code::{ApiError, ErrorCode, retry_after, root_cause};
 pub use erased::TypeErasedArc;
 pub use fair_budget::{CredentialKey, FairBudget, FairReservation};
 pub use hedge::Hedger;
+pub use panics::catch_panic;
 pub use problems::{Problem, Problems};
 pub use store_access::{StoreAccess, StoreAccessLevel};
 pub use tasks::Tasks;

@@ -255,11 +255,7 @@ impl Distributor {
         let tenant = tenant.clone();
         let work =
             move || validate_request(live.as_ref(), &tenant, request, room, max_attribute_bytes);
-        // The task fails only when the runtime shuts down.
-        tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
-            let reject = journal_api_error(&AppendError::Closed);
-            Err(PushError { reject, spans: 0 })
-        })
+        takt_kit::blocking(work).await
     }
 
     /// Charges bytes and spans to the tenant's rate limits.

@@ -1,5 +1,6 @@
 //! The errors of the receivers, with their HTTP and gRPC statuses.
 
+use futures::TryFutureExt as _;
 use http::StatusCode;
 use takt_cells::CELL_REFUSED;
 use takt_distributor::RETRY_AFTER;
@@ -190,6 +191,18 @@ impl ReceiveError {
     }
 }
 
+/// Runs the work of one request or message, and rejects it with an internal error if that panics.
+///
+/// OTLP exporters do not retry HTTP 500 or gRPC `INTERNAL`, so they drop the batch. That is the
+/// smaller loss: a panic almost always follows from the request's content, so a retry would fail
+/// too, and would hold up the sender's later spans until its queue overflows. Failures that pass,
+/// such as those of the journal, are ordinary errors and remain retryable.
+pub(crate) fn reject_on_panic<T>(
+    work: impl Future<Output = Result<T, ReceiveError>>,
+) -> impl Future<Output = Result<T, ReceiveError>> {
+    takt_kit::catch_panic(work).unwrap_or_else(|error| Err(ReceiveError::Rejected(error)))
+}
+
 /// Returns whether the gateway or the distributor has rejected a request permanently because of its size.
 fn is_too_large(error: &ApiError) -> bool {
     error.code == ErrorCode::Invalid
@@ -257,6 +270,7 @@ mod tests {
             ReceiveError::DecompressedTooLarge { limit: 1 },
             ReceiveError::Json("syntax error".to_owned()),
             rejected(ErrorCode::Invalid, CELL_REFUSED),
+            rejected(ErrorCode::Internal, "INTERNAL_ERROR"),
         ] {
             assert_eq!(is_retried(&error), (false, false), "{error}");
         }

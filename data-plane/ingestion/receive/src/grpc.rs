@@ -14,7 +14,7 @@ use takt_formats::Format;
 use takt_http::Peer;
 
 use crate::encoding::{self, Encoding};
-use crate::error::ReceiveError;
+use crate::error::{ReceiveError, reject_on_panic};
 use crate::receiver::{RawRequest, Receiver, RequestAccounting};
 use crate::serve::ResponseBody;
 use crate::{BodyFormat, Transport};
@@ -39,7 +39,7 @@ pub(crate) async fn handle(
     peer: &Peer,
 ) -> Response<ResponseBody> {
     let mut sent = RequestAccounting::from_body(request.body());
-    match handle_export(receiver, transport, request, peer, &mut sent).await {
+    match reject_on_panic(handle_export(receiver, transport, request, peer, &mut sent)).await {
         Ok(accepted) if transport == Transport::Grpc => {
             success_response(&crate::http::export_response(accepted).encode_to_vec())
         }

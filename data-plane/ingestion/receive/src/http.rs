@@ -17,7 +17,7 @@ use takt_http::{Peer, discard_body};
 use takt_kit::ApiError;
 
 use crate::encoding::{self, Encoding};
-use crate::error::ReceiveError;
+use crate::error::{ReceiveError, reject_on_panic};
 use crate::misdirected::WrongEndpointKind;
 use crate::receiver::{RawRequest, Receiver, RequestAccounting};
 use crate::serve::ResponseBody;
@@ -39,14 +39,14 @@ pub(crate) async fn handle(
     let version = request.version();
     let mut sent = RequestAccounting::from_body(request.body());
     let (mut head, mut body) = request.into_parts();
-    match handle_export(
+    match reject_on_panic(handle_export(
         receiver,
         transport,
         (&mut head, &mut body),
         form,
         peer,
         &mut sent,
-    )
+    ))
     .await
     {
         Ok(accepted) => success_response(accepted, form),

@@ -18,7 +18,7 @@ use takt_kit::{Backoff, Tasks};
 use tokio::net::UdpSocket;
 
 use crate::encoding::Encoding;
-use crate::error::ReceiveError;
+use crate::error::{ReceiveError, reject_on_panic};
 use crate::receiver::{RawRequest, Receiver, RequestAccounting};
 use crate::{BodyFormat, Transport};
 
@@ -146,7 +146,7 @@ impl MessageReceiver {
             };
             receiver.ingest(arrived, &mut sent).await
         };
-        match ingested.await {
+        match reject_on_panic(ingested).await {
             Ok(accepted) => {
                 // Without rejected spans, the reason is a warning about truncated attributes, which have their own
                 // metric.

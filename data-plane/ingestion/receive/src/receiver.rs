@@ -466,7 +466,7 @@ async fn decode_to_otlp(
             reservation,
         });
     }
-    on_blocking_thread(move || {
+    takt_kit::blocking(move || {
         let plain = encoding.decompress(body, limit, &mut reservation)?;
         shrink_reservation(&mut reservation, plain.len());
         let request = match form {
@@ -514,7 +514,7 @@ async fn enforce_resource_attributes(
     if stamps.is_empty() {
         return Ok((request, None, reservation));
     }
-    on_blocking_thread(move || {
+    takt_kit::blocking(move || {
         let longest = takt_trace::stamp::max_len_after_enforcement(&request, &stamps);
         if longest > limit {
             return Err(ReceiveError::DecompressedTooLarge { limit });
@@ -529,15 +529,6 @@ async fn enforce_resource_attributes(
         Ok((stamped.request.into(), left_out, reservation))
     })
     .await
-}
-
-async fn on_blocking_thread<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, ReceiveError> + Send + 'static,
-) -> Result<T, ReceiveError> {
-    // The task is lost if `work` panics, or the runtime is shutting down.
-    tokio::task::spawn_blocking(work)
-        .await
-        .unwrap_or(Err(ReceiveError::ConnectionLost))
 }
 
 /// Returns the error message for spans that were rejected because their resource lacks a required attribute value, or

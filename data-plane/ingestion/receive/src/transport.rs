@@ -46,13 +46,15 @@ impl Transport {
     }
 
     /// Returns whether to retry a message that was rejected with `error`. Only Kafka messages are retried, and not if
-    /// the message itself is invalid or too large. A message above a rate limit waits until an operator raises it.
+    /// the message itself is invalid, is too large or causes a panic. A message above a rate limit
+    /// waits until an operator raises it.
     pub(crate) fn should_retry(self, error: &ReceiveError) -> bool {
         self == Self::Kafka && {
             let reject = error.to_api_error();
             reject.reason == "TENANT_INVALID"
                 || is_rate_limit(reject.reason)
-                || reject.code != ErrorCode::Invalid && reject.reason != "REQUEST_TOO_LARGE"
+                || !matches!(reject.code, ErrorCode::Invalid | ErrorCode::Internal)
+                    && reject.reason != "REQUEST_TOO_LARGE"
         }
     }
 

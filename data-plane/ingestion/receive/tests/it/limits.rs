@@ -378,10 +378,12 @@ impl Clock for Startled {
 }
 
 #[tokio::test]
-async fn a_panic_ends_one_connection_and_not_the_receivers() {
+async fn a_panic_is_an_internal_error_and_does_not_stop_the_receivers() {
     let world = World::at(Arc::new(Startled::default()), |_| {}).await;
     let spans = encoded(vec![numbered_span(1)]);
-    assert!(world.post(spans.clone()).send().await.is_err());
+    let response = world.post(spans.clone()).send().await.unwrap();
+    assert_eq!(response.status(), 500);
+    assert!(!response.headers().contains_key("retry-after"));
     assert_eq!(world.post(spans).send().await.unwrap().status(), 200);
     assert!(!world.tasks.is_stopped());
 }
