@@ -31,7 +31,7 @@ export function DeleteTenantForm({ tenant: { tenant, version }, onClose }: Props
 export const RestoreTenantForm = ({ tenant: { tenant, version }, onClose }: Props) => (
   <ChangeForm
     title={`Restore tenant ${tenant}`}
-    warning="The tenant's limits, sampling policies and any suspension are not restored."
+    warning="The tenant keeps its limits and sampling policies. Any suspension is lifted."
     method={TenantService.method.undeleteTenant}
     request={{ tenant }}
     ifMatch={version}
