@@ -3,6 +3,7 @@
 import os
 import subprocess
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import compose
 import yaml
@@ -42,6 +43,15 @@ class Compose(compose.Started):
                 self.assertTrue(volume["type"] == "volume" or Path(volume["source"]).exists(), volume)
             for port in service.get("ports", []):
                 self.assertEqual(port.get("host_ip"), "127.0.0.1")
+
+    def test_the_host_of_the_data_source_is_a_service_that_needs_no_allowed_hosts(self):
+        (source,) = yaml.safe_load((COMPOSE / "config/datasource.yaml").read_text())["datasources"]
+        host = urlsplit(source["url"]).hostname
+        self.assertNotIn(".", host)
+        for file in FILES:
+            networks = [it.get("networks", {}).get("default") or {} for it in services(file).values()]
+            aliases = [alias for it in networks for alias in it.get("aliases", [])]
+            self.assertIn(host, [*services(file), *aliases])
 
     def test_the_data_source_is_that_of_deploy_grafana_but_for_its_address(self):
         (own,), (shared,) = (

@@ -136,6 +136,13 @@ class Objects(unittest.TestCase):
                 done = subprocess.run(command, env=environment, text=True, capture_output=True, check=False)
                 self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
+    def test_without_authentication_grafana_may_use_the_short_name_of_a_service(self):
+        services = ["takt-query.tracing", "takt-admin.tracing"]
+        for example, own in (None, []), ("roles", ["takt.example.com"]):
+            values = {"auth": {"required": False}, "config": {"server": {"allowed_hosts": own}} if own else {}}
+            for pod in Release(example, values).every_pod():
+                self.assertEqual(config(pod)["server"]["allowed_hosts"], own + services)
+
     def test_pods_are_restricted(self):
         for pod in every_pod():
             self.assertIs(pod.spec["securityContext"]["runAsNonRoot"], True)

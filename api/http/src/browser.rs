@@ -4,14 +4,23 @@
 //! With DNS rebinding it can also read the responses, and then the `Host` header names the page.
 
 use std::net::IpAddr;
+use std::sync::LazyLock;
+use std::time::Duration;
 
 use http::header::{ACCEPT_LANGUAGE, CONNECTION, HOST, ORIGIN, USER_AGENT};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Request};
+use takt_kit::rate::Throttle;
 use takt_kit::{ApiError, ErrorCode, Problem, Problems};
 
 /// Endings of the names that public DNS does not serve. `.local` includes the `.cluster.local` of Kubernetes.
 const INTERNAL_SUFFIXES: [&str; 5] = [".localhost", ".local", ".internal", ".svc", ".home.arpa"];
+/// Maximum number of characters of a header that a message quotes.
+const MAX_QUOTED_CHARS: usize = 300;
+
+/// Limits the log messages about rejected requests, for all ports together.
+static REJECTION_LOG: LazyLock<Throttle> =
+    LazyLock::new(|| Throttle::once_per(Duration::from_secs(60)));
 
 /// The host names and origins that browsers may use, in addition to addresses and internal names.
 #[derive(Debug, Clone, Default)]
@@ -37,6 +46,12 @@ impl BrowserPolicy {
             let message = format!(
                 "{violation} is not allowed for requests from a browser; if it is yours, add its host name to `server.allowed_hosts`, but a page that sends spans needs `receivers.otlp.http.cors` instead"
             );
+            // Grafana does not show this response, so the operator needs the remedy in the log.
+            if REJECTION_LOG.allow() {
+                tracing::warn!(
+                    "rejected a request: {message}. Grafana forwards its users' browser headers, so the host name in a data source's URL must be allowed too. This message is logged at most once a minute"
+                );
+            }
             return Err(ApiError::new(
                 ErrorCode::Denied,
                 "HOST_NOT_ALLOWED",
@@ -73,10 +88,10 @@ impl BrowserPolicy {
             }
             // Anyone can serve a page from a public address.
             if !is_same_origin && !self.allows(page, is_private) {
-                return Some(format!("the origin `{origin}`"));
+                return Some(format!("the origin `{}`", escape(&origin)));
             }
         }
-        (!self.allows(&host, |_| true)).then(|| format!("the host `{host}`"))
+        (!self.allows(&host, |_| true)).then(|| format!("the host `{}`", escape(&host)))
     }
 
     /// Whether `authority`, a host with an optional port, is internal, listed, or an address that passes the test.
@@ -92,6 +107,12 @@ impl BrowserPolicy {
         let mut patterns = self.allowed_hosts.iter();
         is_internal || patterns.any(|it| matches_pattern(it, name.as_bytes()))
     }
+}
+
+/// Truncates a header's value, and escapes all but printable ASCII, so that it is safe to log.
+fn escape(value: &str) -> String {
+    let quoted = value.chars().take(MAX_QUOTED_CHARS);
+    quoted.flat_map(char::escape_default).collect()
 }
 
 fn is_private(address: IpAddr) -> bool {
@@ -187,6 +208,31 @@ mod tests {
         assert!(check(&[("sec-fetch-mode", "cors"), language, reuse]));
         assert!(!check(&[("user-agent", "curl/8"), language, reuse]));
         assert!(!check(&[("origin", "http://evil.test")]));
+    }
+
+    /// A page can set every header that Grafana adds, so only the host name can admit Grafana.
+    #[test]
+    fn requests_that_grafana_forwards_need_an_allowed_host() {
+        let headers = [
+            FIREFOX,
+            ("accept-language", "en"),
+            ("x-grafana-org-id", "1"),
+            ("x-grafana-referer", "http://grafana.test/explore"),
+            ("x-forwarded-for", "192.0.2.7"),
+        ];
+        assert!(is_accepted(&[], "takt:3200", &headers));
+        assert!(is_accepted(&[], "takt.example.com:3200", &headers));
+        assert!(!is_accepted(&[], "evil.test:3200", &headers));
+    }
+
+    #[test]
+    fn a_rejection_escapes_the_host_and_names_the_remedy() {
+        let host = HeaderValue::from_bytes("evil.test\t\u{9b}2J".as_bytes()).unwrap();
+        let request = Request::builder().header(HOST, host);
+        let request = request.header(FIREFOX.0, FIREFOX.1).body(()).unwrap();
+        let error = BrowserPolicy::default().check(&request).unwrap_err();
+        assert!(error.message.contains(r"`evil.test\t\u{9b}2J`"), "{error}");
+        assert!(error.message.contains("server.allowed_hosts"), "{error}");
     }
 
     #[test]

@@ -1,4 +1,5 @@
 # The data source from deploy/grafana, with Takt's host name in the Compose network.
+# Takt accepts this name because it has no dot. Add any other name to `server.allowed_hosts`.
 apiVersion: 1
 
 datasources:

@@ -89,5 +89,14 @@ control:
     "api_url" (printf $url (include "takt.scheme" $it.config | lower) "query" 3200)
     "otlp_url" (printf $url (lower $otlp) "otlp" 4318)) }}
 {{- end }}
-{{- mergeOverwrite $config (deepCopy $it.config) (include "takt.fixedConfig" . | fromYaml) | toYaml }}
+{{- $config = mergeOverwrite $config (deepCopy $it.config) (include "takt.fixedConfig" . | fromYaml) }}
+{{- if not $.Values.auth.required }}
+  {{- /* Grafana forwards browsers' headers. Takt accepts the longer and shorter names of a Service by default. */}}
+  {{- $hosts := $config.server.allowed_hosts | default list }}
+  {{- range $service := list "query" "admin" }}
+    {{- $hosts = append $hosts (printf "%s-%s.%s" (include "takt.name" $) $service $.Release.Namespace) }}
+  {{- end }}
+  {{- $_ := set $config.server "allowed_hosts" (uniq $hosts) }}
+{{- end }}
+{{- toYaml $config }}
 {{- end }}
