@@ -31,7 +31,7 @@ pub(crate) struct FeatureExtractor {
 #[derive(Debug, Clone)]
 pub(crate) struct TraceFeatures {
     pub(crate) id: TraceId,
-    start: u64,
+    pub(crate) start: u64,
     end: u64,
     pub(crate) spans: u32,
     /// Size of the spans when encoded as OTLP.

@@ -19,6 +19,7 @@ mod decision;
 mod features;
 mod hash;
 mod matching;
+mod minutes;
 mod ottl;
 mod policies;
 mod rule;
@@ -33,6 +34,7 @@ pub use decision::{
     DecisionTiming, END_OF_DECISIONS, PolicyEffect, SamplingDecision, SamplingWeightMode,
     SpanCopyOffsets, SpanToCopy, decode, encode,
 };
+pub use minutes::MinuteSet;
 pub use policies::{PolicyVote, TailPolicySet, UnsupportedPolicy, check_policy};
 pub use selector::SpanSelector;
 pub use span::{TruncatedField, truncate_strings};

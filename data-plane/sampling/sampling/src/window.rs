@@ -287,7 +287,8 @@ impl SamplingWindow {
             stands.policy_effect().into_iter().for_each(&mut count);
             day.traces += 1;
             day.kept += u64::from(decision.is_kept);
-            if traffic.id_check.add(trace, stands.threshold) {
+            if let Some(minutes) = traffic.id_check.add(trace, stands.threshold) {
+                day.non_random_ids.merge(minutes);
                 self.issues
                     .insert((SamplingIssue::NonRandomIds, tenant.clone()));
             }

@@ -34,7 +34,17 @@ fn is_reported_after(
             ..child_span(1)
         }
     });
-    let columns = columns(spans.collect());
+    let issue = (
+        SamplingIssue::NonRandomIds,
+        TenantId::for_single_tenant_mode(),
+    );
+    let mut window = sample(sampling_rule, spans.collect());
+    window.take_issues().contains(&issue)
+}
+
+/// Returns a window that has decided on all `spans`.
+fn sample(sampling_rule: Rule, spans: Vec<Span>) -> SamplingWindow {
+    let columns = columns(spans);
     let tenant = TenantId::for_single_tenant_mode();
     let set = Arc::new(policies(&[policy(sampling_rule)]));
     let mut window = SamplingWindow::new(settings(10_000), TrafficStatsByTenant::new());
@@ -44,8 +54,34 @@ fn is_reported_after(
         window.advance_to(UnixNano::from_secs(second));
     }
     assert_eq!(window.waiting_trace_count(), 0);
-    let issue = (SamplingIssue::NonRandomIds, tenant);
-    window.take_issues().contains(&issue)
+    window
+}
+
+#[test]
+fn the_counts_record_only_the_minutes_whose_ids_are_not_random() {
+    let spans = (0..4500_u64).map(|number| {
+        let random = combine_hashes(number, 0);
+        let (second, low) = match number {
+            0..500 => (60_u64, random),
+            500..3500 => (300, nanoseconds(number, random)),
+            _ => (600, random),
+        };
+        Span {
+            trace_id: [(number + 1).to_be_bytes(), low.to_be_bytes()].concat(),
+            start_time_unix_nano: second * 1_000_000_000,
+            end_time_unix_nano: second * 1_000_000_000 + 1,
+            ..child_span(1)
+        }
+    });
+    let mut window = sample(share(30), spans.collect());
+
+    let counts = window.counts_mut();
+    counts.commit(|| 1);
+    let counts = counts.for_tenant(&TenantId::for_single_tenant_mode());
+    let minutes = &counts[0].day.non_random_ids;
+    assert!(minutes.overlaps(&(300..301)), "{minutes:?}");
+    assert!(!minutes.overlaps(&(0..300)), "{minutes:?}");
+    assert!(!minutes.overlaps(&(360..1000)), "{minutes:?}");
 }
 
 #[test]
