@@ -17,7 +17,9 @@ use crate::bill::UsageRecorder;
 use crate::dropped::RestoredTraceCache;
 use crate::error::{InvalidRequest, QueryError};
 use crate::execution::JobDispatcher;
+use crate::limits::QueryLimits;
 use crate::metrics::Metrics;
+use crate::non_random_ids::NonRandomIdCache;
 use crate::remote::QuerierClient;
 use crate::settings::Settings;
 use crate::slow_queries::SlowQuery;
@@ -70,6 +72,7 @@ pub(crate) struct ExecutorState {
     pub(crate) dispatch: JobDispatcher,
     pub(crate) visible_blocks: FilteredBlockCache,
     pub(crate) restored_traces: RestoredTraceCache,
+    pub(crate) non_random_ids: NonRandomIdCache,
     /// See [`Executor::set_repair_times`].
     pub(crate) repair_times: Mutex<BTreeMap<TenantId, UnixNano>>,
 }
@@ -98,6 +101,7 @@ impl Executor {
             dispatch: JobDispatcher::new(settings, queriers, metrics.clone()),
             visible_blocks: FilteredBlockCache::new(settings.visible_cache_bytes),
             restored_traces: RestoredTraceCache::default(),
+            non_random_ids: NonRandomIdCache::default(),
             repair_times: Mutex::default(),
             deps,
         })))
@@ -172,21 +176,13 @@ impl Executor {
 
     /// Returns the limits of a query over `tenants`: the strictest value of each limit.
     #[must_use]
-    pub fn limits(&self, tenants: &[TenantId]) -> Limits {
+    pub fn limits(&self, tenants: &[TenantId]) -> QueryLimits {
         let view = self.view();
-        let mut all = tenants.iter().map(|tenant| view.limits(tenant));
-        let mut result = all.next().map_or_else(Limits::default, |it| (**it).clone());
-        for it in all {
-            tighten(&mut result.max_bytes_per_trace.0, it.max_bytes_per_trace.0);
-            tighten(&mut result.max_bytes_per_query.0, it.max_bytes_per_query.0);
-            tighten(&mut result.max_metrics_duration, it.max_metrics_duration);
-            tighten(&mut result.max_search_duration, it.max_search_duration);
-            result.max_bytes_per_tag_values_query = result
-                .max_bytes_per_tag_values_query
-                .min(it.max_bytes_per_tag_values_query);
-            result.left_pad_trace_ids |= it.left_pad_trace_ids;
-        }
-        result
+        let each = tenants
+            .iter()
+            .map(|tenant| QueryLimits::new(view.limits(tenant)));
+        each.reduce(QueryLimits::strictest)
+            .unwrap_or_else(|| QueryLimits::new(&Limits::default()))
     }
 
     /// Checks that all spans of `tenants` are in this cell. Each cell samples separately, so sampling results cover one cell only.
@@ -236,12 +232,5 @@ impl Executor {
     #[must_use]
     pub fn meter(&self) -> Option<Arc<dyn ReadMeter>> {
         self.recent_span_locator().usage_meter()
-    }
-}
-
-/// Lowers `limit` to `other` if that is stricter. Zero means no limit.
-fn tighten<T: Ord + Default>(limit: &mut T, other: T) {
-    if other != T::default() && (*limit == T::default() || other < *limit) {
-        *limit = other;
     }
 }

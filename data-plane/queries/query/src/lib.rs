@@ -20,7 +20,9 @@ mod execution;
 mod executor;
 mod find;
 mod hints;
+mod limits;
 mod metrics;
+mod non_random_ids;
 mod plan;
 mod prune;
 mod recent;
@@ -43,10 +45,14 @@ pub use context::{CellScope, RequestContext};
 pub use error::{InvalidRequest, QueryError};
 pub use executor::{DroppedSpanStores, Executor, ExecutorDeps};
 pub use find::{FindRequest, FindResponse, find_value};
+pub use limits::QueryLimits;
 pub use metrics::Metrics;
 pub use recent::RecentSpansService;
 pub use remote::QuerierService;
-pub use response::{EncodedTrace, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse, WARNING_HEADER};
+pub use response::{
+    EncodedTrace, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse,
+    WARNING_HEADER,
+};
 pub use search::{SearchRun, plan_search, search};
 pub use series::{MetricsRun, plan_metrics, query_instant, query_range, to_instant};
 pub use settings::{

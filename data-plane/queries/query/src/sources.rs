@@ -16,6 +16,7 @@ use crate::context::{KeptOrDropped, RequestContext};
 use crate::dropped::pending_restore::sources_with_pending_restores;
 use crate::error::QueryError;
 use crate::execution::locate::BYTES_PER_NEW_TRACE;
+use crate::non_random_ids::mark_distorted_estimates;
 use crate::plan::QueryPlan;
 use crate::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
 use crate::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
@@ -118,6 +119,10 @@ pub(crate) async fn list_sources_for_plan(
     let mut all = visible_sources(context, tenants, each, window, None, &running).await?;
     if has_omitted && plan.split_scope() == SplitScope::All {
         all.warnings.push(DISTANT_TEMPO_BLOCKS.to_owned());
+    }
+    if matches!(plan, QueryPlan::Metrics(metrics) if metrics.options.extrapolate) {
+        let check = mark_distorted_estimates(context, tenants, window, running.handle());
+        all.warnings.extend(Box::pin(check).await);
     }
     Ok((all, running))
 }

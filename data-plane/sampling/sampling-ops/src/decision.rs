@@ -138,7 +138,7 @@ pub async fn find_decision(
     match agreed {
         Some((verdict, complete)) => {
             decided.set_verdict(executor, tenant, outcome, verdict, complete);
-            if verdict.revived && executor.limits(tenants).dropped_retention.is_zero() {
+            if verdict.revived && executor.view().limits(tenant).dropped_retention.is_zero() {
                 decided.missing.push(NOT_RESTORABLE_NOTICE.to_owned());
             }
         }

@@ -566,6 +566,15 @@ impl Fixture {
         blocks.join(TenantId::SINGLE).join(object)
     }
 
+    /// Stores `json` as the counts of a sampler that has stopped, for the day that starts at `day`.
+    pub(crate) async fn save_decision_counts(&self, tenant: &str, day: u64, json: String) {
+        let tenant = TenantId::new(tenant).unwrap();
+        let key = takt_store::decision_counts::CountsKey { day, id: 1 };
+        let store = self.catalogue.store();
+        let put = store.put_decision_counts(&tenant, key, json.into());
+        put.await.unwrap();
+    }
+
     /// Starts the task that restores the dropped parts of kept traces.
     pub(crate) fn restore_split_traces(&self) {
         let (restorer, tasks) = (self.restorer.clone(), self.tasks.clone());

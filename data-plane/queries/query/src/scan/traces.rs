@@ -15,6 +15,7 @@ use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::execution::{MergedResult, QueryExecution, SpanSource, SplitTraceSources, gather};
 use crate::hints::{self, EXTRAPOLATE};
+use crate::non_random_ids::mark_distorted_estimates;
 use crate::plan::{self, QueryPlan};
 use crate::response::QueryResponse;
 use crate::series::prepare_extrapolation;
@@ -70,8 +71,13 @@ impl<'a> TraceReader<'a> {
         let mut weighted = query.clone();
         let estimates = prepare_extrapolation(&context, tenants, &mut weighted, &places)?;
         warnings.extend(estimates);
+        let is_weighted = weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
+        if is_weighted {
+            let check = mark_distorted_estimates(&context, &places.local, range, running.handle());
+            warnings.extend(Box::pin(check).await);
+        }
         Ok(Self {
-            is_weighted: weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true)),
+            is_weighted,
             context,
             tenants: places.local,
             query,

@@ -1,0 +1,202 @@
+//! Finds out whether trace IDs that are not random have distorted a query's estimates (ADR 49).
+//!
+//! The kept spans cannot show this, because sampling may have kept none. Samplers therefore record
+//! the affected minutes with their daily counts. A running sampler reports its own counts, and the
+//! object store has those of stopped samplers and earlier days.
+
+use std::hash::Hash;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, join_all};
+use moka::future::Cache;
+use takt_model::{TenantId, TimeRange};
+use takt_sampling::{MinuteSet, SamplerCounts};
+use takt_store_reader::decision_counts::CountsKey;
+use tokio::time::timeout;
+
+use crate::context::{KeptOrDropped, RequestContext};
+use crate::recent::collect_ingest_report;
+use crate::work::{QueryHandle, join_in_order};
+
+const DISTORTED: &str = "some trace IDs in this time range are not random, so sampling has kept too many or too few traces, and the estimates may be wrong; make the senders generate random IDs, or count only the stored spans with the hint `extrapolate=false`";
+const UNCHECKED: &str = "Takt could not read all records of the samplers, so it has not checked that the trace IDs are suitable for estimates";
+
+/// Time limit for asking the samplers, and another for reading the store.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+const CONCURRENT_READS: usize = 32;
+const MAX_CACHE_ENTRIES: u64 = 10_000;
+/// How long after the start of its day an object can have minutes: the day itself, and an hour for
+/// senders whose clocks are ahead.
+const OBJECT_REACH_SECONDS: u64 = 25 * 3600;
+
+/// Caches the samplers' records, so that most queries need no request for them.
+#[derive(Debug)]
+pub(crate) struct NonRandomIdCache {
+    running: Cache<TenantId, Arc<RunningSamplers>>,
+    listings: Cache<TenantId, Arc<Vec<CountsKey>>>,
+    /// The minutes in each saved object, by its tenant, day and ID.
+    saved: Cache<(TenantId, u64, u64), MinuteSet>,
+}
+
+#[derive(Debug, Default)]
+struct RunningSamplers {
+    counts: Vec<SamplerCounts>,
+    /// Whether every process has responded.
+    is_complete: bool,
+}
+
+/// What the records say about a time range. Of several findings, the greatest applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Finding {
+    Random,
+    Unknown,
+    NotRandom,
+}
+
+impl Default for NonRandomIdCache {
+    fn default() -> Self {
+        Self {
+            running: cache_for(Duration::from_secs(2)),
+            // A sampler creates its object with its first decision, usually long before it stops.
+            listings: cache_for(Duration::from_secs(30)),
+            // An object is read only if no sampler reports it, and then it rarely changes.
+            saved: cache_for(Duration::from_secs(600)),
+        }
+    }
+}
+
+fn cache_for<K, V>(lifetime: Duration) -> Cache<K, V>
+where
+    K: Hash + Eq + Send + Sync + 'static,
+    V: Clone + Send + Sync + 'static,
+{
+    Cache::builder()
+        .max_capacity(MAX_CACHE_ENTRIES)
+        .time_to_live(lifetime)
+        .build()
+}
+
+/// Marks a query that estimates counts as partial if `window` has trace IDs that are not random.
+/// Returns a warning if that could not be checked.
+pub(crate) async fn mark_distorted_estimates(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    window: TimeRange,
+    handle: &QueryHandle,
+) -> Option<String> {
+    if context.kept_or_dropped() == KeptOrDropped::Dropped {
+        return None;
+    }
+    let view = context.executor().view();
+    let seconds = window.start.as_secs()..window.end.0.div_ceil(1_000_000_000);
+    let mut checks = Vec::new();
+    for tenant in tenants {
+        if view.sampling.may_have_weighted_spans(tenant) {
+            checks.push(check_tenant(context, tenant, &seconds).boxed());
+        }
+    }
+    match join_all(checks).await.into_iter().max()? {
+        Finding::Random => None,
+        Finding::Unknown => Some(UNCHECKED.to_owned()),
+        Finding::NotRandom => {
+            handle.mark_partial(DISTORTED.to_owned());
+            None
+        }
+    }
+}
+
+async fn check_tenant(
+    context: &RequestContext,
+    tenant: &TenantId,
+    seconds: &Range<u64>,
+) -> Finding {
+    let cache = &context.executor().state().non_random_ids;
+    let ask = ask_running_samplers(context, tenant).boxed();
+    let running = cache.running.get_with(tenant.clone(), ask).await;
+    for counts in &running.counts {
+        if counts.day.non_random_ids.overlaps(seconds) {
+            return Finding::NotRandom;
+        }
+    }
+
+    let saved = check_saved_counts(context, tenant, seconds, &running).boxed();
+    let saved = timeout(READ_TIMEOUT, saved).await;
+    let saved = saved.unwrap_or(Finding::Unknown);
+    match running.is_complete {
+        true => saved,
+        false => saved.max(Finding::Unknown),
+    }
+}
+
+async fn ask_running_samplers(context: &RequestContext, tenant: &TenantId) -> Arc<RunningSamplers> {
+    let report = collect_ingest_report(context.executor(), tenant, None);
+    Arc::new(match timeout(READ_TIMEOUT, report).await {
+        Ok(report) => RunningSamplers {
+            counts: report.days,
+            is_complete: report.missing.is_empty(),
+        },
+        Err(_) => RunningSamplers::default(),
+    })
+}
+
+/// Checks the saved counts that no running sampler has reported. Days after the time range count
+/// too, because a trace can arrive long after its start.
+async fn check_saved_counts(
+    context: &RequestContext,
+    tenant: &TenantId,
+    seconds: &Range<u64>,
+    running: &RunningSamplers,
+) -> Finding {
+    let cache = &context.executor().state().non_random_ids;
+    let list = async {
+        let keys = context.store().list_decision_counts(tenant).await;
+        keys.ok().map(Arc::new)
+    };
+    let keys = cache
+        .listings
+        .optionally_get_with(tenant.clone(), list.boxed());
+    let Some(keys) = keys.await else {
+        return Finding::Unknown;
+    };
+
+    let mut checks: Vec<BoxFuture<'_, Finding>> = Vec::new();
+    for key in &*keys {
+        let is_reported = running.counts.iter().any(|counts| counts.id == key.id);
+        if !is_reported && key.day.saturating_add(OBJECT_REACH_SECONDS) > seconds.start {
+            checks.push(check_object(context, tenant, *key, seconds).boxed());
+        }
+    }
+    let findings = join_in_order(checks, CONCURRENT_READS).await;
+    findings.into_iter().max().unwrap_or(Finding::Random)
+}
+
+async fn check_object(
+    context: &RequestContext,
+    tenant: &TenantId,
+    key: CountsKey,
+    seconds: &Range<u64>,
+) -> Finding {
+    let cache = &context.executor().state().non_random_ids;
+    let read = async {
+        let bytes = context
+            .store()
+            .read_decision_counts(tenant, key)
+            .await
+            .ok()?;
+        let counts: SamplerCounts = serde_json::from_slice(&bytes).ok()?;
+        Some(counts.day.non_random_ids)
+    };
+    let cache_key = (tenant.clone(), key.day, key.id);
+    match cache
+        .saved
+        .optionally_get_with(cache_key, read.boxed())
+        .await
+    {
+        Some(minutes) if minutes.overlaps(seconds) => Finding::NotRandom,
+        Some(_) => Finding::Random,
+        None => Finding::Unknown,
+    }
+}
