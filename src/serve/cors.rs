@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use http::header::{ACCEPT, ACCEPT_LANGUAGE, CONTENT_LANGUAGE, CONTENT_TYPE};
 use http::request::Parts;
-use http::{HeaderValue, Method};
+use http::{HeaderName, HeaderValue, Method};
 use takt_http::matches_pattern;
+use takt_query_api::FAIL_ON_MISSING_DATA_HEADER;
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::config::CorsConfig;
@@ -28,6 +29,7 @@ pub(super) fn cors_layer(cors: &CorsConfig) -> CorsLayer {
             .any(|allowed| matches_pattern(allowed, origin))
     };
     let headers = cors.allowed_headers.iter().cloned();
+    let headers = headers.chain([HeaderName::from_static(FAIL_ON_MISSING_DATA_HEADER)]);
     let allowed_headers = if cors.allowed_headers.iter().any(|name| name == "*") {
         AllowHeaders::mirror_request()
     } else {
@@ -131,7 +133,7 @@ mod tests {
         .await;
         assert_eq!(
             told[ACCESS_CONTROL_ALLOW_HEADERS],
-            "x-scope-orgid,accept,accept-language,content-language,content-type"
+            "x-scope-orgid,x-takt-fail-on-missing-data,accept,accept-language,content-language,content-type"
         );
     }
 }

@@ -9,6 +9,7 @@ mod http;
 mod json;
 mod mcp;
 mod metrics;
+mod missing_data;
 mod params;
 pub mod request;
 mod response;
@@ -17,5 +18,6 @@ mod tenancy;
 
 pub use self::http::{ApiState, BuildInfo, StatusPages, router, status_router};
 pub use metrics::Metrics;
+pub use missing_data::FAIL_ON_MISSING_DATA_HEADER;
 pub use params::Params;
 pub use streaming::StreamingService;

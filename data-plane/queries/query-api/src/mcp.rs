@@ -37,7 +37,7 @@ use tower::ServiceExt as _;
 use crate::caller::request_context;
 use crate::http::{self as paths, ApiState};
 use crate::metrics::ToolLabel;
-use crate::{response, tenancy};
+use crate::{missing_data, response, tenancy};
 use excerpt::ResultPart;
 use tools::{Tool, ToolAction};
 
@@ -59,10 +59,15 @@ pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Re
             Ok(tenants) => tenants,
             Err(failure) => return response::from_error(&failure),
         };
+    let caller = request_context(executor, request.extensions());
+    let caller = match missing_data::apply_header(caller, headers) {
+        Ok(caller) => caller,
+        Err(failure) => return response::from_error(&failure),
+    };
     let server = McpServer {
         tenants,
         tenant: headers.get(tenancy::HEADER).cloned(),
-        caller: request_context(executor, request.extensions()),
+        caller,
         api: paths::query_routes().with_state(state.clone()),
         state,
     };

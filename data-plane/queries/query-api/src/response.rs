@@ -9,7 +9,8 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use prost::Message as _;
 use serde::Serialize;
 use takt_query::{
-    EncodedTrace, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryError, QueryResponse, WARNING_HEADER,
+    EncodedTrace, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryError, QueryResponse,
+    WARNING_HEADER,
 };
 use takt_trace_view::llm;
 use takt_trace_view::outline::TraceOutline;
@@ -78,8 +79,12 @@ pub(crate) fn encode_message<T: NamedMessage>(
 /// Returns the HTTP headers or gRPC trailers for a result: why it is partial, its warnings, and its next page.
 pub(crate) fn metadata_headers<T>(response: &QueryResponse<T>) -> HeaderMap {
     let mut headers = HeaderMap::new();
+    if response.partial_reasons.is_empty() && !response.limit_notices.is_empty() {
+        headers.insert(LIMIT_ONLY_HEADER, HeaderValue::from_static("true"));
+    }
+    let reasons = [&response.limit_notices[..], &response.partial_reasons].concat();
     let entries = [
-        (PARTIAL_HEADER, response.partial_reasons.join("; ")),
+        (PARTIAL_HEADER, reasons.join("; ")),
         (WARNING_HEADER, response.warnings.join("; ")),
         (
             NEXT_PAGE_HEADER,

@@ -32,7 +32,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::caller::request_context;
 use crate::params::{FIRST_NANOSECONDS, Params};
-use crate::{request, response, tenancy};
+use crate::{missing_data, request, response, tenancy};
 use split::SplitResponse;
 
 /// Tempo's streaming gRPC API.
@@ -51,8 +51,10 @@ impl StreamingService {
         StreamingQuerierServer::new(self)
     }
 
-    fn handler<T>(&self, request: &Request<T>) -> StreamHandler {
-        StreamHandler(request_context(&self.0, request.extensions()))
+    fn handler<T>(&self, request: &Request<T>) -> Result<StreamHandler, QueryError> {
+        let context = request_context(&self.0, request.extensions());
+        let headers = request.metadata().clone().into_headers();
+        missing_data::apply_header(context, &headers).map(StreamHandler)
     }
 }
 
@@ -68,6 +70,7 @@ impl StreamHandler {
             _admitted: self.0.admit_query(&tenants[0])?,
             lease: self.0.begin_query(&tenants).handle().new_memory_lease(),
             deadline: Deadline::after(self.0.settings().api_timeout),
+            context: self.0.clone(),
             tenants,
         })
     }
@@ -138,6 +141,7 @@ type StreamResult<T> = Result<Response<MessageStream<T>>, Status>;
 
 /// The tenants, deadline and resources of a gRPC request that has passed admission control.
 struct AdmittedGrpcCall {
+    context: RequestContext,
     tenants: Vec<TenantId>,
     /// The query's deadline. It uses `api_timeout`, as HTTP queries do.
     deadline: Deadline,
@@ -157,6 +161,7 @@ impl AdmittedGrpcCall {
     ) -> Result<VecDeque<Result<T, Status>>, QueryError> {
         self.lease.resize(response.message.encoded_len())?;
         let trailers = response::metadata_headers(&response);
+        missing_data::check_result(&self.context, &trailers)?;
         let parts = response.message.into_parts(packet).into_iter();
         let mut messages: VecDeque<_> = parts.map(Ok).collect();
         if !trailers.is_empty() {
@@ -310,7 +315,7 @@ impl StreamingQuerier for StreamingService {
     type MetricsQueryInstantStream = MessageStream<QueryInstantResponse>;
 
     async fn search(&self, request: Request<SearchRequest>) -> StreamResult<SearchResponse> {
-        let handler = self.handler(&request);
+        let handler = self.handler(&request)?;
         let stepping = handler.start_search(request).await?;
         Ok(Response::new(stepping.into_stream()))
     }
@@ -319,7 +324,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagsRequest>,
     ) -> StreamResult<SearchTagsResponse> {
-        let handler = self.handler(&request);
+        let handler = self.handler(&request)?;
         let (call, found) = handler.tag_names(request).await?;
         handler.stream_final_result(call, found.into_v1_response())
     }
@@ -328,7 +333,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagsRequest>,
     ) -> StreamResult<SearchTagsV2Response> {
-        let handler = self.handler(&request);
+        let handler = self.handler(&request)?;
         let (call, found) = handler.tag_names(request).await?;
         handler.stream_final_result(call, found.into_v2_response())
     }
@@ -337,7 +342,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> StreamResult<SearchTagValuesResponse> {
-        let handler = self.handler(&request);
+        let handler = self.handler(&request)?;
         let call = handler.admit(request.metadata())?;
         let values = handler.parse_values_request(request.get_ref())?;
         let found = takt_query::tag_values_v1(&handler.0, &call.tenants, &values);
@@ -349,7 +354,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> StreamResult<SearchTagValuesV2Response> {
-        let handler = self.handler(&request);
+        let handler = self.handler(&request)?;
         let call = handler.admit(request.metadata())?;
         let values = handler.parse_values_request(request.get_ref())?;
         let found = takt_query::tag_values_v2(&handler.0, &call.tenants, &values);
@@ -361,7 +366,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<QueryRangeRequest>,
     ) -> StreamResult<QueryRangeResponse> {
-        let handler = self.handler(&request);
+        let handler = self.handler(&request)?;
         let params = range_query_params(request.get_ref());
         let stepping = handler
             .start_metrics(request.metadata(), &params, false, |run| run)
@@ -373,7 +378,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<QueryInstantRequest>,
     ) -> StreamResult<QueryInstantResponse> {
-        let handler = self.handler(&request);
+        let handler = self.handler(&request)?;
         let message = request.get_ref();
         let params = Params::from_iter([
             ("q", message.query.clone()),

@@ -23,7 +23,9 @@ use takt_model::{RequestCategory, TenantId};
 
 use crate::context::{CellScope, RequestContext};
 use crate::error::QueryError;
-use crate::response::{NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse, WARNING_HEADER};
+use crate::response::{
+    LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse, WARNING_HEADER,
+};
 pub(crate) use parameters::{Parameters, escape_path_segment, window_parameters};
 
 /// The `Accept` header for other cells. Tempo's metrics endpoints ignore it and always return JSON.
@@ -105,8 +107,10 @@ impl<T: Send + 'static> PendingCellRequests<T> {
         for (cell, response) in answers.await {
             match response {
                 Ok(mut response) => {
-                    let lacks = response.partial_reasons.drain(..);
-                    missing.extend(lacks.map(|reason| format!("cell `{cell}`: {reason}")));
+                    let name_cell = |reason: &String| format!("cell `{cell}`: {reason}");
+                    missing.extend(response.partial_reasons.iter().map(name_cell));
+                    response.partial_reasons.clear();
+                    response.limit_notices = response.limit_notices.iter().map(name_cell).collect();
                     found.push(response);
                 }
                 Err(failure) => failed.push(failure),
@@ -246,16 +250,25 @@ impl CellRequest {
             let value = head.headers.get(name)?;
             Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
         };
-        let missing: Vec<String> = header(PARTIAL_HEADER).into_iter().collect();
+        let reasons: Vec<String> = header(PARTIAL_HEADER).into_iter().collect();
+        // A cell of an earlier release does not mark its limits, so they count as missing data.
+        let (missing, limit_notices) = match head.headers.contains_key(LIMIT_ONLY_HEADER) {
+            true => (Vec::new(), reasons),
+            false => (reasons, Vec::new()),
+        };
         let is_json = header("content-type").is_some_and(|it| it.starts_with("application/json"));
         let message = match head.status {
             StatusCode::OK => T::parse_body(body, is_json).map_err(unavailable)?,
             status => {
                 let absent = T::for_not_found().filter(|_| status == StatusCode::NOT_FOUND);
-                absent.ok_or_else(|| error_from_status(name, status, &body))?
+                absent.ok_or_else(|| {
+                    let message = cell.mask_echoes(&String::from_utf8_lossy(&body));
+                    error_from_status(name, status, message.as_bytes())
+                })?
             }
         };
         Ok(QueryResponse {
+            limit_notices,
             warnings: header(WARNING_HEADER).into_iter().collect(),
             next_page: header(NEXT_PAGE_HEADER),
             ..QueryResponse::new(message, missing)

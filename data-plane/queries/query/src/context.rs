@@ -29,6 +29,8 @@ pub struct RequestContext {
     journal_wait: Duration,
     dataset: KeptOrDropped,
     cell_scope: CellScope,
+    /// Whether the caller wants an error instead of a result that lacks data.
+    fails_on_missing_data: bool,
 }
 
 /// The traces that a request reads.
@@ -68,6 +70,7 @@ impl RequestContext {
             journal_wait: executor.settings().journal_wait,
             dataset: KeptOrDropped::Kept,
             cell_scope: CellScope::All,
+            fails_on_missing_data: false,
         }
     }
 
@@ -87,6 +90,24 @@ impl RequestContext {
     #[must_use]
     pub fn with_cell_scope(self, cell_scope: CellScope) -> Self {
         Self { cell_scope, ..self }
+    }
+
+    /// Sets whether [`check_missing_data`](Self::check_missing_data) rejects a result that lacks data.
+    #[must_use]
+    pub fn with_failure_on_missing_data(mut self, fails: bool) -> Self {
+        self.fails_on_missing_data = fails;
+        self
+    }
+
+    /// Checks whether the caller accepts a result that lacks data for these `reasons`.
+    ///
+    /// # Errors
+    /// When there is a reason, and the caller has asked for an error in that case.
+    pub fn check_missing_data(&self, reasons: &[String]) -> Result<(), QueryError> {
+        if self.fails_on_missing_data && !reasons.is_empty() {
+            return Err(QueryError::MissingData(reasons.join("; ")));
+        }
+        Ok(())
     }
 
     /// Replaces the configured `journal_wait`.

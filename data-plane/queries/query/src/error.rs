@@ -94,6 +94,11 @@ pub enum QueryError {
     /// Stored data is unreadable: a querier reported a bad block, or none of the query's blocks could be read.
     #[error("{0}")]
     Unreadable(String),
+    /// The result lacks data, and the caller has asked for an error instead of such a result.
+    #[error(
+        "the result is incomplete: {0} (to get the partial result, remove the header `X-Takt-Fail-On-Missing-Data`)"
+    )]
+    MissingData(String),
     /// Another process rejected the job because it is short of memory.
     #[error("{0}")]
     Busy(String),
@@ -156,7 +161,9 @@ impl QueryError {
             | Self::OverFairShare { .. }
             | Self::OutOfMemory
             | Self::Busy(_) => StatusCode::TOO_MANY_REQUESTS,
-            Self::TimedOut | Self::StoreUnavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::TimedOut | Self::StoreUnavailable(_) | Self::MissingData(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             Self::Cancelled => {
                 StatusCode::from_u16(499).expect("499 is in the range of status codes")
             }
@@ -222,7 +229,9 @@ impl QueryError {
             404 => tonic::Code::NotFound,
             429 => tonic::Code::ResourceExhausted,
             499 => tonic::Code::Cancelled,
-            503 if matches!(self, Self::StoreUnavailable(_)) => tonic::Code::Unavailable,
+            503 if matches!(self, Self::StoreUnavailable(_) | Self::MissingData(_)) => {
+                tonic::Code::Unavailable
+            }
             503 => tonic::Code::DeadlineExceeded,
             _ => tonic::Code::Internal,
         };

@@ -4,6 +4,9 @@ use takt_wire::tempopb::TraceByIdMetrics;
 
 /// Response header that lists why a result is partial, if the response message has no field for the reasons.
 pub const PARTIAL_HEADER: &str = "x-takt-partial";
+/// Response header that is set if a result is partial only because it has reached its limit on
+/// traces, names or values. No data is missing from such a result.
+pub const LIMIT_ONLY_HEADER: &str = "x-takt-limit-only";
 /// Response header that lists warnings about the query.
 pub const WARNING_HEADER: &str = "x-takt-warning";
 /// Response header with the token of the next page, which the client sends as the `page` parameter.
@@ -13,8 +16,11 @@ pub const NEXT_PAGE_HEADER: &str = "x-takt-next-page";
 #[derive(Debug, Clone, PartialEq)]
 pub struct QueryResponse<T> {
     pub message: T,
-    /// Reasons why the result is partial.
+    /// Reasons why data is missing from the result.
     pub partial_reasons: Vec<String>,
+    /// Notices that the result has reached its limit on traces, names or values. They also mark the
+    /// result as partial, but do not mean that data is missing.
+    pub limit_notices: Vec<String>,
     /// Warnings about the query.
     pub warnings: Vec<String>,
     /// The token of the next page, if there is one.
@@ -26,6 +32,7 @@ impl<T> QueryResponse<T> {
         Self {
             message,
             partial_reasons,
+            limit_notices: Vec::new(),
             warnings: Vec::new(),
             next_page: None,
         }
@@ -36,6 +43,7 @@ impl<T> QueryResponse<T> {
         QueryResponse {
             message: convert(self.message),
             partial_reasons: self.partial_reasons,
+            limit_notices: self.limit_notices,
             warnings: self.warnings,
             next_page: self.next_page,
         }

@@ -154,9 +154,10 @@ impl SearchRun {
         let cut = matches!(&self.run.result, MergedResult::Search(best) if best.is_truncated());
         let more = cut || self.run.progress.ended_early;
         let mut partial_reasons = Vec::new();
+        let mut limit_notices = Vec::new();
         let mut next_page = None;
         if more {
-            partial_reasons.push(format!(
+            limit_notices.push(format!(
                 "the limit of {} traces was reached, and there may be more",
                 self.limit
             ));
@@ -177,6 +178,7 @@ impl SearchRun {
         self.run.record_cost();
         let (order, limit) = (self.order, self.limit);
         for other in self.remote.collect_responses(&mut partial_reasons).await? {
+            limit_notices.extend(other.limit_notices);
             if merge::merge_search_responses(
                 &mut message,
                 other.message,
@@ -184,7 +186,7 @@ impl SearchRun {
                 self.has_mirror,
             ) && !more
             {
-                partial_reasons.push(format!(
+                limit_notices.push(format!(
                     "the limit of {limit} traces was reached, and there are more"
                 ));
             }
@@ -196,6 +198,7 @@ impl SearchRun {
         Ok(QueryResponse {
             message,
             partial_reasons,
+            limit_notices,
             warnings: self.warnings,
             next_page,
         })

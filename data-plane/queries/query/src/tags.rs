@@ -245,14 +245,17 @@ async fn run_tag_list<T: CellResponse>(
         MergedResult::Merged(PartialResult::List(listed)) => listed,
         MergedResult::Merged(_) | MergedResult::Search(_) => nothing,
     };
+    let mut limit_notices = Vec::new();
     for reply in others.collect_responses(&mut missing).await? {
+        limit_notices.extend(reply.limit_notices);
         add(&mut listed, reply.message);
         warnings.extend(reply.warnings);
     }
     let cut = format!("the limit of {what} was reached, and there are more results");
-    missing.extend(listed.truncated.then_some(cut));
+    limit_notices.extend(listed.truncated.then_some(cut));
     let entries = listed.into_entries().collect();
     Ok(QueryResponse {
+        limit_notices,
         warnings,
         ..QueryResponse::new(TagList { entries, metrics }, missing)
     })

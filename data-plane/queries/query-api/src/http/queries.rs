@@ -12,16 +12,18 @@ use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use prost::Message as _;
 use serde::Serialize;
 use takt_http::{BodyError, read_body};
-use takt_model::{Limits, TenantId, UnixNano};
+use takt_model::{TenantId, UnixNano};
 use takt_query::work::{Deadline, MemoryLease};
-use takt_query::{Executor, InvalidRequest, QueryError, QueryResponse, RequestContext, Settings};
+use takt_query::{
+    Executor, InvalidRequest, QueryError, QueryLimits, QueryResponse, RequestContext, Settings,
+};
 
 use super::ApiState;
 use crate::caller::request_context;
 use crate::json::NamedMessage;
 use crate::params::{Params, decode_path_segment};
 use crate::response::{EncodedResponse, ResponseFormat};
-use crate::{request, response, tenancy};
+use crate::{missing_data, request, response, tenancy};
 
 pub(super) fn router() -> Router<ApiState> {
     Router::new()
@@ -144,7 +146,7 @@ impl AdmittedQuery {
         self.context.executor().now()
     }
 
-    pub(super) fn limits(&self) -> Limits {
+    pub(super) fn limits(&self) -> QueryLimits {
         self.context.executor().limits(&self.tenants)
     }
 
@@ -224,7 +226,8 @@ impl AsRef<[u8]> for BodyWithMemoryLease {
 }
 
 impl IncomingQuery {
-    /// Runs `work` with the steps that all query routes share: tenancy, admission, the timeout and metrics.
+    /// Runs `work` with the steps that all query routes share: tenancy, admission, the timeout, the
+    /// check for missing data, and metrics.
     pub(super) async fn run<F>(
         self,
         op: OperationLabel,
@@ -255,6 +258,10 @@ impl IncomingQuery {
             op,
             outcome: None,
         };
+        let context = match missing_data::apply_header(context, &headers) {
+            Ok(context) => context,
+            Err(failure) => return counted.finish(Err(failure)),
+        };
         let mut lease = context.begin_query(&tenants).handle().new_memory_lease();
         // Read the form before admission, so that a slow upload does not count as a running query.
         if let Some(form) = form {
@@ -271,10 +278,14 @@ impl IncomingQuery {
             params: Params::parse(&query_string),
             format: ResponseFormat::from_accept_header(&headers),
             tenants,
-            context,
+            context: context.clone(),
         };
         let deadline = Deadline::after(timeout);
-        counted.finish(deadline.run(work(call)).await)
+        let result = deadline.run(work(call)).await;
+        counted.finish(result.and_then(|response| {
+            missing_data::check_result(&context, response.headers())?;
+            Ok(response)
+        }))
     }
 }
 

@@ -12,11 +12,11 @@ use crate::fixture::{Fixture, Where};
 use crate::{mcp, shop};
 
 const META: &str = "meta.json";
-const INDEX: &str = "index";
+pub(crate) const INDEX: &str = "index";
 const DATA: &str = "data.parquet";
 
 /// Answered from the index of a block.
-const OF_NAMES: &[(&str, &str)] = &[
+pub(crate) const OF_NAMES: &[(&str, &str)] = &[
     ("/api/search/tags", "http.status_code"),
     ("/api/v2/search/tags", "http.status_code"),
     ("/api/search/tag/service.name/values", "gateway"),
@@ -24,7 +24,7 @@ const OF_NAMES: &[(&str, &str)] = &[
 ];
 
 /// Answered from the spans.
-const OF_SPANS: &[(&str, &str)] = &[
+pub(crate) const OF_SPANS: &[(&str, &str)] = &[
     ("/api/search?q=%7B%7D", "POST /order"),
     (
         "/api/search?q=%7B%7D%20%7C%20count()%20%3D%201",
@@ -52,7 +52,7 @@ const OF_SPANS: &[(&str, &str)] = &[
 ];
 
 /// Stores each export request in its own block, and damages `object` in the block with the late child of trace 3.
-async fn with_broken(object: &str) -> Fixture {
+pub(crate) async fn with_broken(object: &str) -> Fixture {
     let fixture = Fixture::open(Settings {
         mcp_server_enabled: true,
         ..Settings::default()

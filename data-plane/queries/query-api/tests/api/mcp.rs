@@ -6,7 +6,7 @@ use takt_query::Settings;
 use crate::fixture::{Asked, Fixture, Where, span};
 use crate::shop;
 
-const HEADERS: [(&str, &str); 4] = [
+pub(crate) const HEADERS: [(&str, &str); 4] = [
     ("accept", "application/json, text/event-stream"),
     ("content-type", "application/json"),
     ("mcp-protocol-version", "2025-06-18"),
