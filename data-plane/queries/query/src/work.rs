@@ -93,8 +93,9 @@ impl WorkerPool {
             true => work(&own),
             false => Err(QueryError::Cancelled),
         });
-        done.await.map_err(|error| {
-            QueryError::Internal(format!("a query worker stopped unexpectedly: {error}"))
+        done.await.map_err(|error| match error.is_cancelled() {
+            true => QueryError::Cancelled,
+            false => QueryError::Internal(format!("a query worker stopped unexpectedly: {error}")),
         })?
     }
 
