@@ -2,6 +2,7 @@
 
 use crate::error::{ExpectedInput, ParseError, SyntaxErrorKind};
 use crate::expression;
+use crate::names::MetricsFunctionName;
 use crate::parser::Parser;
 use crate::pipeline::{PipelineExpr, scalar_op};
 use crate::query::{CompareArgs, MetricsExpr, MetricsFunction, MetricsSecondStage};
@@ -13,11 +14,11 @@ use crate::tree::{BinaryOp, Expr, Field, Static};
 pub(crate) const DEFAULT_TOP: u32 = 10;
 
 impl Parser<'_> {
-    /// Parses a metrics function and its `by` fields, as in `quantile_over_time(duration, .9) by (name)`.
+    /// Parses what follows the name of a metrics function, such as `(duration, .9) by (name)`.
     pub(crate) fn parse_metrics_function(
         &mut self,
+        name: MetricsFunctionName,
     ) -> Result<(MetricsFunction, Vec<Field>), ParseError> {
-        let name = self.advance().text;
         let function = self.parse_parenthesised(|parser| parser.parse_arguments(name))?;
         let groups = !matches!(function, MetricsFunction::Compare(_)) && self.eat_word("by");
         let by = if groups {
@@ -28,17 +29,24 @@ impl Parser<'_> {
         Ok((function, by))
     }
 
-    fn parse_arguments(&mut self, function: &str) -> Result<MetricsFunction, ParseError> {
-        Ok(match function {
-            "rate" => MetricsFunction::Rate,
-            "count_over_time" => MetricsFunction::CountOverTime,
-            "compare" => MetricsFunction::Compare(self.parse_compare_arguments()?),
-            "min_over_time" => MetricsFunction::MinOverTime(self.parse_field()?),
-            "max_over_time" => MetricsFunction::MaxOverTime(self.parse_field()?),
-            "avg_over_time" => MetricsFunction::AvgOverTime(self.parse_field()?),
-            "sum_over_time" => MetricsFunction::SumOverTime(self.parse_field()?),
-            "histogram_over_time" => MetricsFunction::HistogramOverTime(self.parse_field()?),
-            _ => {
+    fn parse_arguments(
+        &mut self,
+        name: MetricsFunctionName,
+    ) -> Result<MetricsFunction, ParseError> {
+        Ok(match name {
+            MetricsFunctionName::Rate => MetricsFunction::Rate,
+            MetricsFunctionName::Count => MetricsFunction::CountOverTime,
+            MetricsFunctionName::Compare => {
+                MetricsFunction::Compare(self.parse_compare_arguments()?)
+            }
+            MetricsFunctionName::Min => MetricsFunction::MinOverTime(self.parse_field()?),
+            MetricsFunctionName::Max => MetricsFunction::MaxOverTime(self.parse_field()?),
+            MetricsFunctionName::Avg => MetricsFunction::AvgOverTime(self.parse_field()?),
+            MetricsFunctionName::Sum => MetricsFunction::SumOverTime(self.parse_field()?),
+            MetricsFunctionName::Histogram => {
+                MetricsFunction::HistogramOverTime(self.parse_field()?)
+            }
+            MetricsFunctionName::Quantile => {
                 let field = self.parse_field()?;
                 self.expect(Token::Comma, ",")?;
                 MetricsFunction::QuantileOverTime(field, self.parse_quantiles()?)

@@ -6,16 +6,16 @@ use crate::literal::keyword_literal;
 use crate::tree::{Intrinsic, Kind, Status};
 
 pub(crate) const AGGREGATES: [&str; 5] = ["count", "avg", "max", "min", "sum"];
-pub(crate) const METRICS: [&str; 9] = [
-    "rate",
-    "count_over_time",
-    "min_over_time",
-    "max_over_time",
-    "avg_over_time",
-    "sum_over_time",
-    "quantile_over_time",
-    "histogram_over_time",
-    "compare",
+const METRICS: [(&str, MetricsFunctionName); 9] = [
+    ("rate", MetricsFunctionName::Rate),
+    ("count_over_time", MetricsFunctionName::Count),
+    ("min_over_time", MetricsFunctionName::Min),
+    ("max_over_time", MetricsFunctionName::Max),
+    ("avg_over_time", MetricsFunctionName::Avg),
+    ("sum_over_time", MetricsFunctionName::Sum),
+    ("quantile_over_time", MetricsFunctionName::Quantile),
+    ("histogram_over_time", MetricsFunctionName::Histogram),
+    ("compare", MetricsFunctionName::Compare),
 ];
 /// Keywords that are valid only in certain positions.
 const OTHER_KEYWORDS: [&str; 16] = [
@@ -108,7 +108,27 @@ pub(crate) fn is_keyword(word: &str) -> bool {
         || OTHER_KEYWORDS.contains(&word)
         || SECOND_STAGES.contains(&word)
         || AGGREGATES.contains(&word)
-        || METRICS.contains(&word)
+        || metrics_function(word).is_some()
+}
+
+/// A metrics function without its arguments.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum MetricsFunctionName {
+    Rate,
+    Count,
+    Min,
+    Max,
+    Avg,
+    Sum,
+    Quantile,
+    Histogram,
+    Compare,
+}
+
+/// Returns the metrics function that `word` names.
+pub(crate) fn metrics_function(word: &str) -> Option<MetricsFunctionName> {
+    let named = METRICS.into_iter().find(|(name, _)| *name == word);
+    named.map(|(_, function)| function)
 }
 
 /// Returns the TraceQL keyword that the misspelt `word` most likely stands for.
@@ -118,7 +138,7 @@ pub(crate) fn suggest_keyword(word: &str) -> Option<&'static str> {
     let known = UNSCOPED
         .into_iter()
         .map(|(name, _)| name)
-        .chain(METRICS)
+        .chain(METRICS.map(|(name, _)| name))
         .chain(AGGREGATES)
         .chain(SECOND_STAGES)
         .chain(OTHER_KEYWORDS)

@@ -5,7 +5,7 @@
 //! a [`PipelineExpr`], and combines fragments according to their variants.
 
 use crate::error::{ExpectedInput, ParseError};
-use crate::names::{AGGREGATES, METRICS};
+use crate::names::{AGGREGATES, metrics_function};
 use crate::parser::Parser;
 use crate::query::{
     MetricsExpr, MetricsQuery, Pipeline, ScalarExpr, ScalarFilter, SpanRelation, SpansetExpr,
@@ -58,8 +58,11 @@ impl Parser<'_> {
             self.count_operator_against_limit()?;
             self.advance();
             let start = self.peek();
-            if start.token == Token::Word && METRICS.contains(&start.text) {
-                let (function, by) = self.parse_metrics_function()?;
+            if start.token == Token::Word
+                && let Some(name) = metrics_function(start.text)
+            {
+                self.advance();
+                let (function, by) = self.parse_metrics_function(name)?;
                 let pipeline = Pipeline { stages };
                 let query = MetricsQuery {
                     pipeline,
