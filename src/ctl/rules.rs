@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use takt_model::RuleGroups;
-use takt_model::rules::{Rule, RuleKind};
+use takt_model::rules::{Rule, RuleGroup, RuleKind};
 use takt_rules::IncidentQuery;
 use takt_traceql::{MetricsExpr, MetricsSecondStage, QueryBody};
 use takt_wire::takt::admin::v1 as wire;
@@ -23,15 +23,18 @@ const FIELD: &str = "rules.groups";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RulesCommand {
-    /// Validate a rule file and report every problem. No server is needed.
-    Check { file: PathBuf },
-    /// Validate a rule file and replace all of a tenant's rules with it.
+    /// Validate rule files and report every problem. No server is needed.
+    Check {
+        #[arg(required = true)]
+        file: Vec<PathBuf>,
+    },
+    /// Validate rule files and replace all of a tenant's rules, in every namespace, with them.
     Set {
         #[command(flatten)]
         layer: OverrideScopeArgs,
-        /// Rule file in Prometheus format.
-        #[arg(long, short)]
-        file: PathBuf,
+        /// Rule file in Prometheus format. Can be repeated.
+        #[arg(long, short, required = true)]
+        file: Vec<PathBuf>,
         /// Apply only if the overrides still have this version (shown by `get`).
         #[arg(long)]
         if_match: Option<u64>,
@@ -55,10 +58,13 @@ pub(super) struct OverrideScopeArgs {
     user_configurable: bool,
 }
 
-/// Contents of a rule file.
+/// One YAML document of a rule file.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RuleFile {
+    /// The namespace of the groups that do not set their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    namespace: Option<String>,
     groups: RuleGroups,
 }
 
@@ -78,13 +84,13 @@ impl RulesCommand {
     pub(super) async fn run(self, client: AdminClient) -> Result<String> {
         let mut service = OverridesServiceClient::new(client.channel());
         match self {
-            Self::Check { file } => Ok(read_rule_file(&file)?.1),
+            Self::Check { file } => Ok(read_rule_files(&file)?.1),
             Self::Set {
                 layer,
                 file,
                 if_match,
             } => {
-                let (groups, mut output) = read_rule_file(&file)?;
+                let (groups, mut output) = read_rule_files(&file)?;
                 let is_operators = layer.tenant.is_some() && !layer.user_configurable;
                 let scope = Some(layer.scope());
                 let request = wire::ChangeOverridesRequest {
@@ -128,26 +134,75 @@ impl RulesCommand {
     }
 }
 
-/// Reads and validates a rule file. Returns its rules, and the warnings and summary to print.
-fn read_rule_file(file: &Path) -> Result<(RuleGroups, String)> {
-    let text = encoding::read(file)
-        .with_context(|| format!("cannot read the rule file `{}`", file.display()))?;
-    validate_rules(&text).map_err(|error| anyhow!("`{}`: {error:#}", file.display()))
+/// Reads and validates rule files. Returns their rules, and the warnings and summaries to print.
+fn read_rule_files(files: &[PathBuf]) -> Result<(RuleGroups, String)> {
+    let mut all = Vec::new();
+    let mut output = String::new();
+    for file in files {
+        let text = encoding::read(file)
+            .with_context(|| format!("cannot read the rule file `{}`", file.display()))?;
+        let (groups, summary) =
+            validate_rules(&text).map_err(|error| anyhow!("`{}`: {error:#}", file.display()))?;
+        all.extend(groups.iter().map(|group| RuleGroup::clone(group)));
+        output.push_str(&summary);
+    }
+    Ok((RuleGroups::new(&all)?, output))
+}
+
+/// Parses the groups of all documents of a rule file.
+fn parse_rule_file(text: &str) -> Result<RuleGroups> {
+    // Syntax errors get the same messages as in all other files.
+    let roots = yaml::parse_documents(text)?;
+    let text = rewrite_limits_as_digits(text, &roots);
+    let documents: Vec<RuleFile> = serde_saphyr::from_multiple(&text)?;
+    if documents.is_empty() {
+        bail!("the file is empty; to remove all rules, write `groups: []`");
+    }
+
+    let mut all = Vec::new();
+    for document in documents {
+        let namespace = document.namespace.filter(|name| !name.is_empty());
+        for group in document.groups.iter() {
+            let mut group = RuleGroup::clone(group);
+            group.namespace = group.namespace.or_else(|| namespace.clone());
+            all.push(group);
+        }
+    }
+    Ok(RuleGroups::new(&all)?)
+}
+
+/// Formats rules as a file with one document for each run of groups in the same namespace.
+fn format_rule_file(groups: &RuleGroups) -> Result<String> {
+    if groups.is_empty() {
+        return Ok("groups: []\n".to_owned());
+    }
+    let mut documents = Vec::new();
+    for run in groups.chunk_by(|one, next| one.namespace == next.namespace) {
+        let without_namespace = run.iter().map(|group| RuleGroup {
+            namespace: None,
+            ..RuleGroup::clone(group)
+        });
+        documents.push(serde_saphyr::to_string(&RuleFile {
+            namespace: run[0].namespace.clone(),
+            groups: RuleGroups::new(&Vec::from_iter(without_namespace))?,
+        })?);
+    }
+    Ok(documents.join("---\n"))
 }
 
 fn validate_rules(text: &str) -> Result<(RuleGroups, String)> {
-    // Syntax errors get the same messages as in all other files.
-    let root = yaml::parse(text)?;
-    let RuleFile { groups } = serde_saphyr::from_str(&rewrite_limits_as_digits(text, &root))?;
-    // Parse the serialized rules, to apply the server's limit on their total size before sending them.
-    let groups: RuleGroups = groups.to_string().parse()?;
+    let groups = parse_rule_file(text)?;
     let mut errors = String::new();
     let mut output = String::new();
     let mut count = 0;
     for group in groups.iter() {
         for (rule, number) in group.rules.iter().zip(1..) {
             count += 1;
-            let place = format!("group `{}`, rule {number} (`{}`)", group.name, rule.name());
+            let place = format!(
+                "group `{}`, rule {number} (`{}`)",
+                group.qualified_name(),
+                rule.name()
+            );
             match validate_rule_query(rule) {
                 Err(problem) => writeln!(errors, "{place}: {problem}")?,
                 Ok(warnings) => {
@@ -170,13 +225,16 @@ fn validate_rules(text: &str) -> Result<(RuleGroups, String)> {
 }
 
 /// Returns the rule file `text` with each group's `limit` rewritten in plain digits, such as `1000` for `1e+03`.
-/// `root` is the parsed form of `text`.
-fn rewrite_limits_as_digits(text: &str, root: &YamlNode) -> String {
-    let Some(YamlValue::List(groups)) = root.get("groups").map(|groups| &groups.kind) else {
-        return text.to_owned();
-    };
+/// `roots` are the parsed documents of `text`.
+fn rewrite_limits_as_digits(text: &str, roots: &[YamlNode]) -> String {
+    let lists = roots
+        .iter()
+        .filter_map(|root| match &root.get("groups")?.kind {
+            YamlValue::List(groups) => Some(groups),
+            _ => None,
+        });
     // Groups that share a limit through a YAML alias report the same position, so the map removes the duplicates.
-    let limits = groups.iter().filter_map(|group| group.get("limit"));
+    let limits = lists.flatten().filter_map(|group| group.get("limit"));
     let limits: BTreeMap<_, _> = limits.map(|limit| (limit.position, &limit.kind)).collect();
     let mut lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
     // Going backwards keeps the columns of the remaining limits valid.
@@ -239,7 +297,7 @@ fn format_rules(response: &wire::GetOverridesResponse) -> Result<String> {
         bail!("the server does not support rules: it is older than this `takt` binary");
     };
     let groups: RuleGroups = field.value.parse()?;
-    let yaml = serde_saphyr::to_string(&RuleFile { groups })?;
+    let yaml = format_rule_file(&groups)?;
     let from = match field.source() {
         wire::OverrideSource::Unspecified => "unknown",
         wire::OverrideSource::BuiltIn => "configuration",
@@ -369,6 +427,34 @@ groups:
             "{text}"
         );
         assert_eq!(validate_rules(&text).unwrap().0, groups);
+    }
+
+    #[test]
+    fn namespaces_and_group_labels_are_printed_as_they_were_read() {
+        let file = "
+namespace: shop
+groups: [{ name: errors, labels: { team: shop }, rules: [{ record: a, expr: '{ } | rate()' }] }]
+---
+namespace: bank
+groups: [{ name: errors, limit: 1e+03 }]
+";
+        let groups = parse_rule_file(file).unwrap();
+        let names = Vec::from_iter(groups.iter().map(|group| group.qualified_name()));
+        assert_eq!(names, ["shop/errors", "bank/errors"]);
+
+        let printed = format_rule_file(&groups).unwrap();
+        assert!(printed.starts_with("namespace: shop\ngroups:"), "{printed}");
+        assert_eq!(parse_rule_file(&printed).unwrap(), groups);
+
+        let error = parse_rule_file(&file.replace("bank", "shop")).unwrap_err();
+        assert_eq!(error.to_string(), "two groups are named `shop/errors`");
+    }
+
+    #[test]
+    fn an_empty_file_is_rejected_but_an_empty_list_is_valid() {
+        parse_rule_file("# nothing\n").unwrap_err();
+        let printed = format_rule_file(&RuleGroups::default()).unwrap();
+        assert!(parse_rule_file(&printed).unwrap().is_empty());
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! This crate treats `expr` as text and does not parse TraceQL.
 
 mod humanize;
+mod printf;
 mod raw;
 mod template;
 
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use printf::PrintfError;
 pub use template::{Template, TemplateError, attribute_to_label_name};
 
 /// Maximum size of a tenant's rules as JSON.
@@ -32,7 +34,7 @@ pub const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum of every duration in a group or rule, such as `interval` or `for`.
 pub const MAX_DURATION: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// The validated rule groups of one tenant: group names are unique, names are well formed, and templates are parsed.
+/// The validated rule groups of one tenant: group names are unique within a namespace, names are well formed, and templates are parsed.
 ///
 /// The text form is the `groups` list of a rule file, as JSON. Clones are cheap.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -42,8 +44,10 @@ pub struct RuleGroups(Arc<[Arc<RuleGroup>]>);
 /// Rules that are evaluated in sequence, on the same schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleGroup {
-    /// The group's name, which is unique within the tenant.
+    /// The group's name, which is unique within its namespace.
     pub name: String,
+    /// The `namespace` of the rule file that the group came from.
+    pub namespace: Option<String>,
     /// Time between evaluations. `None` selects the server's default.
     pub interval: Option<Duration>,
     /// Length of the time range that each query covers. `None` means one interval.
@@ -52,6 +56,8 @@ pub struct RuleGroup {
     pub query_offset: Option<Duration>,
     /// Maximum number of series per rule. `None` means [`DEFAULT_LIMIT`].
     pub limit: Option<usize>,
+    /// Default labels of the group's rules. The labels of each rule already include them.
+    pub labels: BTreeMap<String, String>,
     pub rules: Vec<Rule>,
 }
 
@@ -96,6 +102,10 @@ pub enum RuleError {
     Shape(String),
     #[error("the rules are {0} bytes long, at most {MAX_BYTES} are allowed")]
     TooLong(usize),
+    #[error(
+        "the labels of groups are {0} bytes long when repeated for each rule, at most {MAX_BYTES} are allowed"
+    )]
+    GroupLabelsTooLong(usize),
     #[error("{0} rule groups are too many, at most {MAX_GROUPS} are allowed")]
     TooManyGroups(usize),
     #[error("{0} rules are too many, at most {MAX_RULES} are allowed")]
@@ -161,7 +171,33 @@ pub enum InvalidRule {
     },
 }
 
+impl RuleGroups {
+    /// Combines groups, such as those of several rule files.
+    ///
+    /// # Errors
+    /// Fails if a group is invalid, two groups of a namespace have the same name, or the groups
+    /// exceed a limit.
+    pub fn new(groups: &[RuleGroup]) -> Result<Self, RuleError> {
+        let groups: Vec<raw::Group> = groups.iter().map(raw::Group::from_group).collect();
+        let groups = Self::try_from(groups)?;
+        match groups.to_string().len() {
+            bytes if bytes > MAX_BYTES => Err(RuleError::TooLong(bytes)),
+            _ => Ok(groups),
+        }
+    }
+}
+
 impl RuleGroup {
+    /// Returns `namespace/name`, or the name of a group without a namespace. It is unique within
+    /// the tenant.
+    #[must_use]
+    pub fn qualified_name(&self) -> String {
+        match &self.namespace {
+            Some(namespace) => format!("{namespace}/{}", self.name),
+            None => self.name.clone(),
+        }
+    }
+
     /// Returns the maximum number of series per rule.
     #[must_use]
     pub fn max_series(&self) -> usize {

@@ -1,5 +1,6 @@
 //! The `humanize` functions of alert templates. Their output is the same as in Prometheus.
 
+use super::printf::{format_general, trim_fraction};
 use crate::format_float;
 
 const LARGE_PREFIXES: [&str; 8] = ["k", "M", "G", "T", "P", "E", "Z", "Y"];
@@ -46,19 +47,7 @@ impl Humanize {
 
 /// Formats a number with four significant digits, like `%.4g` in Go.
 fn four_digits(value: f64) -> String {
-    let scientific = format!("{value:.3e}");
-    let Some((digits, exponent)) = scientific.split_once('e') else {
-        return format_float(value);
-    };
-    match exponent.parse::<i32>().unwrap_or_default() {
-        -4..=3 => format_float(scientific.parse().unwrap_or(value)),
-        exponent => format!("{}e{exponent:+03}", trim_fraction(digits)),
-    }
-}
-
-/// Removes trailing zeros from a number that has a decimal point, and then the point if no digit follows it.
-fn trim_fraction(number: &str) -> &str {
-    number.trim_end_matches('0').trim_end_matches('.')
+    format_general(value, Some(4))
 }
 
 fn with_large_prefix(mut value: f64, base: f64, prefixes: [&str; 8]) -> String {

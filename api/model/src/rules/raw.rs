@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AlertRule, InvalidRule, MAX_DURATION, MAX_GROUPS, MAX_LABELS, MAX_LIMIT, MAX_RULES,
+    AlertRule, InvalidRule, MAX_BYTES, MAX_DURATION, MAX_GROUPS, MAX_LABELS, MAX_LIMIT, MAX_RULES,
     MIN_INTERVAL, RecordRule, Rule, RuleError, RuleGroup, RuleGroups, RuleKind, Template,
 };
 use crate::{format_duration, parse_duration};
@@ -21,6 +21,8 @@ const MAX_TEXT_BYTES: usize = 4 << 10;
 pub(super) struct Group {
     name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    namespace: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     interval: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     query_window: Option<String>,
@@ -28,6 +30,8 @@ pub(super) struct Group {
     query_offset: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     limit: Option<usize>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    labels: BTreeMap<String, String>,
     #[serde(default)]
     rules: Vec<RawRule>,
 }
@@ -60,18 +64,32 @@ impl TryFrom<Vec<Group>> for RuleGroups {
         if rules > MAX_RULES {
             return Err(RuleError::TooManyRules(rules));
         }
+        let inherited = groups.iter().map(Group::inherited_label_bytes).sum();
+        if inherited > MAX_BYTES {
+            return Err(RuleError::GroupLabelsTooLong(inherited));
+        }
         let mut names = BTreeSet::new();
         let read = groups.into_iter().map(|group| {
-            if !names.insert(group.name.clone()) {
-                return Err(RuleError::GroupTwice(group.name));
+            let group = group.validate()?;
+            if !names.insert(group.qualified_name()) {
+                return Err(RuleError::GroupTwice(group.qualified_name()));
             }
-            group.validate().map(Arc::new)
+            Ok(Arc::new(group))
         });
         Ok(Self(read.collect::<Result<Vec<_>, _>>()?.into()))
     }
 }
 
 impl Group {
+    /// Returns the size of the copies of the group's labels in all of its rules.
+    fn inherited_label_bytes(&self) -> usize {
+        let sizes = self
+            .labels
+            .iter()
+            .map(|(name, value)| name.len() + value.len());
+        sizes.sum::<usize>() * self.rules.len()
+    }
+
     fn validate(self) -> Result<RuleGroup, RuleError> {
         let name = self.name.clone();
         let invalid = |problem| RuleError::Group {
@@ -79,6 +97,10 @@ impl Group {
             problem,
         };
         check_length("name", &self.name, MAX_NAME_BYTES).map_err(invalid)?;
+        if let Some(namespace) = &self.namespace {
+            check_length("namespace", namespace, MAX_NAME_BYTES).map_err(invalid)?;
+        }
+        check_labels("label", &self.labels).map_err(invalid)?;
         let time = |field, text: Option<String>, min| {
             let read = text.map(|text| parse_rule_duration(field, &text, min));
             read.transpose().map_err(invalid)
@@ -92,7 +114,12 @@ impl Group {
         {
             return Err(invalid(InvalidRule::Limit));
         }
-        let rules = self.rules.into_iter().zip(1..).map(|(rule, number)| {
+        let rules = self.rules.into_iter().zip(1..).map(|(mut rule, number)| {
+            for (label, value) in &self.labels {
+                rule.labels
+                    .entry(label.clone())
+                    .or_insert_with(|| value.clone());
+            }
             let named = rule.alert.as_ref().or(rule.record.as_ref());
             let named = named.cloned().unwrap_or_default();
             rule.validate().map_err(|problem| RuleError::Rule {
@@ -105,10 +132,12 @@ impl Group {
         Ok(RuleGroup {
             rules: rules.collect::<Result<_, _>>()?,
             name: self.name,
+            namespace: self.namespace,
             interval,
             query_window,
             query_offset,
             limit: self.limit,
+            labels: self.labels,
         })
     }
 }
@@ -235,14 +264,22 @@ impl From<RuleGroups> for Vec<Group> {
 }
 
 impl Group {
-    fn from_group(group: &RuleGroup) -> Self {
+    pub(super) fn from_group(group: &RuleGroup) -> Self {
+        let without_group_labels = |rule: &Rule| {
+            let mut rule = RawRule::from_rule(rule);
+            rule.labels
+                .retain(|name, value| group.labels.get(name) != Some(&*value));
+            rule
+        };
         Self {
             name: group.name.clone(),
+            namespace: group.namespace.clone(),
             interval: group.interval.map(format_duration),
             query_window: group.query_window.map(format_duration),
             query_offset: group.query_offset.map(format_duration),
             limit: group.limit,
-            rules: group.rules.iter().map(RawRule::from_rule).collect(),
+            labels: group.labels.clone(),
+            rules: group.rules.iter().map(without_group_labels).collect(),
         }
     }
 }

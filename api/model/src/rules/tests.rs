@@ -118,9 +118,9 @@ fn groups_are_bounded_and_named_once() {
 fn templates_are_filled_in_by_the_names_labels_have_outside() {
     let template = Template::new("{{$labels.span.http.route}}={{ $value }}{{ $labels.x }}!".into());
     let template = template.unwrap();
-    let label = |name: &str| (name == "span_http_route").then_some("/pay");
-    assert_eq!(template.expand(0.25, label), "/pay=0.25!");
-    assert_eq!(template.expand(f64::INFINITY, label), "/pay=+Inf!");
+    let labels = BTreeMap::from([("span_http_route".to_owned(), "/pay".to_owned())]);
+    assert_eq!(template.expand(0.25, &labels), "/pay=0.25!");
+    assert_eq!(template.expand(f64::INFINITY, &labels), "/pay=+Inf!");
     assert_eq!(
         attribute_to_label_name("resource.service.name"),
         "resource_service_name"
@@ -164,7 +164,11 @@ fn humanize_functions_format_the_value_as_prometheus_does() {
     ] {
         for call in ["{{ $value | F }}", "{{$value|F}}", "{{ F $value }}"] {
             let template = Template::new(call.replace('F', function)).unwrap();
-            assert_eq!(template.expand(value, |_| None), expected, "{template}");
+            assert_eq!(
+                template.expand(value, &BTreeMap::new()),
+                expected,
+                "{template}"
+            );
         }
     }
 }
@@ -180,4 +184,127 @@ fn other_function_calls_are_rejected() {
     ] {
         Template::new(text.to_owned()).unwrap_err();
     }
+}
+
+fn expand(text: &str, value: f64) -> String {
+    let labels = [("http_route", "/pay"), ("service", "cart api")];
+    let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let template = Template::new(text.to_owned()).unwrap();
+    template.expand(value, &BTreeMap::from(labels))
+}
+
+#[test]
+fn printf_formats_the_value_as_go_does() {
+    for (format, value, expected) in [
+        ("%.2f", 1.239, "1.24"),
+        ("%.1f%%", 12.34, "12.3%"),
+        ("%f", 0.5, "0.500000"),
+        ("%.f", 99.9, "100"),
+        ("%+8.1f|", 2.0, "    +2.0|"),
+        ("%-6.1f|", 2.0, "2.0   |"),
+        ("%07.2f", -1.5, "-001.50"),
+        ("% .0f", 3.0, " 3"),
+        ("%e", 1234.5, "1.234500e+03"),
+        ("%.1E", 0.000_12, "1.2E-04"),
+        ("%g", 100_000.0, "100000"),
+        ("%v", 1_234_567.0, "1.234567e+06"),
+        ("%.3g", 100.0, "100"),
+        ("%.3g", 0.012_345, "0.0123"),
+        ("%.1g", 99.0, "1e+02"),
+        ("%06.2f", f64::INFINITY, "  +Inf"),
+        ("%.2f", f64::NAN, "NaN"),
+    ] {
+        for call in [r#"{{ printf "?" $value }}"#, "{{$value|printf `?`}}"] {
+            let text = call.replace('?', format);
+            assert_eq!(expand(&text, value), expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn common_prometheus_templates_are_expanded() {
+    for (text, expected) in [
+        ("{{ $labels }}", "map[http_route:/pay service:cart api]"),
+        ("{{ .Labels.service }}: {{ .Value }}", "cart api: 1500"),
+        (r#"{{ index $labels "http.route" }}"#, "/pay"),
+        ("{{ $labels.service | title }}", "Cart Api"),
+        ("{{ toUpper $labels.service }}", "CART API"),
+        (r#"{{ "É" | toLower }}"#, "é"),
+        (r#"{{ $value | humanize | printf "%5s" }}"#, " 1.5k"),
+        (
+            r#"{{ printf "%.4s \"}}\" %v" $labels.service $value }}"#,
+            r#"cart "}}" 1500"#,
+        ),
+        ("a \n{{- $value -}} b {{/* }} */}}", "a1500b "),
+    ] {
+        assert_eq!(expand(text, 1500.0), expected, "{text}");
+    }
+}
+
+#[test]
+fn unsupported_templates_are_rejected_with_the_reason() {
+    let long = format!("{{{{ $labels.a {} }}}}", "| title ".repeat(100));
+    for (text, reason) in [
+        (r#"{{ printf "%d" $value }}"#, "`%.0f` for a whole number"),
+        (r#"{{ printf "%f" $labels.a }}"#, "`%f` cannot format text"),
+        (r#"{{ printf "%x" $value }}"#, "`%x` is not supported"),
+        (r#"{{ printf "%#g" $value }}"#, "`%#g` is not supported"),
+        (r#"{{ printf "%.999f" $value }}"#, "at most 100"),
+        (r#"{{ printf "%.1f%" $value }}"#, "`%%` for a percent sign"),
+        (r#"{{ printf "%f %f" $value }}"#, "one verb for each"),
+        (r#"{{ $value | printf "none" }}"#, "one verb for each"),
+        (r#"{{ printf "%f $value }}"#, "no closing"),
+        (
+            "{{ if $labels.a }}a{{ end }}",
+            "`{{ if $labels.a }}` is not",
+        ),
+        ("{{ $value | }}", "is not supported"),
+        ("{{}}", "is not supported"),
+        (long.as_str(), "is not supported"),
+    ] {
+        let error = Template::new(text.to_owned()).unwrap_err().to_string();
+        assert!(error.contains(reason), "{text}: {error}");
+    }
+}
+
+#[test]
+fn rules_inherit_the_group_labels_that_they_do_not_set() {
+    let text = r#"[{"name":"g","labels":{"severity":"ticket","team":"shop"},"rules":[{"alert":"A","expr":"x","labels":{"severity":"page"}},{"record":"r","expr":"x"}]}]"#;
+    let groups = read(text).unwrap();
+    assert_eq!(groups.to_string(), text);
+
+    let rules = &groups[0].rules;
+    let (RuleKind::Alert(alert), RuleKind::Record(record)) = (&rules[0].kind, &rules[1].kind)
+    else {
+        panic!("{rules:?}");
+    };
+    assert_eq!(alert.labels["severity"].to_string(), "page");
+    assert_eq!(alert.labels["team"].to_string(), "shop");
+    assert_eq!(record.labels, groups[0].labels);
+}
+
+#[test]
+fn group_labels_are_validated_and_count_once_for_each_rule() {
+    let invalid = read(r#"[{"name":"g","labels":{"a.b":"c"}}]"#).unwrap_err();
+    assert!(
+        invalid.to_string().starts_with("group `g`: label `a.b`"),
+        "{invalid}"
+    );
+
+    let value = "v".repeat(999);
+    let rules = [r#"{"record":"a","expr":"x"}"#; 300].join(",");
+    let text = format!(r#"[{{"name":"g","labels":{{"a":"{value}"}},"rules":[{rules}]}}]"#);
+    assert_eq!(read(&text), Err(RuleError::GroupLabelsTooLong(300_000)));
+}
+
+#[test]
+fn group_names_are_unique_within_a_namespace() {
+    let text = r#"[{"name":"g","namespace":"a"},{"name":"g","namespace":"b"},{"name":"g"}]"#;
+    let groups = read(text).unwrap();
+    let names = Vec::from_iter(groups.iter().map(|group| group.qualified_name()));
+    assert_eq!(names, ["a/g", "b/g", "g"]);
+    assert_eq!(read(&groups.to_string()).unwrap(), groups);
+
+    let twice = read(&text.replace(r#""b""#, r#""a""#));
+    assert_eq!(twice, Err(RuleError::GroupTwice("a/g".into())));
 }

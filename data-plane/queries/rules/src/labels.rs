@@ -47,6 +47,10 @@ impl Labels {
         self.0.get(name).map(String::as_str)
     }
 
+    pub(crate) fn as_map(&self) -> &BTreeMap<String, String> {
+        &self.0
+    }
+
     /// Sets a label, or removes it if `value` is empty.
     #[must_use]
     pub fn with(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {

@@ -15,12 +15,13 @@ import (
 const rulesField = "rules.groups"
 
 type ruleGroup struct {
-	Tenant      *string `tfsdk:"tenant" json:"-"`
-	Name        string  `tfsdk:"name" json:"name"`
-	Interval    *string `tfsdk:"interval" json:"interval,omitempty"`
-	QueryWindow *string `tfsdk:"query_window" json:"query_window,omitempty"`
-	QueryOffset *string `tfsdk:"query_offset" json:"query_offset,omitempty"`
-	Limit       *int64  `tfsdk:"limit" json:"limit,omitempty"`
+	Tenant      *string           `tfsdk:"tenant" json:"-"`
+	Name        string            `tfsdk:"name" json:"name"`
+	Interval    *string           `tfsdk:"interval" json:"interval,omitempty"`
+	QueryWindow *string           `tfsdk:"query_window" json:"query_window,omitempty"`
+	QueryOffset *string           `tfsdk:"query_offset" json:"query_offset,omitempty"`
+	Limit       *int64            `tfsdk:"limit" json:"limit,omitempty"`
+	Labels      map[string]string `tfsdk:"labels" json:"labels,omitempty"`
 	Rules       []struct {
 		Alert         *string           `tfsdk:"alert" json:"alert,omitempty"`
 		Record        *string           `tfsdk:"record" json:"record,omitempty"`
@@ -42,6 +43,7 @@ var ruleGroups = kind[ruleGroup]{
 		"query_window": optional.text("How far back a query looks. Default: one interval."),
 		"query_offset": optional.text("How far behind the current time the rules are evaluated. Default: the server's setting."),
 		"limit":        optional.count("Maximum number of series that a rule may produce."),
+		"labels":       optional.textMap("Labels to add to each rule that does not set them itself."),
 		"rules": required.objects("Rules, in evaluation order.", attributes{
 			"alert":           optional.text("Name of the alert. Set either `alert` or `record`."),
 			"record":          optional.text("The name of the metric to write."),
@@ -91,8 +93,9 @@ func (g *ruleGroup) among(layer *adminv1.Overrides) (groups []json.RawMessage, a
 		}
 	}
 	for at, group := range groups {
-		var named struct{ Name string }
-		if err := json.Unmarshal(group, &named); err != nil || named.Name == g.Name {
+		// A group in a namespace comes from a rule file, and may have the same name.
+		var named struct{ Name, Namespace string }
+		if err := json.Unmarshal(group, &named); err != nil || (named.Name == g.Name && named.Namespace == "") {
 			return groups, at, err
 		}
 	}
