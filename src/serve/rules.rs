@@ -98,6 +98,7 @@ impl ServerBuilder<'_> {
             view: storage.view.clone(),
             clock: Arc::clone(&self.clock),
             metrics: takt_rules::Metrics::register(&mut self.registry),
+            problems: self.problems.clone(),
             board: board.clone(),
         };
         let (tasks, board) = (&self.stages.api, board.clone());

@@ -5,8 +5,8 @@ use takt_model::rules::{Rule, RuleKind};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use tokio::time::{Instant, timeout};
 
-use crate::alert::{AlertNotification, ResendPolicy};
-use crate::deliver::{DeliveryQueue, QueueFull, alertmanager, remote_write, webhook};
+use crate::alert::ResendPolicy;
+use crate::deliver::{Deliveries, QueueFull};
 use crate::evaluator::{InstantSample, QueryEvaluator};
 use crate::group::{
     EvaluationTimes, RemovedRuleOutput, RuleEvaluationError, RuleGroupState, RuleHealth, RuleStatus,
@@ -26,9 +26,7 @@ const VALID_RESEND_PERIODS: u32 = 4;
 pub(crate) struct EvaluationContext<E> {
     pub(crate) settings: Settings,
     pub(crate) deps: RulerDeps<E>,
-    /// One queue for each Alertmanager and webhook, so that a failing one delays no other.
-    pub(crate) alert_queues: Vec<DeliveryQueue<AlertNotification>>,
-    pub(crate) sample_queue: Option<DeliveryQueue<RecordedSample>>,
+    pub(crate) deliveries: Deliveries,
 }
 
 impl<E: QueryEvaluator> EvaluationContext<E> {
@@ -37,23 +35,8 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         deps: RulerDeps<E>,
         tasks: &Tasks,
     ) -> Result<Self, reqwest::Error> {
-        let metrics = &deps.metrics.queues;
-        let notices = settings.alertmanagers.iter().map(|(name, endpoint)| {
-            let route =
-                alertmanager::delivery_target(name, &endpoint.url, settings.external_url.clone());
-            DeliveryQueue::spawn(route, endpoint, &settings, metrics, tasks)
-        });
-        let webhooks = settings.webhooks.iter().map(|(name, receiver)| {
-            let route = webhook::delivery_target(name, receiver, settings.external_url.clone());
-            DeliveryQueue::spawn(route, &receiver.endpoint, &settings, metrics, tasks)
-        });
-        let points = settings.remote_write.as_ref().map(|endpoint| {
-            let route = remote_write::delivery_target(&endpoint.url);
-            DeliveryQueue::spawn(route, endpoint, &settings, metrics, tasks)
-        });
         Ok(Self {
-            alert_queues: notices.chain(webhooks).collect::<Result<_, _>>()?,
-            sample_queue: points.transpose()?,
+            deliveries: Deliveries::spawn(&settings, &deps.metrics.queues, &deps.problems, tasks)?,
             settings,
             deps,
         })
@@ -101,10 +84,14 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
                 if let Some(failure) = &failure {
                     tracing::warn!(tenant = %key.0, group = key.1, rule = rule.name(), %failure, "rule evaluation failed");
                 }
-                group.status_mut(index).health = RuleHealth {
+                let status = group.status_mut(index);
+                let error = failure
+                    .map(|failure| failure.to_string())
+                    .or_else(|| self.deliveries.rule_error(key, rule, &status.state));
+                status.health = RuleHealth {
                     evaluated_at: Some(at),
                     duration: began.elapsed(),
-                    error: failure.map(|failure| failure.to_string()),
+                    error,
                 };
             });
         }
@@ -112,8 +99,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         self.deps.metrics.group_seconds.observe(took);
     }
 
-    /// Queues the notifications that are due for a group's alerts, without evaluating the group. Notifications that do
-    /// not fit into a queue stay due.
+    /// Queues the notifications that are due for a group's alerts, without evaluating the group.
     pub(crate) fn resend_due_alerts(&self, key: &RuleGroupKey, timing: GroupSchedule) {
         self.deps.board.update(key, |group| {
             for index in 0..group.spec().rules.len() {
@@ -125,8 +111,8 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
     /// Queues the notifications that are due for one rule. Their timestamps are based on the latest scheduled
     /// evaluation time, not on the time at which the evaluation finished.
     ///
-    /// If any queue is full, the alerts are not marked as sent, and a later call offers them to all queues again. An
-    /// Alertmanager that gets an alert twice merges the duplicates.
+    /// The notifications stay due only if every outbox is full. Otherwise a full outbox gets them
+    /// with the next resend, so that it causes no duplicates for the other receivers.
     fn queue_due_alerts(
         &self,
         tenant: &TenantId,
@@ -134,21 +120,20 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         index: usize,
         timing: GroupSchedule,
     ) -> Result<(), RuleEvaluationError> {
-        if self.alert_queues.is_empty() {
+        let outboxes = &self.deliveries.outboxes;
+        if outboxes.is_empty() {
             return Ok(());
         }
         let (at, pace) = (timing.round_down(self.now()), self.resend_policy(timing));
         let due = group.due_notifications(index, at, pace);
-        let mut queued = Ok(());
-        for queue in &self.alert_queues {
-            if let Err(full) = queue.try_push(tenant, due.clone()) {
-                queued = Err(RuleEvaluationError::from(full));
-            }
-        }
-        if queued.is_ok() {
+        let mut full: Vec<_> = outboxes
+            .iter()
+            .filter_map(|outbox| outbox.push(tenant, &due).err())
+            .collect();
+        if full.len() < outboxes.len() {
             group.mark_sent(index, at, pace);
         }
-        queued
+        full.pop().map_or(Ok(()), |full| Err(full.into()))
     }
 
     async fn evaluate_rule(
@@ -159,7 +144,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         timing: GroupSchedule,
         at: UnixNano,
     ) -> Result<(), RuleEvaluationError> {
-        if matches!(rule.kind, RuleKind::Record(_)) && self.sample_queue.is_none() {
+        if matches!(rule.kind, RuleKind::Record(_)) && self.deliveries.samples.is_none() {
             return Err(RuleEvaluationError::NoRemoteWrite);
         }
         if !before.replayed {
@@ -175,11 +160,8 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         let points = self
             .query_and_update_rule(key, (index, rule), timing, at)
             .await?;
-        if let Some(queue) = &self.sample_queue {
-            let count = points.len();
-            queue
-                .try_push(&key.0, points)
-                .inspect_err(|_| queue.record_lost(count))?;
+        if let Some(queue) = &self.deliveries.samples {
+            queue.try_push(&key.0, points)?;
         }
         Ok(())
     }
@@ -225,19 +207,12 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
     /// Queues the final notifications and samples of removed rules. They are offered only once, so they are lost if a
     /// queue is full.
     pub(crate) fn queue_removed_rule_output(&self, tenant: &TenantId, output: RemovedRuleOutput) {
-        for queue in &self.alert_queues {
-            push_or_drop(queue, tenant, output.notifications.clone());
+        for outbox in &self.deliveries.outboxes {
+            let _counted_as_lost = outbox.push(tenant, &output.notifications);
         }
-        if let Some(queue) = &self.sample_queue {
-            push_or_drop(queue, tenant, output.points);
+        if let Some(queue) = &self.deliveries.samples {
+            let _counted_as_lost = queue.try_push(tenant, output.points);
         }
-    }
-}
-
-fn push_or_drop<T>(queue: &DeliveryQueue<T>, tenant: &TenantId, items: Vec<T>) {
-    let count = items.len();
-    if queue.try_push(tenant, items).is_err() {
-        queue.record_lost(count);
     }
 }
 
