@@ -65,6 +65,7 @@ fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
         sample: None,
         bound: None,
         precise: false,
+        by_end_time: false,
     };
     let mut plans = Vec::new();
     expr.for_each_query(&mut |query| {

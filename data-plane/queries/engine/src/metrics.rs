@@ -34,6 +34,7 @@ pub(crate) mod referenced_fields;
 mod rollup;
 mod sampling;
 mod series;
+mod span_times;
 mod step_values;
 mod sum;
 pub(crate) mod weight;
@@ -66,7 +67,7 @@ use std::collections::BTreeSet;
 
 use takt_trace::rollup::FINE_PER_POWER;
 use takt_trace::{Column, Projection};
-use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, Static};
+use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, SPAN_TIME_HINT, Static};
 
 use crate::search::SearchPlan;
 
@@ -96,6 +97,8 @@ pub struct MetricsOptions {
     pub bound: Option<ConfidenceBound>,
     /// Whether quantiles and histograms use 16 buckets for each power of two, instead of Tempo's one.
     pub precise: bool,
+    /// Whether a span belongs to the step in which it ends, instead of the one in which it starts.
+    pub by_end_time: bool,
 }
 
 /// Why a metrics query is not run.
@@ -126,7 +129,8 @@ const MAX_PRECISE_STEPS: usize = 1 << 20;
 
 impl MetricsOptions {
     /// With what a query's hints ask for: `exemplars` as a number (not more than before) or a bool,
-    /// `sample` as a ratio or a bool, `extrapolate` and `precise` as bools, `bound` as a string. Hints of other types mean nothing.
+    /// `sample` as a ratio or a bool, `extrapolate` and `precise` as bools, `bound` and `span_time` as strings.
+    /// Hints of other types mean nothing.
     #[must_use]
     pub fn with_hints(mut self, hints: &[Hint]) -> Self {
         for hint in hints {
@@ -139,6 +143,7 @@ impl MetricsOptions {
                 ("bound", Static::String(name)) => self.bound = ConfidenceBound::from_name(name),
                 ("extrapolate", Static::Bool(flag)) => self.extrapolate = *flag,
                 ("precise", Static::Bool(flag)) => self.precise = *flag,
+                (SPAN_TIME_HINT, Static::String(time)) => self.by_end_time = time == "end",
                 ("sample", Static::Bool(flag)) => self.sample = flag.then_some(SAMPLE),
                 ("sample", Static::Float(ratio)) if *ratio > 0.0 && *ratio < 1.0 => {
                     self.sample = Some(*ratio);
@@ -257,6 +262,9 @@ impl MetricsPlan {
             .filter
             .predicate_columns()
             .union(Projection::only([Column::Start]));
+        if self.options.by_end_time {
+            columns = columns.union(Projection::only([Column::Duration]));
+        }
         if let MetricsFunction::Compare(compare) = &self.query.function {
             columns = columns.union(compare::columns(compare, has_parent_rows));
         }
@@ -283,6 +291,7 @@ impl MetricsPlan {
         matches!(query.function, MetricsFunction::Compare(_))
             || measured_field(&query.function) == Some(&duration) && !is_by_power
             || query.by.contains(&duration)
+            || self.options.by_end_time
             || self.filter.predicate_columns().has(&Column::Duration)
     }
 

@@ -111,6 +111,7 @@ pub(crate) fn metrics_options(
         sample: None,
         bound: None,
         precise: false,
+        by_end_time: false,
     };
     options.with_hints(&query.hints)
 }
@@ -173,13 +174,26 @@ impl CompiledMetrics {
         })
     }
 
-    /// Returns this query restricted to the steps that cover `starts`, or `None` unless `starts` lies within its time range.
-    pub(crate) fn narrow_to(&self, starts: TimeRange) -> Option<Self> {
+    /// Returns a range with all times at which the query counts the spans of a block or stripe, or
+    /// `None` if its metadata does not tell.
+    pub(crate) fn span_times(&self, meta: &BlockMeta) -> Option<TimeRange> {
+        let mut times = meta.takt.starts?;
+        if self.options.by_end_time {
+            // `meta.end` is no limit, because it leaves out timestamps that are far in the future.
+            times.end = UnixNano(times.end.0.saturating_add(meta.takt.max_duration?));
+        }
+        Some(times)
+    }
+
+    /// Returns this query restricted to the steps that cover a block or stripe, or `None` unless
+    /// all of its spans count within the query's time range.
+    pub(crate) fn narrow_to(&self, meta: &BlockMeta) -> Option<Self> {
         if self.services.is_some() {
             return None;
         }
+        let times = self.span_times(meta)?;
         let (interval, options) =
-            takt_engine::metrics::narrow_interval(self.interval, self.options, starts)?;
+            takt_engine::metrics::narrow_interval(self.interval, self.options, times)?;
         Some(Self {
             text: self.text.clone(),
             expr: self.expr.clone(),
@@ -370,7 +384,7 @@ impl QueryPlan {
         !(is_within && matches!(self, Self::List(_)) && self.evaluates_spans_independently())
     }
 
-    /// Whether the time range selects whole traces. False for a metrics query, which selects spans by their start time.
+    /// Whether the time range selects whole traces. False for a metrics query, which selects spans by their start or end time.
     pub(crate) fn selects_traces_by_time(&self) -> bool {
         !matches!(self, Self::Metrics(_))
     }

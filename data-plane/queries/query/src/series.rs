@@ -60,7 +60,8 @@ pub struct MetricsRun {
     request: request::MetricsRequest,
     warnings: Vec<String>,
     /// Whether the local samples of a complete step are final. They are not if another cell adds to them, or if the limit on
-    /// series may remove them. A stream cannot withdraw a sample.
+    /// series may remove them. Nor are they if spans count at their end, because a very long span can end after
+    /// the time by which its block is sorted. A stream cannot withdraw a sample.
     can_stream_samples: bool,
     /// The samples at or after this time have already been streamed.
     sent_from: UnixNano,
@@ -150,7 +151,9 @@ pub async fn plan_metrics(
         context: run_context,
         visible_labels,
         warnings,
-        can_stream_samples: routes.remote.is_empty() && request.max_series == 0,
+        can_stream_samples: routes.remote.is_empty()
+            && request.max_series == 0
+            && !options.by_end_time,
         request,
         sent_from: UnixNano::MAX,
         response_lease: None,
@@ -342,12 +345,14 @@ impl MetricsRun {
         let mut missing = self.run.partial_reasons()?;
         self.merge_remote_results(&mut missing).await?;
         missing.append(&mut self.missing);
+        // The query asks for a sample, so these notices do not mean that data is missing.
+        let mut sample_notices = Vec::new();
         if let MergedResult::Merged(PartialResult::Metrics(partials)) = &self.run.result {
             missing.extend(partials.iter().filter_map(group_limit_notice));
             if let QueryPlan::Metrics(metrics) = &**self.run.query_plan()
                 && metrics.options.sample.is_some()
             {
-                missing.extend(partials.iter().map(sampling_notice));
+                sample_notices.extend(partials.iter().map(sampling_notice));
             }
             self.warnings.extend(extrapolation_error_warning(partials));
         }
@@ -358,6 +363,8 @@ impl MetricsRun {
                 "Response exceeds maximum series limit of {max}, a partial response is returned. Warning: the accuracy of each individual value is not guaranteed."
             ));
         }
+        self.context.check_missing_data(&missing)?;
+        missing.append(&mut sample_notices);
         let status = if missing.is_empty() {
             PartialStatus::Complete
         } else {

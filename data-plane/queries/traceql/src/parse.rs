@@ -3,9 +3,11 @@
 use crate::error::ParseError;
 use crate::parser::Parser;
 use crate::pipeline::PipelineExpr;
-use crate::query::{Hint, Order, OrderKey, Pipeline, Query, QueryBody, SpansetExpr, Stage};
+use crate::query::{
+    Hint, Order, OrderKey, Pipeline, Query, QueryBody, SPAN_TIME_HINT, SpansetExpr, Stage,
+};
 use crate::token::{Token, lex};
-use crate::tree::{Expr, Filter};
+use crate::tree::{Expr, Filter, Static};
 use crate::validate;
 
 /// Parses and validates a query.
@@ -135,9 +137,7 @@ impl Parser<'_> {
             let name = self.peek();
             self.expect(Token::Word, "IDENTIFIER")?;
             self.expect(Token::Eq, "=")?;
-            let Expr::Static(value) = self.parse_operand()? else {
-                return Err(self.expected_input_error("a literal"));
-            };
+            let value = self.parse_hint_value(name.text)?;
             let name = name.text.to_owned();
             hints.push(Hint { name, value });
             if !self.eat(Token::Comma) {
@@ -145,5 +145,20 @@ impl Parser<'_> {
             }
             self.count_operator_against_limit()?;
         }
+    }
+
+    fn parse_hint_value(&mut self, name: &str) -> Result<Static, ParseError> {
+        if name == SPAN_TIME_HINT {
+            let word = ["start", "end"]
+                .into_iter()
+                .find(|word| self.eat_word(word));
+            let word =
+                word.ok_or_else(|| self.expected_input_error("`start` or `end`, without quotes"))?;
+            return Ok(Static::String(word.to_owned()));
+        }
+        let Expr::Static(value) = self.parse_operand()? else {
+            return Err(self.expected_input_error("a literal"));
+        };
+        Ok(value)
     }
 }

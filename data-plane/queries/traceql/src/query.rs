@@ -35,6 +35,12 @@ pub enum OrderKey {
     Duration,
 }
 
+/// The hint that selects the time at which a metrics query counts a span: `start` or `end`.
+///
+/// Its value is written without quotes. Earlier releases cannot parse that, so they reject the
+/// query, whereas they would ignore an unknown hint with a literal and return a different result.
+pub const SPAN_TIME_HINT: &str = "span_time";
+
 /// A query hint: `name = literal` within `with(…)`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Hint {

@@ -29,7 +29,7 @@ use crate::{EvalAborted, EvalContext};
 /// What these spans contribute to a metrics query.
 ///
 /// `columns` must have what [`MetricsPlan::columns`] names. The scope's window does not matter: spans
-/// count by their own start, and the plan knows its interval.
+/// count by their own start or end, and the plan knows its interval.
 ///
 /// # Errors
 /// When the caller says no to going on, or to holding more memory.

@@ -2,6 +2,7 @@
 
 use super::accumulate::MetricsScan;
 use super::interval::TimeToStepMapper;
+use super::span_times::SpanTimes;
 use crate::EvalAborted;
 
 /// Rows of one batch at most; a multiple of 64.
@@ -37,7 +38,7 @@ pub(super) fn for_each_batch(
         buckets: Vec::new(),
         fine_buckets: Vec::new(),
     };
-    let starts = run.evaluator.columns.start.as_slice();
+    let times = SpanTimes::new(run);
     for (at, words) in run.rows.words().chunks(ROWS / 64).enumerate() {
         if at % CHECK_INTERVAL == 0 {
             run.evaluator.guard.check_cancelled()?;
@@ -45,7 +46,9 @@ pub(super) fn for_each_batch(
         let first = at * ROWS;
         batch.rows.clear();
         batch.steps.clear();
-        if words.iter().all(|word| *word == u64::MAX) {
+        if let Some(starts) = times.as_slice()
+            && words.iter().all(|word| *word == u64::MAX)
+        {
             let starts = &starts[first..first + words.len() * 64];
             batch
                 .rows
@@ -54,7 +57,7 @@ pub(super) fn for_each_batch(
                 .steps
                 .extend(starts.iter().map(|start| clock.step_index(*start)));
         } else {
-            batch.push_rows_from_bitmap(first, words, starts, clock);
+            batch.push_rows_from_bitmap(first, words, times, clock);
         }
         if batch.rows.is_empty() {
             continue;
@@ -76,7 +79,7 @@ impl MatchedRowBatch {
         &mut self,
         first: usize,
         words: &[u64],
-        starts: &[u64],
+        times: SpanTimes<'_>,
         clock: TimeToStepMapper,
     ) {
         for (word, base) in words.iter().zip((first..).step_by(64)) {
@@ -86,9 +89,11 @@ impl MatchedRowBatch {
                 rest &= rest - 1;
             }
         }
-        let starts = self.rows.iter().map(|row| starts[*row as usize]);
-        self.steps
-            .extend(starts.map(|start| clock.step_index(start)));
+        let steps = self
+            .rows
+            .iter()
+            .map(|row| clock.step_index(times.get(*row)));
+        self.steps.extend(steps);
     }
 }
 

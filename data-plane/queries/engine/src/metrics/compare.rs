@@ -15,6 +15,7 @@ use super::accumulate::MetricsScan;
 use super::evaluate::to_dense_samples;
 use super::partial::PartialMetrics;
 use super::series::{Series, label_sort_key};
+use super::span_times::SpanTimes;
 use crate::Bitmap;
 use crate::EvalAborted;
 use crate::guard::ResourceGuard;
@@ -190,9 +191,9 @@ fn selected_rows(run: &MetricsScan<'_>, compare: &CompareArgs) -> Result<Bitmap,
     let Some((start, end)) = compare.window else {
         return Ok(selected);
     };
-    let starts = &search.columns.start;
+    let times = SpanTimes::new(run);
     search.filter(&selected, |row| {
-        let time = starts[row as usize];
+        let time = times.get(row);
         start < time && time <= end
     })
 }

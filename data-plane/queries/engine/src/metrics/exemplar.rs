@@ -17,6 +17,7 @@ use super::from_series::TRACE_ID;
 use super::measure::to_sample_value;
 use super::measured_field;
 use super::partial::{ExemplarCandidate, PartialMetrics, cmp_keys, cmp_values};
+use super::span_times::SpanTimes;
 use crate::EvalAborted;
 use crate::value::{FieldValue, to_result_value};
 
@@ -59,13 +60,14 @@ impl ExemplarCollector {
         })?;
         guard.reserve_items::<(u64, u32)>(lowest.capacity())?;
         lowest.sort_unstable();
+        let times = SpanTimes::new(run);
         for (rank, trace) in lowest {
             guard.for_each(
                 columns
                     .trace_rows(trace)
                     .filter(|row| run.rows.contains(*row)),
                 |row| {
-                    let step = clock.step_index(columns.start[row as usize]);
+                    let step = clock.step_index(times.get(row));
                     if step < this.steps {
                         let slot = &mut this.slots[slot_for_step(step, this.steps, count) as usize];
                         slot.offer(rank, trace, row, run);
@@ -311,7 +313,7 @@ fn build_candidate(slot: u32, chosen: &ExemplarSpan, run: &MetricsScan<'_>) -> E
         rank: chosen.rank,
         trace,
         span: columns.span_id[row as usize],
-        time: columns.start[row as usize],
+        time: SpanTimes::new(run).get(row),
         value: chosen.value,
         key: by.map(|field| grouping_value(run, field, row)).collect(),
         labels,

@@ -57,8 +57,9 @@ impl MetricsPlan {
             (true, None) if starts.start.0 > 0 => (start, step),
             (true, None) => return false,
         };
-        // A bound needs the exact variance of every step.
+        // A bound needs the exact variance of every step, and rollups count spans by their start.
         self.options.bound.is_none()
+            && !self.options.by_end_time
             && self.sample_fraction().is_none()
             && steps_keep_cells_whole(start, step, end, minutes, starts)
     }

@@ -11,14 +11,15 @@ use super::{MetricsOptions, MetricsPlan, SteppedTimeRange, exemplar, exemplar_sl
 /// Every step keeps examples, since any may become a slot of its own. More are not worth it.
 const MAX_EXEMPLARS: usize = 4096;
 
-/// What to ask of spans that start within `starts`, in place of an interval that has all of them. None where it has not.
+/// Returns the part of `interval` that covers spans counted within `times`, with its options.
+/// Returns `None` unless `interval` contains `times`.
 #[must_use]
 pub fn narrow_interval(
     interval: SteppedTimeRange,
     options: MetricsOptions,
-    starts: TimeRange,
+    times: TimeRange,
 ) -> Option<(SteppedTimeRange, MetricsOptions)> {
-    let (first, last) = (starts.start.0, starts.end.0);
+    let (first, last) = (times.start.0, times.end.0);
     if interval.is_instant() || first <= interval.start || last > interval.end || last < first {
         return None;
     }

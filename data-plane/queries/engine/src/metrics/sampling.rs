@@ -4,6 +4,7 @@ use takt_trace::span_groups::exemplar_trace_rank;
 
 use super::accumulate::MetricsScan;
 use super::confidence::Z;
+use super::span_times::SpanTimes;
 use super::weight::span_variance_contribution;
 use crate::Bitmap;
 use crate::EvalAborted;
@@ -104,10 +105,11 @@ pub(super) fn count_matches_per_trace(
         &run.evaluator.guard,
         run.plan.interval.step_mapper(),
     );
+    let times = SpanTimes::new(run);
     let rows = || {
         run.rows
             .iter()
-            .filter(|row| clock.step_index(columns.start[*row as usize]) < clock.steps())
+            .filter(|row| clock.step_index(times.get(*row)) < clock.steps())
     };
     let trace = |row: u32| columns.trace[row as usize] as usize;
     let mut counts = vec![0u32; columns.traces.len()];

@@ -21,6 +21,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     sample: None,
     bound: None,
     precise: false,
+    by_end_time: false,
 };
 
 /// Traces and a query that the engine can run.

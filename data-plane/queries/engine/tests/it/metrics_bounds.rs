@@ -65,6 +65,7 @@ fn series(
         sample: None,
         bound,
         precise: false,
+        by_end_time: false,
     };
     let (mut plans, scope) = (Vec::new(), EvalContext::new(TimeRange::ALL, &|| true));
     expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, window, options).unwrap()));

@@ -38,6 +38,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     sample: None,
     bound: None,
     precise: false,
+    by_end_time: false,
 };
 
 /// The answer over all of the sources, each with the whole of its traces.

@@ -36,6 +36,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     sample: None,
     bound: None,
     precise: false,
+    by_end_time: false,
 };
 
 fn query(text: &str) -> Query {

@@ -85,6 +85,7 @@ fn plan(text: &str, (start, end, step): (u64, u64, u64), max_groups: usize) -> M
         sample: None,
         bound: None,
         precise: false,
+        by_end_time: false,
     };
     let (interval, options) = (
         SteppedTimeRange { start, end, step },

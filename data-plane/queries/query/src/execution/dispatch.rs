@@ -52,7 +52,7 @@ impl JobDispatcher {
         let original = Arc::clone(&job.plan);
         // Narrow the query to the steps that the block covers, so that the cached output stays usable when the time range moves.
         if let QueryPlan::Metrics(metrics) = &*original
-            && let Some(narrow) = job.meta.takt.starts.and_then(|it| metrics.narrow_to(it))
+            && let Some(narrow) = metrics.narrow_to(&job.meta)
         {
             let (interval, question) = (narrow.interval, Arc::new(QueryPlan::Metrics(narrow)));
             let mut output = Box::pin(self.run_cached(

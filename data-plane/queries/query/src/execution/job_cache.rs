@@ -176,7 +176,10 @@ impl<'a> JobCacheEntry<'a> {
                 (query, 0)
             }
             QueryPlan::Search(_) | QueryPlan::List(_) => return None,
-            QueryPlan::Metrics(metrics) => metrics_key(metrics, start_times(&job.meta)),
+            QueryPlan::Metrics(metrics) => {
+                let times = metrics.span_times(&job.meta).unwrap_or(TimeRange::ALL);
+                metrics_key(metrics, times)
+            }
         };
         let input = JobInput::RowGroups {
             stripe: (job.meta.stripe_key(), job.meta.size),
@@ -277,14 +280,14 @@ fn start_times(meta: &BlockMeta) -> TimeRange {
     meta.takt.starts.unwrap_or(TimeRange::ALL)
 }
 
-/// Returns the key of a metrics query for spans that start within `starts`, and the [skipped steps](JobCacheEntry::skipped_steps).
-fn metrics_key(metrics: &CompiledMetrics, starts: TimeRange) -> (String, u32) {
+/// Returns the key of a metrics query for spans that count within `times`, and the [skipped steps](JobCacheEntry::skipped_steps).
+fn metrics_key(metrics: &CompiledMetrics, times: TimeRange) -> (String, u32) {
     let (interval, options, text) = (metrics.interval, metrics.options, &metrics.text);
     if let Some(counter) = &metrics.services {
-        let (key, skipped_steps) = counter.cache_key(starts);
+        let (key, skipped_steps) = counter.cache_key(times);
         return (format!("report {options:?} {key}"), skipped_steps);
     }
-    let covers_all = interval.start < starts.start.0 && starts.end.0 <= interval.end;
+    let covers_all = interval.start < times.start.0 && times.end.0 <= interval.end;
     match interval.is_instant() && covers_all {
         true => (format!("instant {options:?} {text}"), 0),
         false => (format!("{interval:?} {options:?} {text}"), 0),

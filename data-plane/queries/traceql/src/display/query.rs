@@ -4,10 +4,10 @@ use std::fmt::{Display, Formatter, Result, Write};
 
 use crate::query::{
     Aggregate, CompareArgs, Hint, MetricsExpr, MetricsFunction, MetricsQuery, MetricsSecondStage,
-    Order, OrderKey, Pipeline, Query, QueryBody, ScalarExpr, ScalarFilter, SpanRelation,
-    SpansetExpr, SpansetOp, Stage, StructuralOpMode,
+    Order, OrderKey, Pipeline, Query, QueryBody, SPAN_TIME_HINT, ScalarExpr, ScalarFilter,
+    SpanRelation, SpansetExpr, SpansetOp, Stage, StructuralOpMode,
 };
-use crate::tree::BinaryOp;
+use crate::tree::{BinaryOp, Static};
 
 impl Display for Query {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
@@ -38,7 +38,12 @@ impl Display for Order {
 
 impl Display for Hint {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        write!(f, "{}={}", self.name, self.value)
+        match &self.value {
+            Static::String(word) if self.name == SPAN_TIME_HINT => {
+                write!(f, "{}={word}", self.name)
+            }
+            value => write!(f, "{}={value}", self.name),
+        }
     }
 }
 

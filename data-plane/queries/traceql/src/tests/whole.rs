@@ -384,3 +384,24 @@ fn a_suggested_scope_keeps_the_whole_attribute_name() {
         assert!(last_line.contains(hint), "{explained}");
     }
 }
+
+#[test]
+fn the_span_time_hint_is_read_and_printed_without_quotes() {
+    for time in ["start", "end"] {
+        let query = parse(&format!("{{ }} | rate() > 1 with (span_time={time})")).unwrap();
+        let printed = query.to_string();
+        assert!(
+            printed.ends_with(&format!(" with(span_time={time})")),
+            "{printed}"
+        );
+        assert_eq!(parse(&printed).unwrap(), query);
+    }
+    for value in ["middle", "true"] {
+        parse(&format!("{{ }} | rate() with (span_time={value})")).unwrap_err();
+    }
+    let quoted = r#"{ } | rate() with (span_time="end")"#;
+    let explained = parse(quoted).unwrap_err().explain(quoted);
+    assert!(explained.contains("without quotes"), "{explained}");
+    // To an earlier release, the hint looks like this one.
+    parse("{ } | rate() with (unknown=end)").unwrap_err();
+}

@@ -27,6 +27,7 @@ pub(crate) fn ask(
         sample: None,
         bound: None,
         precise: false,
+        by_end_time: false,
     };
     let mut plans = Vec::new();
     expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, interval, options)));

@@ -29,7 +29,7 @@ impl SpanScan<'_> {
                 .map(|it| it.columns_without_exemplars(true))
                 .fold(Projection::only([]), Projection::union),
             resource_keys: shown.resource_keys.clone(),
-            is_start_coarse: metrics.interval.has_whole_seconds(),
+            is_start_coarse: metrics.interval.has_whole_seconds() && !metrics.options.by_end_time,
             is_duration_coarse: !plans().any(MetricsPlan::needs_exact_durations),
             traces: if !self.job.skip.is_empty() || plans().any(MetricsPlan::needs_trace_ids) {
                 TraceDetail::Ids
