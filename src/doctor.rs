@@ -13,7 +13,7 @@ use console::style;
 use takt_kit::{Clock as _, Problem, SystemClock};
 
 use crate::ConfigArgs;
-use crate::config::{self, Settings, connectable_address};
+use crate::config::{self, Config, connectable_address};
 use crate::ctl::{ConnectionArgs, escape_for_terminal};
 
 /// Maximum difference between two clocks that passes the check. A larger one makes tokens expire early and shifts the
@@ -125,7 +125,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         report.print_findings("server", server::check_server(&connection).await?)?;
     } else {
         match config::load(file.config.as_deref(), file.target) {
-            Ok(config) => check_local_machine(&config.settings, connection, &mut report).await?,
+            Ok(config) => check_local_machine(&config, connection, &mut report).await?,
             Err(error) => {
                 let summary = format!("{error:#}");
                 let advice = "fix the configuration file; docs/configuration.md lists every field";
@@ -142,10 +142,11 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 }
 
 async fn check_local_machine(
-    settings: &Settings,
+    config: &Config,
     mut connection: ConnectionArgs,
     report: &mut DoctorReport,
 ) -> Result<()> {
+    let settings = &config.settings;
     let is_named = connection.endpoint.is_some();
     let address = connectable_address(settings.server.http_listen_address);
     let scheme = settings.server.tls.as_ref().map_or("http", |_| "https");
@@ -165,7 +166,7 @@ async fn check_local_machine(
         connection.token_file = Some(admin_token.display().to_string());
     }
 
-    report.print_findings("config", machine::check_configuration(settings))?;
+    report.print_findings("config", machine::check_configuration(config))?;
     report.print_findings("ports", machine::check_ports(settings, runs))?;
     report.print_findings("files", [machine::check_open_files(settings)])?;
     report.print_findings("disk", machine::check_disks(settings))?;

@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use takt_gateway::AuthMode;
 use takt_journal::{Fsync, LocalJournals};
+use takt_kit::SystemClock;
 use takt_policy::secret::TokenSecret;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::CheckResult;
-use crate::config::{Backend, ProcessRole, Settings};
+use crate::certificates;
+use crate::config::{Backend, Config, ProcessRole, Settings, resident_bytes};
 use crate::serve::browsers::unchecked_hosts_warning;
 use crate::serve::open_files::{self, ConnectionLimits};
 
@@ -25,14 +27,13 @@ const SLOW_SYNC: Duration = Duration::from_millis(100);
 /// Free bytes, beyond the journal's reserve, below which the disk check warns. The journal needs this space to grow
 /// while the object store is unavailable for a few minutes.
 const MIN_FREE_BYTES: u64 = 2 << 30;
-/// File system type of tmpfs, from `statfs(2)`.
-const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 
 /// Checks a valid configuration for unusable files and risky settings.
-pub(super) fn check_configuration(settings: &Settings) -> Vec<CheckResult> {
+pub(super) fn check_configuration(config: &Config) -> Vec<CheckResult> {
+    let settings = &config.settings;
     let mut findings = vec![CheckResult::ok("all fields are valid")];
     let server = &settings.server;
-    findings.extend(check_credential_files(settings));
+    findings.extend(check_credential_files(config));
     findings.extend(settings.warnings().into_iter().map(CheckResult::from));
     findings.extend(unchecked_hosts_warning(settings).map(CheckResult::from));
     if !server.http_listen_address.ip().is_loopback() {
@@ -48,6 +49,12 @@ pub(super) fn check_configuration(settings: &Settings) -> Vec<CheckResult> {
             ));
         }
     }
+    if resident_bytes().is_none() {
+        findings.push(CheckResult::warning(
+            "Takt cannot measure memory on this system, so `server.max_memory` defaults to 1GiB",
+            "set `server.max_memory` to half of the available memory, if you have not done so",
+        ));
+    }
     if settings.cluster.is_none() && settings.journal.fsync != Fsync::Always {
         findings.push(CheckResult::warning(
             "acknowledged spans can be lost if the machine crashes",
@@ -57,29 +64,13 @@ pub(super) fn check_configuration(settings: &Settings) -> Vec<CheckResult> {
     findings
 }
 
-/// Reports TLS and token files that would prevent the server from starting.
-fn check_credential_files(settings: &Settings) -> Vec<CheckResult> {
-    let mut findings = Vec::new();
-    let advice = "put the certificate or key at that path in PEM format, and make it readable by the server's user";
-    for (tls, section) in [
-        (&settings.server.tls, "server.tls"),
-        (&settings.receivers.tls, "receivers.otlp.tls"),
-    ] {
-        if let Some(Err(error)) = tls
-            .as_ref()
-            .map(|tls| crate::serve::tls::load_acceptor(tls, section))
-        {
-            findings.push(CheckResult::problem(format!("{error:#}"), advice));
-        }
-    }
-    let of_nodes = settings.control.nodes.tls.iter();
-    for file in of_nodes.flat_map(|it| [&it.certificate, &it.key, &it.authority]) {
-        if let Err(error) = File::open(file) {
-            let summary = format!("cannot read `{}`: {error}", file.display());
-            findings.push(CheckResult::problem(summary, advice));
-        }
-    }
-    let file = &settings.control.auth.admin_token_file;
+/// Reports certificates and token files that the server cannot use.
+fn check_credential_files(config: &Config) -> Vec<CheckResult> {
+    let report = certificates::check_files(config, &SystemClock);
+    let problems = report.unreadable.into_iter().chain(report.problems);
+    let mut findings: Vec<_> = problems.map(CheckResult::from).collect();
+
+    let file = &config.settings.control.auth.admin_token_file;
     if fs::read_to_string(file).is_ok_and(|text| TokenSecret::parse(text.trim()).is_none()) {
         findings.push(CheckResult::problem(
             format!("`{}` contains no token", file.display()),
@@ -213,8 +204,11 @@ fn check_disk(dir: &Path, reserve: u64) -> io::Result<CheckResult> {
     let began = Instant::now();
     file.write_all(&[0; 4096])?;
     file.sync_data()?;
-    let (sync, system) = (began.elapsed(), rustix::fs::fstatfs(&file)?);
-    let free = system.f_bavail * system.f_bsize.unsigned_abs();
+    let sync = began.elapsed();
+
+    let disk = rustix::fs::fstatvfs(&file)?;
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let in_memory = is_in_memory(&file)?;
     let summary = format!(
         "`{}`: {:.1} GB free, a sync takes {sync:.1?}",
         dir.display(),
@@ -225,7 +219,7 @@ fn check_disk(dir: &Path, reserve: u64) -> io::Result<CheckResult> {
             summary,
             "free up disk space: spans are rejected when free space is below `journal.reserve_bytes`",
         )
-    } else if system.f_type == TMPFS_MAGIC {
+    } else if in_memory == Some(true) {
         CheckResult::warning(
             summary,
             "this directory is in memory and is lost on reboot: use a disk",
@@ -237,9 +231,26 @@ fn check_disk(dir: &Path, reserve: u64) -> io::Result<CheckResult> {
             summary,
             "syncing to this disk is slow, and every write waits for a sync: use a faster or less busy disk",
         )
+    } else if in_memory.is_none() {
+        CheckResult::ok(format!(
+            "{summary}; the check for in-memory file systems is not available on this system"
+        ))
     } else {
         CheckResult::ok(summary)
     })
+}
+
+/// Returns whether `file` is on an in-memory file system, or `None` if the system does not tell.
+#[cfg(target_os = "linux")]
+fn is_in_memory(file: &File) -> io::Result<Option<bool>> {
+    /// File system type of tmpfs, from `statfs(2)`.
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+    Ok(Some(rustix::fs::fstatfs(file)?.f_type == TMPFS_MAGIC))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_in_memory(_: &File) -> io::Result<Option<bool>> {
+    Ok(None)
 }
 
 /// Checks that the Kafka brokers accept TCP connections. It does not test credentials or topics.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use takt_http::Acceptor;
 use takt_kit::{Clock, Problem, Problems, Tasks, blocking};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -19,25 +18,6 @@ pub(super) struct FileReloader {
 }
 
 impl FileReloader {
-    /// Reports a problem while the certificate that `acceptor` uses has expired or is not valid yet.
-    pub(super) fn report_expiry(&self, section: &str, acceptor: Acceptor) {
-        // The name identifies the problem until the process ends.
-        let setting: &'static str = format!("{section}.cert_file").leak();
-        let (problems, clock) = (self.problems.clone(), Arc::clone(&self.clock));
-        self.tasks.spawn_until_stopped("certificate_expiry", async move {
-            loop {
-                let problem = (!acceptor.has_valid_certificate(&*clock)).then(|| {
-                    Problem::critical(
-                        format!("The certificate in `{setting}` has expired or is not valid yet"),
-                        "New connections fail. Renew the certificate, or correct this machine's clock.",
-                    )
-                });
-                problems.set(setting, problem);
-                tokio::time::sleep(CHECK_INTERVAL).await;
-            }
-        });
-    }
-
     /// Calls `apply` whenever `read` returns something other than `current`, the contents that are in use.
     ///
     /// `apply` must change nothing if it fails. While either function fails, the process reports a problem of the kind

@@ -33,7 +33,9 @@ pub(super) fn reloading_acceptor(
     section: &'static str,
     reloader: &FileReloader,
 ) -> Result<Acceptor> {
-    let (acceptor, pem) = load_acceptor(tls, section)?;
+    let pem = read_pem_files(tls, section)?;
+    let acceptor = Acceptor::new(&pem, &[b"h2", b"http/1.1"]);
+    let acceptor = acceptor.with_context(|| format!("cannot set up TLS from `{section}`"))?;
     reloader.report_expiry(section, acceptor.clone());
     let (tls, shared, clock) = (tls.clone(), acceptor.clone(), Arc::clone(&reloader.clock));
     reloader.watch(
@@ -43,20 +45,6 @@ pub(super) fn reloading_acceptor(
         move |pem| Ok(shared.replace(pem, &*clock)?),
     );
     Ok(acceptor)
-}
-
-/// Builds a TLS acceptor from the configuration section `section`, and returns it with the contents of the files.
-///
-/// # Errors
-/// Fails if the files cannot be read, or are not a certificate and its key.
-pub(crate) fn load_acceptor(
-    tls: &ListenerTlsConfig,
-    section: &str,
-) -> Result<(Acceptor, ServerTls)> {
-    let pem = read_pem_files(tls, section)?;
-    let acceptor = Acceptor::new(&pem, &[b"h2", b"http/1.1"]);
-    let acceptor = acceptor.with_context(|| format!("cannot set up TLS from `{section}`"))?;
-    Ok((acceptor, pem))
 }
 
 /// Reads the certificate, key and client CA files of a listener. `section` names the configuration section in errors.

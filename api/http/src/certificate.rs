@@ -68,13 +68,32 @@ pub fn certificate_subject(der: &[u8]) -> Vec<u8> {
     subject
 }
 
-/// Whether a DER certificate has expired or is not valid yet.
-pub(crate) fn is_outside_validity(der: &[u8], unix_seconds: u64) -> bool {
-    let now = i64::try_from(unix_seconds).unwrap_or(i64::MAX);
-    X509Certificate::from_der(der).is_ok_and(|(_, certificate)| {
+/// The period in which a certificate is valid, in Unix seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CertificateValidity {
+    pub not_before: i64,
+    pub not_after: i64,
+    /// Whether the certificate names itself as its issuer, as a root certificate does.
+    pub is_self_issued: bool,
+}
+
+impl CertificateValidity {
+    /// Returns `None` if `der` does not parse.
+    pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
+        let (_, certificate) = X509Certificate::from_der(der).ok()?;
         let validity = certificate.validity();
-        !(validity.not_before.timestamp()..=validity.not_after.timestamp()).contains(&now)
-    })
+        Some(Self {
+            not_before: validity.not_before.timestamp(),
+            not_after: validity.not_after.timestamp(),
+            is_self_issued: certificate.subject().as_raw() == certificate.issuer().as_raw(),
+        })
+    }
+
+    /// Returns `false` if the certificate has expired or is not valid yet at that time.
+    #[must_use]
+    pub fn is_valid_at(&self, unix_seconds: i64) -> bool {
+        (self.not_before..=self.not_after).contains(&unix_seconds)
+    }
 }
 
 /// Whether `uri` starts with a scheme such as `spiffe:` (<https://www.rfc-editor.org/rfc/rfc3986#section-3.1>).

@@ -35,11 +35,14 @@ use tower::Service;
 
 pub use body::{BodyError, discard_body, read_body};
 pub use browser::{BrowserPolicy, matches_pattern};
-pub use certificate::{CertificateNameRule, certificate_names, certificate_subject};
+pub use certificate::{
+    CertificateNameRule, CertificateValidity, certificate_names, certificate_subject,
+};
 pub use revocable::RevocableBody;
 use slots::{ConnectionSlot, ConnectionSlots};
 pub use tls::{
-    Acceptor, ClientCertPolicy, ServerTls, TlsError, check_last_pem_line, verify_as_peer,
+    Acceptor, ClientCertPolicy, ServerTls, TlsError, check_last_pem_line, parse_validities,
+    verify_as_peer,
 };
 
 /// Delay after `accept` fails, for example because the process has run out of file descriptors.

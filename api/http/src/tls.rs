@@ -15,7 +15,7 @@ use takt_kit::Clock;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{Accept, TlsAcceptor};
 
-use crate::certificate::is_outside_validity;
+use crate::certificate::CertificateValidity;
 
 /// The server's certificate chain and private key in PEM format, and its policy for client certificates.
 #[derive(Clone, PartialEq, Eq, derive_more::Debug)]
@@ -117,10 +117,10 @@ impl Acceptor {
         Ok(())
     }
 
-    /// Returns `false` if the certificate in use has expired or is not valid yet.
+    /// Returns the validity of each certificate in use, starting with the server's own.
     #[must_use]
-    pub fn has_valid_certificate(&self, clock: &dyn Clock) -> bool {
-        is_valid_now(&self.0.read().chain, clock)
+    pub fn validities(&self) -> Vec<CertificateValidity> {
+        validities(&self.0.read().chain)
     }
 
     /// Performs the TLS handshake with the current certificates.
@@ -160,10 +160,29 @@ pub fn verify_as_peer(
     error.map(TlsError::Unverifiable).map_or(Ok(()), Err)
 }
 
+/// Returns the validity of each certificate in `pem`.
+///
+/// # Errors
+/// Fails if the PEM data is invalid or has no certificate.
+pub fn parse_validities(pem: &[u8]) -> Result<Vec<CertificateValidity>, TlsError> {
+    Ok(validities(&parse_certificates(pem, CERTIFICATES)?))
+}
+
+/// Omits certificates that do not parse. The TLS library decides whether it can use them.
+fn validities(certificates: &[CertificateDer<'_>]) -> Vec<CertificateValidity> {
+    certificates
+        .iter()
+        .filter_map(|der| CertificateValidity::from_der(der))
+        .collect()
+}
+
 /// Checks only the server's own certificate, because clients may not need the rest of the chain.
 fn is_valid_now(chain: &[CertificateDer<'_>], clock: &dyn Clock) -> bool {
-    let (own, now) = (chain.first(), clock.now().as_secs());
-    own.is_some_and(|own| !is_outside_validity(own, now))
+    let now = clock.now().as_secs().cast_signed();
+    let own = chain
+        .first()
+        .and_then(|der| CertificateValidity::from_der(der));
+    own.is_none_or(|own| own.is_valid_at(now))
 }
 
 fn server_config(tls: &ServerTls) -> Result<ServerConfig, TlsError> {
@@ -271,12 +290,11 @@ mod tests {
             let replaced = acceptor.replace(&valid_in(year), &clock);
             assert!(matches!(replaced, Err(TlsError::OutsideValidity)), "{year}");
         }
-        assert!(!acceptor.has_valid_certificate(&clock));
+        assert!(!acceptor.validities()[0].is_valid_at(1_700_000_000));
         acceptor.replace(&valid_in(2023), &clock).unwrap();
         assert_eq!(acceptor.0.read().config.alpn_protocols, [b"h2".to_vec()]);
-        assert!(acceptor.has_valid_certificate(&clock));
-        let later = takt_kit::ManualClock::new(takt_model::UnixNano::from_secs(1_800_000_000));
-        assert!(!acceptor.has_valid_certificate(&later));
+        assert!(acceptor.validities()[0].is_valid_at(1_700_000_000));
+        assert!(!acceptor.validities()[0].is_valid_at(1_800_000_000));
     }
 
     #[test]
