@@ -45,7 +45,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         println!("Sending live traffic. Press Ctrl-C to stop.");
         tokio::select! {
             result = send_live(&client, &mut traffic) => result?,
-            signal = tokio::signal::ctrl_c() => signal?,
+            signal = crate::signals::wait_for_stop() => signal?,
         }
     }
     Ok(())

@@ -10,6 +10,8 @@
 
 mod block;
 mod canary;
+mod certificates;
+mod check_config;
 mod codec;
 mod config;
 mod ctl;
@@ -23,8 +25,10 @@ mod query;
 mod sampling;
 mod send;
 mod serve;
+mod signals;
 mod store;
 mod telemetry;
+mod terminal;
 mod top;
 
 use std::path::PathBuf;
@@ -120,17 +124,20 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::CheckConfig(file) => return config::check(file.config.as_deref(), file.target),
         Command::Migrate(args) => return build_runtime()?.block_on(migrate::run(args)),
         Command::Doctor(args) => return build_runtime()?.block_on(doctor::run(args)),
         Command::Version => println!("takt {}", env!("CARGO_PKG_VERSION")),
+        Command::CheckConfig(file) => check_config::run(file.config.as_deref(), file.target)?,
         Command::PrintConfig(file) => {
             let config = config::load(file.config.as_deref(), file.target)?;
             print!("{}", config.to_yaml());
         }
         Command::Serve(file) => {
+            let runtime = build_runtime()?;
+            // SIGTERM and SIGINT are handled later, so that they interrupt a read that blocks.
+            let reload = runtime.block_on(async { signals::ReloadSignals::install() })?;
             let config = config::load(file.config.as_deref(), file.target)?;
-            build_runtime()?.block_on(serve::serve(config))?;
+            runtime.block_on(serve::serve(config, reload))?;
         }
         Command::Send(args) => build_runtime()?.block_on(send::run(args))?,
         Command::Demo(args) => build_runtime()?.block_on(demo::run(args))?,
@@ -144,6 +151,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Ready(connection) => {
             let (runtime, pages) = (build_runtime()?, connection.status_client()?);
             let text = runtime.block_on(pages.get_text(connection.endpoint(), "/ready"))?;
+            let text = terminal::escape_for_terminal(&text, terminal::LAYOUT_CHARACTERS);
             print!("{text}");
         }
         Command::Completion { shell } => help::print_completion(shell)?,

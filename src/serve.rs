@@ -5,18 +5,24 @@
 mod allocator;
 mod auth;
 pub(crate) mod browsers;
+mod certificate_expiry;
 mod cluster;
 mod control;
 mod cors;
 mod edge;
 mod first_view;
 mod generator;
+mod ingestion;
 mod kafka;
 mod losses;
+mod maintenance;
 mod members;
+mod node_services;
 mod nodes;
 pub(crate) mod open_files;
+mod panics;
 mod peer_http;
+mod queries;
 mod receivers;
 mod reload;
 pub(crate) mod retention_preview;
@@ -29,7 +35,7 @@ mod singletons;
 pub(crate) mod store;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tls;
+mod tls;
 mod usage;
 mod welcome;
 pub(crate) mod wiring;
@@ -37,56 +43,46 @@ pub(crate) mod wiring;
 use std::io::Write as _;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::Result;
 use axum::Router;
 use parking_lot::Mutex;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use takt_cells::CellRouter;
-use takt_distributor::{Distributor, IngestService};
-use takt_follower::{ReplicaSelector, ViewHandle};
-use takt_gateway::Gateway;
+use takt_follower::ViewHandle;
 use takt_generator::Generators;
-use takt_journal::LocalJournals;
 use takt_kit::{Clock, SystemClock};
-use takt_lane::JournalTopics;
-use takt_lane::quarantine::QuarantineDir;
 use takt_log::Dialer;
-use takt_meter::Meter;
-use takt_model::{TenantId, UnixNano};
-use takt_oidc::KeyCache;
+use takt_model::UnixNano;
 use takt_peers::Peers;
-use takt_placement::{GrpcControlClient, Placement};
-use takt_query::{Executor, QuerierService, RecentSpansService};
+use takt_placement::Placement;
 use takt_query_api::ApiState;
 use takt_receive::Receiver;
 use takt_recent::RecentSpanLocator as _;
-use takt_remote_sampling::RemoteSampling;
-use takt_sampling_ops::DroppedTraceRestorer;
-use takt_server::auth::{AuthGuard, HttpIssuerClient};
+use takt_server::auth::AuthGuard;
 use takt_store::Catalogue;
-use tokio::net::TcpListener;
-use tonic::service::Routes;
 use tonic::transport::Channel;
 
 use crate::config::{Config, LogFormat, ProcessRole, Settings};
+use crate::signals::{ReloadSignals, ShutdownSignals};
 use crate::telemetry;
 use open_files::ConnectionLimits;
-use shutdown::{ShutdownSignals, ShutdownStages};
+use shutdown::ShutdownStages;
 
 /// Runs the server until it receives a signal or a component fails.
 ///
 /// # Errors
 /// Fails if the process cannot start, or if an essential component stops unexpectedly.
-pub(crate) async fn serve(config: Config) -> Result<()> {
-    let (settings, mut signals) = (&config.settings, ShutdownSignals::install()?);
+pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
+    let settings = &config.settings;
+    let mut signals = ShutdownSignals::install(reload)?;
     let telemetry = telemetry::start(&settings.telemetry)?;
     open_files::raise_limit();
     // Bind first, so that a port conflict is reported before any storage is opened.
     let mut ports = edge::BoundPorts::bind(settings).await?;
     let mut server = ServerBuilder::new(settings)?;
     let tls = tls::api_acceptor(&settings.server, &server.reloader)?;
+    server.reloader.report_file_expiry(&config);
     // This can wait for a long time. No spans have been accepted yet, so a signal can exit without draining.
     let discovered = tokio::select! {
         discovered = server.discover_cluster_or_restore_log() => discovered?,
@@ -269,361 +265,6 @@ impl<'a> ServerBuilder<'a> {
             stores,
             registry,
         })
-    }
-
-    /// For a cluster member, finds the cluster in its bucket. A standalone process instead restores its control log
-    /// from the backup if the log is lost, and returns `None`.
-    async fn discover_cluster_or_restore_log(
-        &mut self,
-    ) -> Result<Option<cluster::DiscoveredCluster>> {
-        match &self.settings.cluster {
-            Some(cluster) => self.discover_cluster(cluster).await.map(Some),
-            None => self.restore_control_log().await.map(|()| None),
-        }
-    }
-
-    /// Starts or connects to the control plane, and sets up span ingestion and storage. `discovered` is `None` for a
-    /// standalone process.
-    async fn start(
-        &mut self,
-        mut discovered: Option<cluster::DiscoveredCluster>,
-    ) -> Result<(ControlPlaneHandles, SpanStorage)> {
-        let settings = self.settings;
-        // Even if the journal is elsewhere, this directory holds local state, such as what sampling policies learn.
-        let dir = &settings.journal.dir;
-        std::fs::create_dir_all(dir).with_context(|| {
-            format!(
-                "cannot create the directory `{}` (`journal.dir`)",
-                dir.display()
-            )
-        })?;
-        let control = match discovered.as_mut().map(|it| it.control.take()) {
-            None if settings.control.addresses.is_empty() => {
-                self.start_control_plane(settings.control.log.clone(), None)
-                    .await?
-                    .0
-            }
-            None | Some(None) => self.connect_control_plane().await?,
-            Some(Some((generation, log))) => {
-                let (control, log) = self
-                    .start_control_plane(log, Some(generation.backup_path()))
-                    .await?;
-                self.start_voter_tasks(generation, &log);
-                control
-            }
-        };
-        self.pause_ingestion_until_synced(&control.following).await;
-        let view = control.following.view().clone();
-        let generators = self.start_generators(&view).await?;
-        let parts = takt_lane::LaneDeps {
-            kept: self.stores.kept.clone(),
-            dropped: self.stores.dropped.clone(),
-            view: view.clone(),
-            clock: Arc::clone(&self.clock),
-            metrics: takt_lane::Metrics::register(&mut self.registry, self.problems.clone()),
-        };
-        let start = IngestionDeps {
-            control: &control,
-            lane: parts,
-            generators: generators.clone(),
-        };
-        let cluster = settings.cluster.as_ref().zip(discovered);
-        let placement = match (cluster, settings.ingest.kafka.clone()) {
-            (None, _) => self.start_local_placement(start).await?,
-            (Some((cluster, it)), None) => {
-                self.start_bucket_placement(cluster, it.bucket, start)
-                    .await?
-            }
-            (Some((cluster, it)), Some(kafka)) => {
-                self.start_kafka_placement(kafka, cluster, it.bucket, start)?
-            }
-        };
-        let storage = SpanStorage {
-            view,
-            placement,
-            catalogue: self.stores.kept.clone(),
-            dropped: self.stores.dropped.clone(),
-            leftovers: self.start_leftover_tracking()?,
-            generators,
-        };
-        Ok((control, storage))
-    }
-
-    /// Opens the journal on this process's disk, and starts the ingestion pipeline (lane) that reads it.
-    async fn start_local_placement(&mut self, parts: IngestionDeps<'_>) -> Result<Placement> {
-        let (settings, stages) = (self.settings, &self.stages.pipeline);
-        let logs = LocalJournals::new(settings.journal.clone(), self.journal.clone());
-        let dropped = LocalJournals::new(
-            wiring::dropped_journal_settings(settings),
-            self.journal.clone(),
-        );
-        let mut topics = JournalTopics::open(&logs, &dropped).await?;
-        // The journal's metrics count only spans.
-        let checkpoints =
-            LocalJournals::new(settings.journal.clone(), takt_journal::Metrics::default());
-        let instance = &settings.generator.instance;
-        topics
-            .start_generator(&parts.generators, instance, &checkpoints, stages)
-            .await?;
-        let (log, usage) = (&topics.spans.log, settings.journal.dir.join("usage.json"));
-        let meter = Meter::open(
-            &usage,
-            log.id(),
-            *log.watch_end().borrow(),
-            &mut self.registry,
-        );
-        let (lane, control) = (
-            wiring::ingestion_lane_settings(settings),
-            self.control_client(parts.control),
-        );
-        let placement = Placement::start_local(topics, meter, lane, &parts.lane, stages, &*control);
-        Ok(placement)
-    }
-
-    /// Returns the client through which the `placement` crate calls the control plane.
-    fn control_client(
-        &self,
-        control: &ControlPlaneHandles,
-    ) -> Arc<dyn takt_placement::ControlClient> {
-        match control.replicas.clone() {
-            ControlPlaneTransport::Local(router) => self.grpc_control_client(vec![router], control),
-            ControlPlaneTransport::Remote(channels) => self.grpc_control_client(channels, control),
-        }
-    }
-
-    fn grpc_control_client<S: takt_follower::ControlChannel>(
-        &self,
-        sources: Vec<S>,
-        control: &ControlPlaneHandles,
-    ) -> Arc<dyn takt_placement::ControlClient> {
-        Arc::new(GrpcControlClient {
-            replicas: ReplicaSelector::new(sources),
-            following: control.following.clone(),
-            node: wiring::node_name(self.settings).to_owned(),
-            incarnation: self.started.0,
-            report_every: self.settings.report_every,
-            clock: Arc::clone(&self.clock),
-        })
-    }
-
-    /// Joins the cluster, if there is one. The port for other nodes must already be open.
-    ///
-    /// Returns the cluster's readiness check, and the routes that manage lost spans and Kafka's partition ring.
-    async fn join_cluster(
-        &self,
-        placement: &Placement,
-        following: &takt_follower::FollowerHandle,
-    ) -> (Option<Arc<dyn edge::ClusterReadiness>>, Router) {
-        match placement {
-            Placement::Local(_) => (None, self.disk_loss_router()),
-            Placement::Bucket(cluster) => {
-                let membership = self.join_bucket_cluster(cluster, following).await;
-                (Some(Arc::new(membership)), self.disk_loss_router())
-            }
-            Placement::Kafka(cluster) => {
-                let roles = Arc::new(self.build_kafka_node_state(cluster, following));
-                (Some(roles.clone()), ring::router(roles))
-            }
-        }
-    }
-
-    /// Starts compaction and retention, if they are enabled. Returns the progress of the planner, if
-    /// this process runs one.
-    fn start_maintenance(
-        &mut self,
-        control: &ControlPlaneHandles,
-        storage: &SpanStorage,
-    ) -> Option<takt_compact::PlannerProgress> {
-        match control.replicas.clone() {
-            ControlPlaneTransport::Local(router) => {
-                self.start_compaction_and_retention(storage, ReplicaSelector::new(vec![router]))
-            }
-            ControlPlaneTransport::Remote(channels) => {
-                self.start_compaction_and_retention(storage, ReplicaSelector::new(channels))
-            }
-        }
-    }
-
-    fn start_compaction_and_retention<S: takt_follower::ControlChannel>(
-        &mut self,
-        storage: &SpanStorage,
-        replicas: ReplicaSelector<S>,
-    ) -> Option<takt_compact::PlannerProgress> {
-        let tasks = &self.stages.pipeline.build;
-        let settings = self.settings.compaction?;
-        let lanes = wiring::ingestion_lane_settings(self.settings);
-        let parts = takt_compact::CompactorContext {
-            settings,
-            catalogue: storage.catalogue.clone(),
-            view: storage.view.clone(),
-            placement: storage.placement.clone(),
-            quarantine: QuarantineDir::new(lanes.kept.builder.quarantine_dir),
-            leftovers: storage.leftovers.clone(),
-            dropped: Some(takt_compact::DroppedTraceStore {
-                catalogue: storage.dropped.clone(),
-                quarantine: QuarantineDir::new(lanes.dropped.builder.quarantine_dir),
-            }),
-            clock: Arc::clone(&self.clock),
-            metrics: takt_compact::Metrics::register(&mut self.registry),
-            problems: self.problems.clone(),
-        };
-        let control = takt_compact::JobClient::new(replicas, wiring::node_name(self.settings));
-        let is_scheduler = self.settings.target.has(ProcessRole::BackendScheduler);
-        let planner = is_scheduler
-            .then(|| takt_compact::spawn_planner(parts.clone(), control.clone(), tasks));
-        if self.settings.target.has(ProcessRole::BackendWorker) {
-            takt_compact::spawn_worker(parts, control, tasks);
-        }
-        planner
-    }
-
-    /// Serves the port for other nodes, if there is one. It carries control plane calls and, in a
-    /// cluster, spans and queries.
-    fn serve_node_port(
-        &self,
-        port: Option<TcpListener>,
-        control: &ControlPlaneHandles,
-        storage: &SpanStorage,
-        (distributor, frontend): (Arc<Distributor>, &Executor),
-        singleton_routes: Router,
-    ) {
-        let Some(port) = port else {
-            return;
-        };
-        let more = |routes: Routes| {
-            let Some(peers) = storage.peers() else {
-                return routes;
-            };
-            let receiving = self.stages.receive.clone();
-            Routes::from(routes.into_axum_router().merge(singleton_routes))
-                .add_service(
-                    IngestService {
-                        distributor,
-                        peers,
-                        leftovers: storage.leftovers.clone(),
-                        receiving,
-                    }
-                    .into_server(),
-                )
-                .add_service(RecentSpansService::new(frontend.clone()).into_server())
-                .add_service(QuerierService::new(frontend.clone()).into_server())
-        };
-        let voters = nodes::trusted_voters(&self.settings.control.nodes);
-        let routes = match (&control.admin, &storage.placement) {
-            (None, _) => more(Routes::default()),
-            // With Kafka, the processes that call the data plane's services are not voters.
-            (Some(admin), Placement::Kafka(_)) => {
-                more(admin.services.peer_routes(voters, |routes| routes))
-            }
-            (Some(admin), _) => admin.services.peer_routes(voters, more),
-        };
-        let routes = self.admit_only_members(routes, &control.following);
-        nodes::serve(port, routes, self.node_tls.as_ref(), &self.stages.control);
-    }
-
-    fn start_gateway(&mut self, view: &ViewHandle) -> Result<Gateway> {
-        let gateway = Gateway::new(
-            takt_gateway::Settings {
-                first_view: self.stages.pipeline.first_view.clone(),
-                ..self.settings.gateway.clone()
-            },
-            view.clone(),
-            Arc::clone(&self.clock),
-            KeyCache::new(Arc::new(HttpIssuerClient::new()?), Arc::clone(&self.clock)),
-            &mut self.registry,
-        )?;
-        let tasks = &self.stages.api;
-        tasks.spawn_until_stopped("issuer_keys", gateway.clone().refresh_keys_forever());
-        Ok(gateway)
-    }
-
-    fn build_cell_router(&mut self, view: &ViewHandle) -> Result<CellRouter> {
-        let routing = self.settings.routing.clone();
-        Ok(CellRouter::new(routing, view.clone(), &mut self.registry)?)
-    }
-
-    fn start_distributor(&mut self, storage: &SpanStorage) -> Arc<Distributor> {
-        let (view, clock) = (storage.view.clone(), Arc::clone(&self.clock));
-        let distributor =
-            Distributor::new(storage.placement.clone(), view, clock, &mut self.registry);
-        let (rejections, tasks) = (distributor.rejections().clone(), &self.stages.api);
-        let file = self.settings.journal.dir.join("refused.txt");
-        rejections.load(&file);
-        let parts = (storage.view.clone(), Arc::clone(&self.clock));
-        tasks.spawn(
-            "refusals",
-            rejections.save_periodically(file, parts, tasks.clone()),
-        );
-        let distributor = distributor.with_read_only(self.settings.storage.read_only);
-        Arc::new(distributor.with_first_view_gate(self.stages.pipeline.first_view.clone()))
-    }
-
-    fn build_executor(
-        &mut self,
-        storage: &SpanStorage,
-        distributor: &Distributor,
-        cells: CellRouter,
-    ) -> Result<Executor> {
-        if !self.settings.query.multitenancy_enabled && storage.placement.peers().is_none() {
-            let (catalogue, tasks) = (storage.catalogue.reader(), &self.stages.api);
-            tasks.spawn_until_stopped("catalogue_preload", async move {
-                catalogue.preload(&TenantId::for_single_tenant_mode()).await;
-            });
-        }
-        let executor = Executor::new(takt_query::ExecutorDeps {
-            settings: self.settings.query.clone(),
-            placement: Arc::new(storage.placement.clone()),
-            disk_losses: self.stores.disk_losses.as_ref().map(|it| it.losses.clone()),
-            cells,
-            catalogue: storage.catalogue.reader(),
-            dropped: Some(takt_query::DroppedSpanStores {
-                catalogue: storage.dropped.reader(),
-                rejections: distributor.rejections().clone(),
-            }),
-            view: storage.view.clone(),
-            clock: Arc::clone(&self.clock),
-            metrics: takt_query::Metrics::register(&mut self.registry),
-        });
-        executor.map_err(|problem| anyhow!("`query.queriers`: {problem}"))
-    }
-
-    fn build_remote_sampling(&self, storage: &SpanStorage) -> RemoteSampling {
-        RemoteSampling {
-            view: storage.view.clone(),
-            clock: Arc::clone(&self.clock),
-            multitenancy_enabled: self.settings.query.multitenancy_enabled,
-        }
-    }
-
-    /// Creates the component that restores traces that sampling has dropped. Unless the store is read-only, also starts
-    /// the tasks that run pending restores and that repair partly kept traces.
-    fn start_dropped_trace_restorer(
-        &mut self,
-        storage: &SpanStorage,
-        executor: &Executor,
-    ) -> DroppedTraceRestorer {
-        let lanes = storage.placement.local_lanes().clone();
-        let restorer = DroppedTraceRestorer::new(
-            executor,
-            storage.catalogue.clone(),
-            lanes,
-            &mut self.registry,
-        );
-        if !self.settings.storage.read_only {
-            let tasks = &self.stages.pipeline.sample;
-            tasks.spawn(
-                "reviver",
-                restorer.clone().run_pending_restores(tasks.clone()),
-            );
-            let every = self.settings.storage.blocklist_poll;
-            let repair = takt_sampling_ops::repair_partly_kept_traces(
-                restorer.clone(),
-                every,
-                tasks.clone(),
-            );
-            tasks.spawn("mender", repair);
-        }
-        restorer
     }
 }
 

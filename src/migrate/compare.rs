@@ -141,7 +141,7 @@ pub(super) async fn run(args: &Args) -> Result<bool> {
     };
     tokio::select! {
         error = watch => return Err(error),
-        signal = tokio::signal::ctrl_c() => signal?,
+        signal = crate::signals::wait_for_stop() => signal?,
     }
     writeln!(
         std::io::stdout().lock(),
@@ -253,7 +253,7 @@ impl<'a> ServerComparator<'a> {
                 self.diff_responses(self.fetch_traces(&ids).await),
             );
         }
-        writeln!(std::io::stdout().lock(), "{report}")?;
+        writeln!(crate::terminal::stdout(), "{report}")?;
         Ok(report.servers_agree())
     }
 

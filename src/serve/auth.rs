@@ -1,6 +1,7 @@
 //! Authentication settings of the control plane, including the initial admin token.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -57,13 +58,12 @@ fn read_token_hash(path: &Path) -> Result<TokenHash> {
     Ok(secret.hash())
 }
 
-#[expect(
-    clippy::print_stderr,
-    reason = "shown once to a person; a log would keep it"
-)]
+/// Shows a new admin token on standard error. It is not logged, because a log would keep it.
 fn print_admin_token(auth: &ControlAuthConfig, secret: &TokenSecret) {
     let file = auth.admin_token_file.display();
-    eprintln!(
+    // `eprintln!` would panic if the terminal or the pipe has closed.
+    let _unwritten = writeln!(
+        std::io::stderr(),
         "Created the admin token for this control plane. It is shown only once, and is saved in `{file}`:\n\n  {}\n\nUse it with `takt ctl --token-file {file} …`. It gives access to the control plane, but not to traces or metrics.\n",
         secret.reveal()
     );

@@ -27,7 +27,6 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::timeout;
 use tonic::service::Routes;
 use tower::ServiceExt as _;
-use tower_http::catch_panic::CatchPanicLayer;
 
 use super::LocalControlPlane;
 use super::receivers::ReceiverSockets;
@@ -378,7 +377,7 @@ pub(super) fn serve_router(
     settings: takt_http::Settings,
     tasks: &Tasks,
 ) {
-    let router = router.layer(CatchPanicLayer::new());
+    let router = router.layer(from_fn(super::panics::respond_to_panic));
     let answering = move |peer| router.clone().layer(Extension(peer));
     let serving = takt_http::serve(listener, settings, answering, tasks.clone());
     tasks.spawn("http", serving);

@@ -5,31 +5,9 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use futures::future::select_all;
 use takt_kit::Tasks;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
-/// Listens for SIGTERM and SIGINT. It is created first, so that a signal during startup also causes a
-/// graceful shutdown.
-pub(super) struct ShutdownSignals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl ShutdownSignals {
-    pub(super) fn install() -> std::io::Result<Self> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-        })
-    }
-
-    pub(super) async fn recv(&mut self) {
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-        }
-    }
-}
+use crate::signals::ShutdownSignals;
 
 /// Groups of tasks, in shutdown order: receivers, sampler, block builder, live store, API, cluster membership and
 /// control plane.

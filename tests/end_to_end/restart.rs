@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
-use takt_testkit::{BlockTotals, Corpus, ReplayOptions, Server, Work, spans_by_trace};
+use takt_testkit::{BlockTotals, Corpus, ReplayOptions, Server, Signal, Work, spans_by_trace};
 
 use super::{AT_ONCE, LIVE, UNBOUNDED, directory, send, shop_requests, start};
 
@@ -16,6 +16,8 @@ async fn acknowledged_spans_survive_a_kill_and_a_stop() {
     let corpus = shop_requests(REQUESTS);
     let mut server = start(&dir, LIVE).await;
     send(&server, &corpus, 0..REQUESTS).await;
+    // A server without a terminal survives SIGHUP.
+    server.signal(Signal::Hangup).unwrap();
     server.settle().await.unwrap();
     assert_traces_are_complete(&server, &corpus, "before the kill").await;
 

@@ -15,6 +15,7 @@ pub enum Signal {
     Stop,
     Continue,
     Terminate,
+    Hangup,
 }
 
 impl Signal {
@@ -25,6 +26,7 @@ impl Signal {
             Self::Stop => rustix::process::Signal::STOP,
             Self::Continue => rustix::process::Signal::CONT,
             Self::Terminate => rustix::process::Signal::TERM,
+            Self::Hangup => rustix::process::Signal::HUP,
         };
         let pid = Pid::from_raw(process.try_into()?).context("0 is not a process ID")?;
         kill_process(pid, signal).with_context(|| format!("sending {self:?} to {process}"))?;
