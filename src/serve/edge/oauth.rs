@@ -1,5 +1,7 @@
 //! OAuth protected resource metadata (RFC 9728), from which MCP clients learn where their users sign in.
 
+use std::collections::BTreeMap;
+
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
@@ -17,6 +19,9 @@ use crate::config::Settings;
 /// The path of the metadata of the whole API. The metadata of one endpoint is at this path followed by the endpoint's.
 const METADATA_PATH: &str = "/.well-known/oauth-protected-resource";
 
+/// The scopes for an issuer that has none in the configuration. The console has the same default.
+const DEFAULT_SCOPES: [&str; 3] = ["openid", "profile", "email"];
+
 /// Publishes the OIDC issuers whose tokens the API accepts.
 #[derive(Debug, Clone)]
 pub(super) struct OAuthDiscovery {
@@ -25,19 +30,28 @@ pub(super) struct OAuthDiscovery {
     has_tls: bool,
     /// The path of the MCP endpoint, or `None` if it is disabled.
     mcp_path: Option<String>,
-    /// The names of the issuers at which users sign in to the console.
-    sign_in_issuers: Vec<String>,
+    /// The scopes of the issuers at which users sign in to the console, by issuer name.
+    sign_in_scopes: BTreeMap<String, Vec<String>>,
+}
+
+/// The issuers at which a client can get a token, and the scopes that it should request.
+struct SignInOptions {
+    issuer_urls: Vec<String>,
+    scopes: Vec<String>,
 }
 
 impl OAuthDiscovery {
     pub(super) fn new(executor: &Executor, settings: &Settings) -> Self {
         let mcp_path = format!("{}/api/mcp", settings.gateway.prefix);
+        let clients = settings.control.auth.sign_in.iter();
+        let scopes =
+            clients.map(|(name, it)| (name.clone(), published_scopes(it.scope.as_deref())));
         Self {
             executor: executor.clone(),
             requires_auth: settings.gateway.auth == AuthMode::Required,
             has_tls: settings.server.tls.is_some(),
             mcp_path: settings.query.mcp_server_enabled.then_some(mcp_path),
-            sign_in_issuers: settings.control.auth.sign_in.keys().cloned().collect(),
+            sign_in_scopes: scopes.collect(),
         }
     }
 
@@ -55,14 +69,23 @@ impl OAuthDiscovery {
         api.layer(from_fn_with_state(self, add_challenge))
     }
 
-    /// Returns the URLs of the active issuers. Those for users come first, because most clients pick the first one.
-    fn issuers(&self) -> Vec<String> {
+    /// Returns `None` if there is no active issuer.
+    ///
+    /// Issuers for users come first, because most clients pick the first one. The scopes are those
+    /// of that issuer only: a client requests all of them, and providers reject unknown scopes.
+    fn sign_in_options(&self) -> Option<SignInOptions> {
         if !self.requires_auth {
-            return Vec::new();
+            return None;
         }
         let mut issuers = self.executor.view().access.issuer_urls_by_name();
-        issuers.sort_by_key(|(name, _)| !self.sign_in_issuers.contains(name));
-        issuers.into_iter().map(|(_, url)| url).collect()
+        issuers.sort_by_key(|(name, _)| !self.sign_in_scopes.contains_key(name));
+
+        let (first, _) = issuers.first()?;
+        let scopes = self.sign_in_scopes.get(first).cloned();
+        Some(SignInOptions {
+            scopes: scopes.unwrap_or_else(|| published_scopes(None)),
+            issuer_urls: issuers.into_iter().map(|(_, url)| url).collect(),
+        })
     }
 
     /// Returns the scheme and host that the client used. A client that forges these headers misleads only itself.
@@ -86,21 +109,38 @@ impl OAuthDiscovery {
     /// Returns the `WWW-Authenticate` value for a request to the MCP endpoint, if there is an issuer.
     fn challenge(&self, request: &Request) -> Option<HeaderValue> {
         let path = self.mcp_path.as_deref()?;
-        if request.uri().path() != path || self.issuers().is_empty() {
+        if request.uri().path() != path {
             return None;
         }
+        let scope = self.sign_in_options()?.scopes.join(" ");
         let origin = self.origin(request)?;
-        let challenge = format!("Bearer resource_metadata=\"{origin}{METADATA_PATH}{path}\"");
+        let challenge = format!(
+            "Bearer resource_metadata=\"{origin}{METADATA_PATH}{path}\", scope=\"{scope}\""
+        );
         HeaderValue::from_str(&challenge).ok()
     }
 }
 
+/// Returns the scopes that clients should request, from those that the console requests.
+fn published_scopes(console: Option<&str>) -> Vec<String> {
+    let Some(console) = console else {
+        return DEFAULT_SCOPES.map(str::to_owned).into();
+    };
+    // RFC 6749 allows no other characters in a scope, and they would break the challenge.
+    let is_legal = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
+    console
+        .split_whitespace()
+        // Takt needs no refresh token. A client that wants one adds this scope itself.
+        .filter(|scope| *scope != "offline_access" && scope.chars().all(is_legal))
+        .map(str::to_owned)
+        .collect()
+}
+
 async fn serve_metadata(State(discovery): State<OAuthDiscovery>, request: Request) -> Response {
-    let issuers = discovery.issuers();
-    if issuers.is_empty() {
+    let Some(options) = discovery.sign_in_options() else {
         let text = "this server accepts no OAuth tokens; set `auth: required` and register an issuer with `takt ctl oidc-issuer create`\n";
         return (StatusCode::NOT_FOUND, text).into_response();
-    }
+    };
     let Some(origin) = discovery.origin(&request) else {
         let text = "the request has no valid `Host` or `X-Forwarded-Host` header\n";
         return (StatusCode::BAD_REQUEST, text).into_response();
@@ -109,7 +149,8 @@ async fn serve_metadata(State(discovery): State<OAuthDiscovery>, request: Reques
     let metadata = json!({
         "resource": format!("{origin}{path}"),
         "resource_name": "Takt",
-        "authorization_servers": issuers,
+        "authorization_servers": options.issuer_urls,
+        "scopes_supported": options.scopes,
         "bearer_methods_supported": ["header"],
     });
     // The response depends on the request's headers, so a cache must not give it to other clients.
@@ -133,4 +174,19 @@ async fn add_challenge(
         }
     }
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::published_scopes;
+
+    #[test]
+    fn clients_get_the_scopes_of_the_console_without_offline_access() {
+        assert_eq!(published_scopes(None), ["openid", "profile", "email"]);
+        let console = r#"openid  offline_access api://takt/read a"b"#;
+        assert_eq!(
+            published_scopes(Some(console)),
+            ["openid", "api://takt/read"]
+        );
+    }
 }

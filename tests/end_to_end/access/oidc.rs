@@ -97,7 +97,8 @@ async fn an_mcp_client_discovers_the_issuers_from_a_401_response() {
     const METADATA: &str = "/.well-known/oauth-protected-resource";
     const BASIC: &str = r#"Basic realm="takt""#;
     let dir = directory();
-    let config = format!("{UNBOUNDED}{CLOSED}control: {{ auth: {{ sign_in: 'staff=console' }} }}")
+    let clients = "sign_in_clients: { staff: { client_id: console, scopes: [openid, groups] } }";
+    let config = format!("{UNBOUNDED}{CLOSED}control: {{ auth: {{ {clients} }} }}")
         .replace("query: {", "query: { http_api_prefix: /tempo,");
     let server = Server::start(binary(), dir.path(), &config).await.unwrap();
 
@@ -118,7 +119,7 @@ async fn an_mcp_client_discovers_the_issuers_from_a_401_response() {
         register_issuer(&server, name, &issuer(name)).await;
     }
     let url = format!("{base}{METADATA}/tempo/api/mcp");
-    let bearer = format!("Bearer resource_metadata=\"{url}\"");
+    let bearer = format!("Bearer resource_metadata=\"{url}\", scope=\"openid groups\"");
     assert_eq!(challenges("/tempo/api/mcp").await, [bearer.as_str(), BASIC]);
     assert_eq!(challenges("/tempo/api/search").await, [BASIC]);
 
@@ -135,5 +136,6 @@ async fn an_mcp_client_discovers_the_issuers_from_a_401_response() {
         assert_eq!(metadata["resource"], resource);
         let expected = json!([issuer("staff"), issuer("robots")]);
         assert_eq!(metadata["authorization_servers"], expected);
+        assert_eq!(metadata["scopes_supported"], json!(["openid", "groups"]));
     }
 }
