@@ -42,6 +42,7 @@ const MOVES: &[FieldMapping] = &[
     ("", "query.", VERBATIM, "http_api_prefix"),
     ("server.", "server.", TIME, "graceful_shutdown_timeout>drain_budget"),
     ("distributor.", "overrides.defaults.ingestion.", NUMBER, "max_attribute_bytes max_span_attr_byte>max_attribute_bytes"),
+    ("distributor.usage.", "overrides.defaults.", NUMBER, "cost_attribution.max_cardinality"),
     ("live_store.", "ingest.", TIME, "max_trace_idle>trace_idle"),
     ("ingester.", "ingest.", TIME, "trace_idle_period>trace_idle"),
     ("", "ingest.", TIME, "block_builder.consume_cycle_duration>max_block_age live_store.max_block_duration>max_block_age ingester.max_block_duration>max_block_age"),
@@ -171,11 +172,37 @@ impl<'a> ConfigDraft<'a> {
         }
     }
 
+    /// Copies the field `from` of Tempo's `section` to the field `to`, unless it is 0, with which
+    /// Tempo selects its default or no limit.
+    fn copy_unless_zero(
+        &mut self,
+        section: &'a TempoConfigNode,
+        (from, to): (&str, &str),
+        convert: ValueConverter,
+    ) {
+        match section.get(from) {
+            Some(node) if matches!(convert(node).as_str(), "0" | "0s") => {
+                let text = format!("0 was omitted, so the default of `{to}` applies");
+                self.remarks
+                    .add_for_subtree(node, RemarkKind::Differs, text);
+            }
+            _ => self.copy_mapped_fields(section, ("", ""), convert, &format!("{from}>{to}")),
+        }
+    }
+
     /// Translates Tempo's default overrides (tenant limits). Call this before translating other settings. In Tempo, an
     /// override takes precedence over a component's own setting, and the draft keeps the first value set for a field.
     fn translate_limits(&mut self, tempo: &'a TempoConfigNode) {
         let generator = ("metrics_generator.", "metrics_generator.");
         self.copy_mapped_fields(tempo, generator, TIME, "processor.service_graphs.wait");
+        // In Takt, these overrides are settings of the process.
+        for section in ["overrides.defaults.read.", "overrides."] {
+            let groups = format!("{section}max_condition_groups_per_tag_query");
+            let to = "query.max_condition_groups_per_tag_query";
+            self.copy_unless_zero(tempo, (&groups, to), NUMBER);
+            let pruning = "span_pruning_enabled>span_pruning_enabled_by_default";
+            self.copy_mapped_fields(tempo, (section, "query.trace_by_id."), FLAG, pruning);
+        }
         for (section, prefix) in [
             ("overrides.defaults", ""),
             ("overrides", ""),

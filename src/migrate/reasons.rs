@@ -44,6 +44,14 @@ const REASONS: &[SettingExplanation] = &[
     (Unsupported, "distributor.receivers.jaeger.remote_sampling", "use head sampling policies instead; see docs/sampling.md"),
     (Differs, "distributor.receivers.kafka.group_id ingest.kafka.consumer_group*", "Takt uses its own consumer groups, so that Tempo still receives every message"),
     (NotNeeded, "distributor.receivers.kafka.protocol_version", "Takt negotiates the protocol version with the brokers"),
+    (Unsupported, "distributor.receivers.kafka.header_extraction", "Takt does not copy message headers to attributes"),
+    (Unsupported, "distributor.receivers.kafka.auth.kerberos", "Takt does not support Kerberos; see docs/kafka.md for its SASL mechanisms"),
+    (Unsupported, "distributor.receivers.kafka.session_timeout distributor.receivers.kafka.heartbeat_interval distributor.receivers.kafka.autocommit distributor.receivers.kafka.metadata distributor.receivers.kafka.message_marking distributor.receivers.kafka.error_backoff distributor.receivers.kafka.*_fetch_* distributor.receivers.kafka.group_* distributor.receivers.kafka.rack_id distributor.receivers.kafka.resolve_*", "Takt has no settings to tune the Kafka receiver's consumer"),
+    (Unsupported, "distributor.receivers.*.tls.insecure* distributor.receivers.*.tls.server_name_override", "Takt uses TLS wherever certificates are configured, and always verifies them"),
+    (Differs, "distributor.receivers.*.read_timeout distributor.receivers.*.read_header_timeout distributor.receivers.*.write_timeout distributor.receivers.*.idle_timeout", "the only configurable timeout of the receivers is `receivers.otlp.read_timeout`"),
+    (Unsupported, "distributor.receivers.*.transport distributor.receivers.*.compression_algorithms distributor.receivers.*.response_headers", "the transport, encodings and response headers of a receiver are not configurable"),
+    (Unsupported, "distributor.receivers.zipkin.cors distributor.receivers.jaeger.*.cors", "of the receivers, only OTLP over HTTP supports CORS"),
+    (NotNeeded, "distributor.receivers.*.metrics_url_path distributor.receivers.*.logs_url_path", "Takt receives only traces"),
     (NotNeeded, "distributor.retry_after_on_resource_exhausted", "rejected requests include a retry hint unless the `ingestion.retry_info_enabled` override is off"),
     (NotNeeded, "distributor.kafka_config", "`ingest.kafka` configures Kafka for all roles"),
     (Unsupported, "distributor.artificial_delay", "Takt cannot add an artificial delay to responses"),
@@ -53,6 +61,7 @@ const REASONS: &[SettingExplanation] = &[
     (Unsupported, "ingest.kafka.sasl_oauth* ingest.kafka.sasl_msk*", "Takt gets OAuth tokens only from a token endpoint, and AWS credentials only from its environment; see docs/kafka.md"),
     (NotNeeded, "ingest.kafka.sasl_username ingest.kafka.sasl_password distributor.receivers.kafka.auth.sasl.username distributor.receivers.kafka.auth.sasl.password distributor.receivers.kafka.auth.sasl.aws_msk", "the selected SASL mechanism does not use this setting in Takt"),
     (Unsupported, "ingest.kafka.tls_server_name ingest.kafka.tls_insecure_skip_verify ingest.kafka.tls_min_version ingest.kafka.tls_cipher_suites", "Takt always verifies broker host names, and uses the default TLS versions and ciphers"),
+    (Unsupported, "ingest.kafka.client_rack", "Takt has no separate rack setting; it sends `control.zone` as the rack"),
     (NotNeeded, "ingest.kafka.dial_timeout ingest.kafka.*_offset_* ingest.kafka.*consumer_lag_at_startup", "a live store is ready when it has read its partitions"),
     (Differs, "ingest.kafka.auto_create_topic_default_partitions", "Takt adds partitions to the topic when you increase their number with `takt ctl ring update`; see docs/kafka.md"),
     (Differs, "*.max_block_bytes", "Takt limits blocks by the memory that their spans use: see `ingest.max_block_bytes`, and `compaction.memory_bytes` for compaction"),
@@ -72,13 +81,15 @@ const REASONS: &[SettingExplanation] = &[
     (NotNeeded, "storage.trace.s3.native_aws_auth_enabled storage.trace.azure.use_managed_identity storage.trace.azure.use_federated_token", "without an access key, Takt uses the identity in its environment, or else the machine's identity"),
     (NotNeeded, "storage.trace.azure.user_assigned_id", "Tempo uses this ID only for a managed identity"),
     (Differs, "storage.trace.s3.enable_dual_stack", "set `storage.s3.endpoint` to a dual-stack endpoint"),
-    (NotNeeded, "storage.trace.*.hedge_* storage.trace.*buffer* storage.trace.*.part_size storage.trace.*.list_blocks_concurrency storage.trace.*.retry_* storage.trace.*.max_retries", "this setting tunes Tempo's object store client"),
+    (NotNeeded, "storage.trace.*.hedge_* storage.trace.*buffer* storage.trace.*.part_size storage.trace.*.list_blocks_concurrency storage.trace.*.retry_* storage.trace.*.max_retries storage.trace.azure.use_v2_sdk", "this setting tunes Tempo's object store client"),
     (Differs, "*.compaction.compaction_cycle", "Takt checks for compaction work every `compaction.cycle` (5m)"),
     (NotNeeded, "compactor backend_scheduler backend_worker", "this setting tunes Tempo's compactor; configure Takt's in the `compaction` section (docs/maintenance.md)"),
 
     // Caches.
     (NotNeeded, "cache.background storage.trace.background_cache storage.trace.cache_m* storage.trace.bloom", "this setting tunes how Tempo writes to its caches"),
-    (NotNeeded, "*.memcached.consistent_hash *.memcached.max_idle_conns *.memcached.update_interval *.memcached.circuit_breaker_* *.redis.pool_size *.redis.idle_timeout *.redis.max_connection_age", "Takt has no settings for cache connection pools or hashing"),
+    (NotNeeded, "*.memcached.consistent_hash *.memcached.max_idle_conns *.memcached.update_interval *.memcached.circuit_breaker_* *.redis.pool_size *.redis.idle_timeout *.redis.max_connection_age *.redis.conn_max_* *.redis.min_idle_conns *.memcached.min_idle_conns_*", "Takt has no settings for cache connection pools or hashing"),
+    (Differs, "*.memcached.connect_timeout", "Takt has a single `timeout` for each cache"),
+    (Unsupported, "*.redis.route_* *.redis.read_only *.redis.max_redirects", "the routing of commands in a Redis Cluster is not configurable"),
     (Unsupported, "*.redis.tls_* *.memcached.tls_*", "Takt supports only `tls_enabled` and `tls_ca_path` for Redis, and no TLS for memcached"),
 
     // Queries.
@@ -86,7 +97,9 @@ const REASONS: &[SettingExplanation] = &[
     (Unsupported, "query_frontend.*_slo query_frontend.*_slo.*", "Takt has no settings for query SLOs"),
     (Unsupported, "query_frontend.trace_by_id.external_enabled querier.trace_by_id.external querier.search.external_*", "to query another Tempo or Takt, configure it as a cell; see docs/tenants.md"),
     (NotNeeded, "query_frontend.query_end_cutoff query_frontend.*.query_backend_after query_frontend.*.query_ingesters_until", "queries see all acknowledged spans, whether recent or stored in blocks"),
-    (Differs, "querier.*query_timeout", "`query.api_timeout` (30s) applies to the whole query"),
+    (Differs, "querier.*query_timeout query_frontend.search.timeout metrics_generator.query_timeout", "`query.api_timeout` (30s) applies to the whole query"),
+    (Differs, "query_frontend.metrics.exemplars", "`query.metrics.max_exemplars` limits the exemplars of a query"),
+    (NotNeeded, "query_frontend.allowed_headers query_frontend.querier_forget_delay metrics_generator.disable_grpc", "this setting concerns only the traffic between Tempo's components"),
     (Differs, "querier.max_concurrent_queries", "`query.workers` limits concurrent query jobs, by default to one per processor"),
     (NotNeeded, "querier query_frontend.*_shards query_frontend.*concurrent_jobs query_frontend.*.blocks_per_shard query_frontend.*target_bytes_per_job query_frontend.*.hedge_* query_frontend.metrics.interval query_frontend.max_batch_size query_frontend.response_consumers query_frontend.weights query_frontend.skip_ast_transformations", "this setting tunes how Tempo splits queries into jobs"),
 
@@ -98,9 +111,10 @@ const REASONS: &[SettingExplanation] = &[
     (NotNeeded, "metrics_generator.*.queue_config metrics_generator.*.metadata_config metrics_generator.processor.*.workers metrics_generator.processor.*.max_items metrics_generator.ingest_concurrency *metrics_generator_send_*", "`metrics_generator.max_memory` and `metrics_generator.storage.max_bytes` limit the generator's queues"),
     (ToDo, "metrics_generator.*.write_relabel_configs", "Takt does not apply relabeling rules, so it also sends the series that Tempo drops with these rules; apply the rules at the destination"),
     (ToDo, "metrics_generator.*.remote_write.*.headers", "Takt sends the tenant as `X-Scope-OrgID`; set other headers in the `metrics_generator.remote_write_headers` override with `takt ctl overrides change`"),
-    (Unsupported, "metrics_generator.*.tls_config metrics_generator.*.sigv4 metrics_generator.*.oauth2 metrics_generator.*.azuread metrics_generator.*.proxy_url", "remote write supports only `authorization` and `ca_file`; use a proxy for other options"),
+    (Unsupported, "metrics_generator.*.tls_config metrics_generator.*.sigv4 metrics_generator.*.oauth2 metrics_generator.*.azuread metrics_generator.*.google_iam metrics_generator.*.proxy_* metrics_generator.*.no_proxy metrics_generator.*.http_headers metrics_generator.*.enable_http2 metrics_generator.*.follow_redirects metrics_generator.*.round_robin_dns", "remote write supports only `authorization` and `ca_file`; use a proxy for other options"),
     (Unsupported, "metrics_generator.registry.max_label_*", "Takt always truncates label values at 2,048 bytes"),
     (Unsupported, "metrics_generator.processor.service_graphs.database_name_attributes", "the attributes that identify a database are not configurable"),
+    (Differs, "metrics_generator.processor.*.subprocessors", "select single metrics with the `metrics_generator.processors` override, such as `span-metrics-count`"),
     (NotNeeded, "metrics_generator.codec metrics_generator.leave_consumer_group_on_shutdown metrics_generator.skip_stale_backlog_on_startup", "the generator reads Takt's own journal and always processes the whole backlog"),
     (NotNeeded, "metrics_generator.limiter_type", "Takt enforces both `max_active_series` and `max_active_entities`"),
 
@@ -108,6 +122,8 @@ const REASONS: &[SettingExplanation] = &[
     (ToDo, "overrides.per_tenant_override_config", "Takt stores overrides in the control plane; convert this file with `takt migrate overrides`"),
     (ToDo, "overrides.user_configurable_overrides", "if tenants have user-configurable overrides, copy the `overrides/` directory from their bucket and pass its files to `takt migrate overrides`; tenants then change them through the admin API"),
     (NotNeeded, "overrides.per_tenant_override_period overrides.enable_legacy_overrides", "Takt does not read an overrides file"),
+    (Differs, "read.max_condition_groups_per_tag_query", "`query.max_condition_groups_per_tag_query` in Takt's configuration file applies to all tenants"),
+    (Differs, "read.span_pruning_enabled", "`query.trace_by_id.span_pruning_enabled_by_default` in Takt's configuration file applies to all tenants"),
     (NotNeeded, "*max_search_bytes_per_trace", "this setting has no effect in Tempo 2 either"),
 ];
 

@@ -1,5 +1,7 @@
 //! Translates typical Tempo files and compares the results with the `.expected` files. `UPDATE_EXPECT=1` rewrites them.
 
+mod coverage;
+
 use std::path::{Path, PathBuf};
 
 use expect_test::expect_file;

@@ -67,6 +67,14 @@ fn translate_cache<'a>(server: &'a TempoConfigNode, roles: &[&str], draft: &mut 
         draft.copy_mapped_fields(server, redis, VERBATIM, texts);
         draft.copy_mapped_fields(server, redis, NUMBER, "db");
         draft.copy_mapped_fields(server, redis, FLAG, "tls_enabled");
+        if let Some(node) = server.get_and_mark_handled("single_node") {
+            if let Ok(is_single) = node.normalized_bool().parse::<bool>() {
+                draft.set(&format!("{to}redis.cluster"), !is_single, node);
+            } else {
+                let text = format!("set `{to}redis.cluster` to the opposite of this value");
+                draft.remarks.add_for_key(node, RemarkKind::ToDo, text);
+            }
+        }
     } else if may_be_enabled(server, "tls_enabled") {
         let text = "Takt does not support memcached over TLS, so this cache was omitted; run without it, or use Redis";
         return draft

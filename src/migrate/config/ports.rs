@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::{ConfigDraft, FLAG, NUMBER, TEXT, VERBATIM, may_be_enabled};
+use super::{ConfigDraft, FLAG, NUMBER, TEXT, TIME, VERBATIM, may_be_enabled};
 use crate::migrate::remarks::RemarkKind;
 use crate::migrate::source::TempoConfigNode;
 
@@ -71,9 +71,15 @@ pub(super) fn translate<'a>(tempo: &'a TempoConfigNode, draft: &mut ConfigDraft<
     }
     translate_request_size(all, draft);
     let cors = ("otlp.protocols.http.cors.", "receivers.otlp.http.cors.");
-    draft.copy_mapped_fields(all, cors, TEXT, "allowed_origins allowed_headers max_age");
+    let names = "allowed_origins allowed_headers exposed_headers max_age";
+    draft.copy_mapped_fields(all, cors, TEXT, names);
     let http = ("otlp.protocols.http.", "receivers.otlp.http.");
     draft.copy_mapped_fields(all, http, TEXT, "traces_url_path");
+    let timeout = (
+        "otlp.protocols.http.read_timeout",
+        "receivers.otlp.read_timeout",
+    );
+    draft.copy_unless_zero(all, timeout, TIME);
     draft.copy_mapped_fields(all, ("", "receivers."), FLAG, "zipkin.parse_string_tags");
     if let Some(section) = all.get("kafka") {
         translate_kafka_receiver(section, draft);

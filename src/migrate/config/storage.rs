@@ -244,7 +244,8 @@ fn translate_kafka<'a>(tempo: &'a TempoConfigNode, draft: &mut ConfigDraft<'a>) 
     let both = ("ingest.kafka.", "ingest.kafka.");
     draft.copy_mapped_fields(tempo, both, TEXT, "address");
     draft.set_default("ingest.kafka.address", "localhost:9092");
-    let texts = "client_id sasl_mechanism tls_ca_path tls_cert_path tls_key_path";
+    let texts =
+        "client_id producer_compression sasl_mechanism tls_ca_path tls_cert_path tls_key_path";
     draft.copy_mapped_fields(tempo, both, VERBATIM, texts);
     translate_kafka_credentials(tempo, draft);
     draft.copy_mapped_fields(tempo, both, FLAG, "tls_enabled auto_create_topic_enabled");
