@@ -4,6 +4,8 @@
     reason = "a test that cannot read the workspace has failed"
 )]
 
+#[path = "layers/portability.rs"]
+mod portability;
 #[path = "layers/process_inputs.rs"]
 mod process_inputs;
 #[path = "layers/queues.rs"]

@@ -36,7 +36,7 @@ pub(super) fn product_code(highest: CrateLayer) -> BTreeMap<String, String> {
                 continue;
             }
             let text = fs::read_to_string(&file).expect("a source can be read");
-            let text = without_test_items(&text);
+            let text = without_items(&text, "#[cfg(test)]");
             let lines = text.lines().filter(|it| !it.trim_start().starts_with("//"));
             code.insert(path, Vec::from_iter(lines).join("\n"));
         }
@@ -51,13 +51,13 @@ pub(super) fn count_uses(code: &str, pattern: &str) -> usize {
     uses.filter(|(at, _)| !is_in_name(*at)).count()
 }
 
-/// Removes each item that has the attribute `#[cfg(test)]`. The source must be formatted by rustfmt.
-fn without_test_items(source: &str) -> String {
+/// Removes each item that has `attribute`. The source must be formatted by rustfmt.
+pub(super) fn without_items(source: &str, attribute: &str) -> String {
     let indent = |line: &str| line.len() - line.trim_start().len();
     let mut lines = source.lines();
     let mut code = Vec::new();
     while let Some(line) = lines.next() {
-        if line.trim() != "#[cfg(test)]" {
+        if line.trim() != attribute {
             code.push(line);
             continue;
         }
@@ -88,5 +88,5 @@ mod inline {
 }
 fn third() {}";
     let expected = "struct First {\n    second: u8,\n}\nfn third() {}";
-    assert_eq!(without_test_items(source), expected);
+    assert_eq!(without_items(source, "#[cfg(test)]"), expected);
 }
