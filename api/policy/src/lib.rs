@@ -20,4 +20,5 @@ pub mod shards;
 pub mod size;
 pub mod support;
 pub mod token;
+pub mod token_search;
 pub mod trace_state;

@@ -6,7 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 
-const SECRET_PREFIX: &str = "takt_";
+/// The start of every token.
+pub const SECRET_PREFIX: &str = "takt_";
 /// Length of 32 bytes in unpadded Base64.
 const BODY_CHARS: usize = 43;
 /// Length of the checksum, which lets secret scanners distinguish a leaked secret from similar text.

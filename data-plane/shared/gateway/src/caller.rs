@@ -4,8 +4,7 @@ use std::hash::BuildHasher as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 use sha2::{Digest as _, Sha256};
 use takt_follower::{AccessIndex, AccessPolicy, View};
 use takt_http::Peer;
@@ -20,8 +19,6 @@ use tokio::time::Instant;
 use crate::forward_auth::ForwardAuthIdentity;
 use crate::{AuthorizedCaller, Gateway, MISSING, authentication_error};
 
-/// Prefix of Takt's own tokens.
-const TOKEN_PREFIX: &str = "takt_";
 /// Size of a burst that the rate limits allow: a caller may use this many seconds' worth of its rate at once.
 pub(crate) const BURST_SECONDS: u64 = 10;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -141,14 +138,9 @@ impl Gateway {
             }
             Err(_) => "CREDENTIALS_MALFORMED",
         };
-        // Fall back to forward authentication, unless the first `Authorization` header contains a Takt token's prefix.
-        // This check does not decode `Basic` credentials.
-        let shown = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
-        let is_ours =
-            shown.is_some_and(|shown| String::from_utf8_lossy(shown).contains(TOKEN_PREFIX));
         let elsewhere = match &self.0.forward {
-            Some(forward) if !is_ours => forward.identify(headers, peer).await?,
-            _ => None,
+            Some(forward) => forward.identify(headers, peer).await?,
+            None => None,
         };
         let person = elsewhere.ok_or_else(|| match reason {
             KEYS_UNAVAILABLE => keys_unavailable_error(),

@@ -16,6 +16,9 @@ use reqwest::redirect::Policy;
 use sha2::{Digest as _, Sha256};
 use takt_http::Peer;
 use takt_kit::{ApiError, ErrorCode};
+use takt_model::SecretUrl;
+use takt_policy::secret::SECRET_PREFIX;
+use takt_policy::token_search::contains_token;
 use tokio::sync::Semaphore;
 
 /// Maximum number of entries in the response cache, and in the cache of request limits by client address.
@@ -29,7 +32,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Settings of the forward authentication service.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    pub url: String,
+    pub url: SecretUrl,
     /// The response header that lists the caller's access policies, separated by commas.
     pub policies: HeaderName,
     /// The response header that names the caller. If there is no such header, Takt tells callers apart by their access
@@ -78,7 +81,8 @@ impl ForwardAuthClient {
         })
     }
 
-    /// Identifies a caller. Returns `None` if the request has no credentials, or the service rejects them.
+    /// Identifies a caller. Returns `None` if the request has no credentials, or the service rejects them. A request
+    /// with a Takt token is rejected without asking the service, which could otherwise use or log the token.
     pub(crate) async fn identify(
         &self,
         headers: &HeaderMap,
@@ -104,6 +108,9 @@ impl ForwardAuthClient {
         key.update(host.map(HeaderValue::as_bytes).unwrap_or_default());
         let key: CacheKey = key.finalize().into();
         let ask = async {
+            if has_takt_token(headers) {
+                return Ok(None);
+            }
             let of_address = self
                 .address_permits
                 .get_with(peer.map(|peer| peer.address), async {
@@ -112,7 +119,7 @@ impl ForwardAuthClient {
             // Excess requests from one address wait here, so that they do not use the permits that all addresses share.
             let of_address = of_address.await;
             let _turn = of_address.acquire().await;
-            let mut request = self.client.get(&self.settings.url);
+            let mut request = self.client.get(self.settings.url.reveal().clone());
             for (name, value) in credentials {
                 request = request.header(name, value);
             }
@@ -139,7 +146,7 @@ impl ForwardAuthClient {
     ) -> Result<Option<Arc<ForwardAuthIdentity>>, ApiError> {
         let unavailable = |why: String| {
             tracing::warn!(
-                url = self.settings.url,
+                url = %self.settings.url,
                 why,
                 "request to the forward authentication service failed"
             );
@@ -156,7 +163,7 @@ impl ForwardAuthClient {
         let response = request
             .send()
             .await
-            .map_err(|error| unavailable(error.to_string()))?;
+            .map_err(|error| unavailable(takt_kit::root_cause(&error.without_url())))?;
         match response.status() {
             status if status.is_success() => {
                 let header_values = |header: &HeaderName| {
@@ -178,4 +185,12 @@ impl ForwardAuthClient {
             status => Err(unavailable(format!("the service responded with {status}"))),
         }
     }
+}
+
+/// Whether one of the headers that the service would receive contains a Takt token, even a damaged one.
+fn has_takt_token(headers: &HeaderMap) -> bool {
+    let values = |name: HeaderName| headers.get_all(name).into_iter().map(HeaderValue::as_bytes);
+    let has_prefix = |value: &[u8]| String::from_utf8_lossy(value).contains(SECRET_PREFIX);
+    let mut forwarded = [AUTHORIZATION, COOKIE, HOST].into_iter().flat_map(values);
+    values(AUTHORIZATION).any(has_prefix) || forwarded.any(contains_token)
 }

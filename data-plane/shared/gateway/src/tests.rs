@@ -488,7 +488,7 @@ fn company(asked: &AtomicU64, headers: &HeaderMap) -> (http::StatusCode, HeaderM
 }
 
 #[tokio::test]
-async fn a_company_knows_whom_nobody_here_does() {
+async fn forward_authentication_identifies_callers_and_never_receives_a_token() {
     let asked = Arc::new(AtomicU64::new(0));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/who", listener.local_addr().unwrap());
@@ -501,7 +501,7 @@ async fn a_company_knows_whom_nobody_here_does() {
 
     let read = Scope::TracesRead;
     let forward = forward_auth::Settings {
-        url,
+        url: url.parse().unwrap(),
         policies: HeaderName::from_static("groups"),
         name: Some(HeaderName::from_static("user")),
         cache_ttl: Duration::from_secs(60),
@@ -532,6 +532,15 @@ async fn a_company_knows_whom_nobody_here_does() {
         }
         assert_eq!(enter("ada", Scope::TracesWrite).await, Err("SCOPE_MISSING"));
         assert_eq!(enter("", read).await, Err(MISSING));
+        let with_token = format!("ada; token={}", secret(1).reveal());
+        assert_eq!(enter(&with_token, read).await, Err(MISSING));
+        let mut repeated = HeaderMap::new();
+        // The second value is `takt_aB3dE6gH9jK` in Base64.
+        for value in ["Negotiate abc", "Basic dGFrdF9hQjNkRTZnSDlqSw"] {
+            repeated.append(AUTHORIZATION, HeaderValue::from_static(value));
+        }
+        let rejected = gateway.admit(&mut repeated, Some(&peer), read).await;
+        assert_eq!(rejected.unwrap_err().reason, "CREDENTIALS_MALFORMED");
         assert_eq!(asked.load(Ordering::Relaxed), 2, "once for each of them");
         for _ in 0..2 {
             assert_eq!(enter("bob", read).await, Err("FORWARD_AUTH_UNAVAILABLE"));
