@@ -7,22 +7,25 @@ mod attributes;
 mod backends;
 mod calls;
 mod failures;
+mod messages;
 mod names;
 mod node;
 mod own_time;
 mod requests;
 pub mod tokens;
 mod tree;
+mod urls;
 
 pub use self::attributes::{ENVIRONMENT, NAMESPACE, columns, error_columns};
-pub use self::backends::url_parts;
 pub(crate) use self::calls::CallFailureEffect;
 pub use self::calls::{CallOutcome, ServiceCall};
 pub use self::failures::FailureOrigin;
+pub(crate) use self::messages::mask_pattern;
 pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids, uuid_length};
 pub use self::node::{Node, NodeKind, NodeTable, ServiceName, UNKNOWN_SERVICE};
 pub use self::own_time::HandledRequest;
 pub use self::requests::SpanWorkKind;
+pub use self::urls::{url_parts, without_credentials};
 
 use self::attributes::SpanAttributes;
 use self::requests::RequestClassification;

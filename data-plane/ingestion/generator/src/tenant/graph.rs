@@ -14,6 +14,7 @@ use hashbrown::HashTable;
 use takt_model::TraceId;
 use takt_trace::SpanStatusCode;
 use takt_trace::dict::hash;
+use takt_trace::services::without_credentials;
 use takt_trace::walk::pad_id;
 
 use super::attributes::{AttributeKeyIndex, AttributeKeys, SpanWithAttributes, seconds_between};
@@ -291,7 +292,7 @@ impl ServiceGraphProcessor {
             has_failed: head.status == SpanStatusCode::ERROR.0,
             is_filtered: !self.filter.accepts(span),
             service: service.to_owned(),
-            peer: span.first_non_empty(&self.peer).to_owned(),
+            peer: without_credentials(span.first_non_empty(&self.peer)).to_owned(),
             dimensions,
             start: head.start,
             end: head.end,
@@ -305,8 +306,11 @@ impl ServiceGraphProcessor {
     fn database_name(&self, span: &SpanWithAttributes<'_, '_>, half: &HalfEdge) -> Option<String> {
         let name = Some(span.first_non_empty(&self.database))
             .filter(|it| !it.is_empty() && !half.is_server)?;
-        Some(match self.host.map(|key| span.attribute_text(key)) {
-            ["", "", "", _] => name.to_owned(),
+        let host = self
+            .host
+            .map(|key| without_credentials(span.attribute_text(key)));
+        Some(match host {
+            ["", "", "", _] => without_credentials(name).to_owned(),
             ["", "", address, ""] => address.to_owned(),
             ["", "", address, port] => {
                 labels::sanitize_value(format!("{address}:{port}").as_bytes()).into_owned()

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
-use takt_trace::services::{ServiceName, replace_ids, url_parts};
+use takt_trace::services::{ServiceName, replace_ids, url_parts, without_credentials};
 
 use crate::span_tree::TimedSpan;
 use crate::statement::{STATEMENT_KEYS, SYSTEM_KEYS, statement_words};
@@ -34,7 +34,7 @@ impl<'a> CallTarget<'a> {
                 .find_map(|key| string_attribute(&call.attributes, key))
         };
         let (authority, path) = attribute(&URL_KEYS).and_then(url_parts).unzip();
-        let host = attribute(&HOST_KEYS).or(authority);
+        let host = attribute(&HOST_KEYS).map(without_credentials).or(authority);
         // A server span is named after its route. One with parameters covers all of its URLs.
         let template = callee
             .map(|it| it.name)

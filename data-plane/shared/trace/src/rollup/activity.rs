@@ -5,7 +5,9 @@ use hashbrown::HashMap;
 
 use super::histogram::HistogramsBuilder;
 use super::{DurationHistogram, coarse_bucket_index, fine_bucket_index};
-use crate::services::{CallFailureEffect, CallOutcome, NodeTable, ServiceCall, ServiceModel};
+use crate::services::{
+    CallFailureEffect, CallOutcome, NodeTable, ServiceCall, ServiceModel, mask_pattern,
+};
 use crate::span_groups::SpanGroupKey;
 use crate::{Dict, SpanColumns};
 
@@ -240,6 +242,46 @@ impl ServiceActivity {
         }
     }
 
+    /// Masks the values and credentials that earlier releases left in error descriptions and in the names of nodes, and
+    /// merges the entries that become equal. The unmasked texts keep their codes, but no entry refers to them.
+    pub fn mask_stored_values(&mut self) {
+        let mut node_codes = Vec::new();
+        let mut has_changed = false;
+        for code in (0_u32..).take(self.nodes.as_slice().len()) {
+            let masked = self.nodes.get(code).without_stored_credentials();
+            has_changed |= masked.is_some();
+            node_codes.push(masked.map_or(code, |node| self.nodes.intern(&node)));
+        }
+
+        let mut description_codes = HashMap::<u32, u32>::new();
+        for (key, _) in &mut self.entries {
+            if let ActivityKind::Errors { description, .. } = &mut key.subject {
+                let stored = *description;
+                *description = *description_codes
+                    .entry(stored)
+                    .or_insert_with(|| mask_description(&mut self.labels, stored));
+                has_changed |= *description != stored;
+            }
+        }
+        if !has_changed {
+            return;
+        }
+
+        for (key, _) in &mut self.entries {
+            key.subject = key
+                .subject
+                .map_codes(|node| node_codes[node as usize], |label| label);
+        }
+        self.entries.sort_by_key(|(key, _)| *key);
+        self.entries.dedup_by(|later, earlier| {
+            let is_same = later.0 == earlier.0;
+            if is_same {
+                earlier.1.merge(&later.1);
+            }
+            is_same
+        });
+    }
+
     pub(super) fn memory(&self) -> usize {
         let histograms: usize = self
             .entries
@@ -251,6 +293,15 @@ impl ServiceActivity {
     }
 }
 
+/// Masks the message of the error description with this code, and returns the code of the result.
+fn mask_description(labels: &mut Dict, code: u32) -> u32 {
+    let Some((kind, pattern)) = labels.text(code).split_once('\n') else {
+        return code;
+    };
+    let masked = format!("{kind}\n{}", mask_pattern(pattern));
+    labels.intern(masked.as_bytes())
+}
+
 fn call_failure_counts(call: &ServiceCall) -> [u64; TALLIES] {
     let mut amounts = [false; TALLIES];
     amounts[tally::ERRORS] = call.outcome != CallOutcome::Succeeded;
@@ -258,4 +309,53 @@ fn call_failure_counts(call: &ServiceCall) -> [u64; TALLIES] {
     amounts[tally::FAILED_REQUESTS] = call.effect == CallFailureEffect::RequestFailed;
     amounts[tally::TOLERATING_REQUESTS] = call.effect == CallFailureEffect::RequestSucceeded;
     amounts.map(u64::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::services::{Node, NodeKind};
+
+    #[test]
+    fn stored_values_are_masked_and_their_entries_merged() {
+        let mut activity = ServiceActivity::default();
+        let service = activity.nodes.intern(&Node::new(NodeKind::Service, "app"));
+        let peer = activity.nodes.intern(&Node {
+            server: "deploy:madeup".to_owned(),
+            ..Node::new(NodeKind::External, "")
+        });
+        let operation = activity.labels.intern(b"bill");
+        let mut subjects = vec![ActivityKind::Address { peer, service }];
+        for name in ["'Ada Byron'", "'Alan Turing'", "?"] {
+            let text = format!("Error\nno Member(name={name})");
+            subjects.push(ActivityKind::Errors {
+                service,
+                operation,
+                description: activity.labels.intern(text.as_bytes()),
+            });
+        }
+        for subject in subjects {
+            let key = ActivityKey {
+                minute: 1,
+                resource: 0,
+                subject,
+            };
+            let mut measures = ActivityMeasures::default();
+            measures.tallies[0].count = 1;
+            activity.entries.push((key, measures));
+        }
+
+        activity.mask_stored_values();
+
+        let entries = activity.entries.iter().map(|(key, measures)| {
+            let text = match key.subject {
+                ActivityKind::Address { peer, .. } => activity.nodes.get(peer).server.as_str(),
+                ActivityKind::Errors { description, .. } => activity.labels.text(description),
+                other => panic!("unexpected entry {other:?}"),
+            };
+            (text, measures.tallies[0].count)
+        });
+        let expected = [("?", 1), ("Error\nno Member(name=?)", 3)];
+        assert_eq!(Vec::from_iter(entries), expected);
+    }
 }

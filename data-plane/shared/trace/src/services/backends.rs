@@ -3,6 +3,7 @@
 
 use super::attributes::SpanAttributes;
 use super::names::{has_random_id, truncate_name};
+use super::urls::{is_host_and_port, url_parts, without_credentials};
 use super::{Node, NodeKind};
 
 /// Pairs of a system's earlier or informal name and its current one.
@@ -80,6 +81,7 @@ pub(super) enum MessageOperation {
 impl UninstrumentedBackend<'_> {
     pub(super) fn to_node(self) -> Node {
         let [system, name] = [self.system, self.name].map(Option::unwrap_or_default);
+        let name = name_without_credentials(self.kind, name);
         let name = match (truncate_name(system), truncate_name(name)) {
             ("", name) | (name, "") => name.to_owned(),
             (system, name) => format!("{system}/{name}"),
@@ -106,15 +108,71 @@ impl UninstrumentedBackend<'_> {
 
 impl<'a> Address<'a> {
     /// Parses `host`, `host:port` or `[IPv6 address]:port`, also after the scheme of a gRPC target such as `dns:///`.
+    /// Drops any credentials.
     fn parse(text: &'a str) -> Self {
         // Most addresses are only a host, and this check is much faster than the searches that it avoids.
-        let (host, port) = match text.contains(':') {
-            true => split_port(text.split_once(":///").map_or(text, |(_, target)| target)),
+        let (host, port) = match text.bytes().any(|it| matches!(it, b':' | b'@' | b'=')) {
+            true => split_port(host_and_port(text)),
             false => (text, None),
         };
         let host = host.trim_matches(['[', ']', '.']);
         Self { host, port }
     }
+}
+
+/// Returns the host and port of an address, which a sender may have set to a whole URL or connection string.
+fn host_and_port(address: &str) -> &str {
+    let target = address.split_once(":///").map_or(address, |(_, it)| it);
+    let stripped = without_credentials(target);
+    if !target.contains("://") {
+        return stripped.rsplit_once('@').map_or(stripped, |(_, host)| host);
+    }
+    match stripped.len() < target.len() {
+        true => url_parts(target).map_or("", |(host, _)| without_credentials(host)),
+        false => target,
+    }
+}
+
+fn name_without_credentials(kind: NodeKind, name: &str) -> &str {
+    // The name of a queue can look like `user:password@host`, as `replies:celery@worker` does.
+    match kind == NodeKind::Queue && !name.contains("://") {
+        true => name,
+        false => without_credentials(name),
+    }
+}
+
+impl Node {
+    /// Returns this node without the credentials that earlier releases stored in the names of backends, or `None` if it
+    /// has none. If they took `user:password` for the server, the real one is not known, and becomes `?`.
+    pub(crate) fn without_stored_credentials(&self) -> Option<Self> {
+        if self.kind == NodeKind::Service {
+            return None;
+        }
+        // The name of a database or a queue starts with its system and a slash.
+        let system_length = match self.name.split_once('/') {
+            Some((system, _)) if self.kind != NodeKind::External && !system.contains(':') => {
+                system.len() + 1
+            }
+            _ => 0,
+        };
+        let (system, name) = self.name.split_at(system_length);
+        let name = name_without_credentials(self.kind, name);
+        let server = match host_and_port(&self.server) {
+            server if self.kind == NodeKind::External && is_user_and_password(server) => "?",
+            server => server,
+        };
+        let has_changed = system.len() + name.len() < self.name.len() || server != self.server;
+        has_changed.then(|| Self {
+            name: format!("{system}{name}"),
+            server: server.to_owned(),
+            ..self.clone()
+        })
+    }
+}
+
+/// Whether a server's name is the start of a URL's credentials. An address such as `unix:/run/app` is not.
+fn is_user_and_password(server: &str) -> bool {
+    !server.contains('/') && server.matches(':').count() == 1 && !is_host_and_port(server)
 }
 
 /// Splits an address into its host and its port, if it ends in one.
@@ -131,14 +189,6 @@ fn split_port(address: &str) -> (&str, Option<u64>) {
 fn current_system_name(system: &str) -> &str {
     let renamed = SYSTEM_NAMES.iter().find(|(earlier, _)| *earlier == system);
     renamed.map_or(system, |(_, current)| current)
-}
-
-/// Returns the host and port of a URL, without credentials, and its path.
-#[must_use]
-pub fn url_parts(url: &str) -> Option<(&str, &str)> {
-    let rest = url.split(['?', '#']).next()?.split_once("://")?.1;
-    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    Some((authority.rsplit('@').next()?, path)).filter(|(host, _)| !host.is_empty())
 }
 
 impl<'a> SpanAttributes<'a> {
@@ -260,6 +310,25 @@ impl<'a> SpanAttributes<'a> {
             "process" | "deliver" => Some(MessageOperation::Process),
             "settle" | "ack" | "nack" | "reject" | "commit" => Some(MessageOperation::Settle),
             _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_has_no_credentials() {
+        for text in [
+            "db.example:6432",
+            "app@db.example:6432",
+            "app:a/b@db.example:6432",
+            "postgres://app:a#b@db.example:6432/shop",
+            "db.example:6432;user=app;password=a@b",
+        ] {
+            let Address { host, port } = Address::parse(text);
+            assert_eq!((host, port), ("db.example", Some(6432)), "{text}");
         }
     }
 }

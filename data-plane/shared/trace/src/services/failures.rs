@@ -3,7 +3,8 @@
 use hashbrown::{HashMap, HashSet};
 
 use super::attributes::{Attribute, EXCEPTION_KEYS, SpanAttributes};
-use super::names::{message_pattern, top_frame};
+use super::messages::{mask_pattern, message_pattern};
+use super::names::top_frame;
 use super::requests::RequestClassification;
 use super::tree::CallTree;
 use super::{CallFailureEffect, CallOutcome, ServiceCall, url_parts};
@@ -191,7 +192,7 @@ pub(super) fn find_failure_origins(
             .and_then(|it| top_frame(stack_traces.text(it)?));
         let kind = &kind[..kind.floor_char_boundary(MAX_TYPE_BYTES)];
         match frame {
-            Some(frame) => format!("{kind}\nat {frame}"),
+            Some(frame) => format!("{kind}\nat {}", mask_pattern(frame)),
             None => {
                 let message = message.or_else(status_message).unwrap_or_default();
                 format!("{kind}\n{}", message_pattern(message))

@@ -1,4 +1,4 @@
-//! Removes the parts of span names, URL paths and error messages that differ from one request to the next.
+//! Removes the parts of span names, URL paths and stack traces that differ from one request to the next.
 
 use std::borrow::Cow;
 
@@ -14,7 +14,6 @@ const MIN_NUMBER_DIGITS: usize = 4;
 const MIN_CODE_BYTES: usize = 8;
 const MIN_RANDOM_BYTES: usize = 16;
 const MAX_NAME_BYTES: usize = 256;
-const MAX_MESSAGE_BYTES: usize = 200;
 const MAX_FRAME_BYTES: usize = 160;
 /// The names of functions in the runtimes of Java, .NET and Node.js start with one of these.
 const RUNTIME_PREFIXES: [&str; 4] = ["java.", "jdk.", "System.", "node:"];
@@ -43,55 +42,6 @@ pub(super) fn truncate_name(text: &str) -> &str {
 /// Whether a name contains a UUID or a long hexadecimal number.
 pub(super) fn has_random_id(name: &str) -> bool {
     words(name).any(|(_, word)| word.len() >= MIN_RANDOM_BYTES && is_hexadecimal(word))
-}
-
-/// Returns the first line of an error message, with `?` for each quoted string and each word with a digit, `@` or `/`.
-pub(super) fn message_pattern(message: &str) -> String {
-    let line = message.trim_start().lines().next().unwrap_or_default();
-    let (mut pattern, mut open_quote) = (String::new(), None);
-    for word in line.split_whitespace() {
-        let core = word.trim_end_matches([',', '.', ':', ';', ')', ']']);
-        if let Some(quote) = open_quote {
-            open_quote = Some(quote).filter(|it| !word.contains(*it));
-            continue;
-        }
-        let quote = core.chars().next().filter(|it| matches!(it, '"' | '\''));
-        open_quote = quote.filter(|it| !core[1..].contains(*it));
-        let varies =
-            |text: &str| text.contains(|it: char| it.is_ascii_digit() || matches!(it, '@' | '/'));
-        if quote.is_some() || word.contains('@') {
-            pattern.push('?');
-        } else {
-            // Chinese and Japanese have no spaces, so a word also ends where their characters begin.
-            for part in split_by_script(word) {
-                pattern.push_str(if varies(part) { "?" } else { part });
-                // The rest of the word may belong to the path, and name a person.
-                if part.contains('/') {
-                    break;
-                }
-            }
-        }
-        pattern.push(' ');
-        if pattern.len() > MAX_MESSAGE_BYTES {
-            break;
-        }
-    }
-    pattern.truncate(pattern.floor_char_boundary(pattern.trim_end().len().min(MAX_MESSAGE_BYTES)));
-    pattern
-}
-
-/// Splits a text where it changes between characters of East Asian scripts and other characters.
-fn split_by_script(mut text: &str) -> impl Iterator<Item = &str> {
-    let is_east_asian = |it: char| it >= '\u{2e80}';
-    std::iter::from_fn(move || {
-        let first = is_east_asian(text.chars().next()?);
-        let length = text
-            .find(|it| is_east_asian(it) != first)
-            .unwrap_or(text.len());
-        let part;
-        (part, text) = text.split_at(length);
-        Some(part)
-    })
 }
 
 /// Returns the innermost function of a stack trace that is not part of the language's runtime. It has no line number,
@@ -183,27 +133,6 @@ mod tests {
         ] {
             assert_eq!(replace_ids(name), name);
         }
-    }
-
-    #[test]
-    fn messages_that_differ_only_in_their_values_have_one_pattern() {
-        for (message, expected) in [
-            (
-                "user 17 (a@example.com) not found\n  at main",
-                "user ? ? not found",
-            ),
-            (
-                "no product 'blue suede shoes' in \"cart\", sorry",
-                "no product ? in ? sorry",
-            ),
-            ("can't open /tmp/x: 'unfinished quote", "can't open ? ?"),
-            ("用户123不存在：商品a42", "用户?不存在：商品?"),
-            ("无法打开/home/张三/a.txt now", "无法打开? now"),
-            ("", ""),
-        ] {
-            assert_eq!(message_pattern(message), expected);
-        }
-        assert!(message_pattern(&"é".repeat(500)).len() <= MAX_MESSAGE_BYTES);
     }
 
     #[test]

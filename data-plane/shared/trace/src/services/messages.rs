@@ -1,0 +1,344 @@
+//! Reduces an error message to its pattern, which has `?` for each value.
+//!
+//! Patterns group errors, and appear in titles and notifications. They must not contain names or secrets.
+
+const MAX_PATTERN_BYTES: usize = 200;
+/// Maximum length of the part of a message that is read.
+const MAX_LINE_BYTES: usize = 2048;
+/// Marks a value until it is replaced with `?`. A word that starts with a value is replaced as a whole.
+const VALUE: char = '\0';
+
+/// Each opening quotation mark, with the marks that can close it. Ruby and GNU tools write `` `this' ``.
+const QUOTES: [(char, &str); 10] = [
+    ('"', "\""),
+    ('\'', "'"),
+    ('`', "`'"),
+    ('“', "”"),
+    ('‘', "’"),
+    ('„', "“”"),
+    ('«', "»"),
+    ('»', "«"),
+    ('「', "」"),
+    ('『', "』"),
+];
+/// The prefixes of string literals in Python and SQL, as in `b'…'`.
+const LITERAL_PREFIXES: [&str; 7] = ["b", "u", "r", "f", "x", "N", "E"];
+/// The endings of keys whose unquoted value is masked after `=` or `:`.
+const SECRET_KEYS: [&str; 13] = [
+    "password",
+    "passwd",
+    "passphrase",
+    "pwd",
+    "secret",
+    "token",
+    "apikey",
+    "api_key",
+    "api-key",
+    "access_key",
+    "authorization",
+    "cookie",
+    "username",
+];
+/// The endings of keys whose unquoted value is masked only after `=`. In prose, a colon after them introduces a cause.
+const ASSIGNED_KEYS: [&str; 13] = [
+    "pass",
+    "key",
+    "auth",
+    "credential",
+    "credentials",
+    "signature",
+    "session",
+    "user",
+    "user id",
+    "uid",
+    "login",
+    "name",
+    "email",
+];
+/// Minimum length of a word after `Bearer` for it to count as a token.
+const MIN_TOKEN_BYTES: usize = 8;
+
+/// Returns the first line of an error message, with `?` for each quoted string, each value of a key such as
+/// `password`, and each word with a digit, `@` or `/`.
+pub(super) fn message_pattern(message: &str) -> String {
+    let line = message.trim_start().lines().next().unwrap_or_default();
+    let line = &line[..line.floor_char_boundary(MAX_LINE_BYTES)];
+    let varies =
+        |text: &str| text.contains(|it: char| it.is_ascii_digit() || matches!(it, '@' | '/'));
+
+    let mut pattern = String::new();
+    for word in mark_values(line).split_whitespace() {
+        if word.starts_with(VALUE) || word.contains('@') {
+            pattern.push('?');
+        } else {
+            // Chinese and Japanese have no spaces, so a word also ends where their characters begin.
+            for part in split_by_script(word) {
+                let kept = if varies(part) { "?" } else { part };
+                pattern.extend(kept.chars().map(|it| if it == VALUE { '?' } else { it }));
+                // The rest of the word may belong to the path, and name a person.
+                if part.contains('/') {
+                    break;
+                }
+            }
+        }
+        pattern.push(' ');
+        if pattern.len() > MAX_PATTERN_BYTES {
+            break;
+        }
+    }
+    pattern.truncate(pattern.floor_char_boundary(MAX_PATTERN_BYTES));
+    // Stored patterns are masked again when they are read, and must still equal those from a scan.
+    mask_pattern(&pattern)
+}
+
+/// Masks the values that are left in a pattern. Earlier releases stored patterns in which only the quotes at the start
+/// of a word were masked.
+pub(crate) fn mask_pattern(pattern: &str) -> String {
+    let marked = mark_values(pattern);
+    let words = marked
+        .split_whitespace()
+        .map(|word| if word.starts_with(VALUE) { "?" } else { word });
+    Vec::from_iter(words).join(" ").replace(VALUE, "?")
+}
+
+/// Replaces each quoted string, and each unquoted value of a sensitive key, with [`VALUE`].
+fn mark_values(line: &str) -> String {
+    let mut marked = String::with_capacity(line.len());
+    let mut position = 0;
+    while let Some(next) = line[position..].chars().next() {
+        let (before, rest) = line.split_at(position);
+        if let Some(length) = quoted_length(before, rest).or_else(|| secret_length(before, rest)) {
+            // The text after an East Asian quote continues the sentence, so it is not dropped with the value.
+            let mark = if is_east_asian(next) { '?' } else { VALUE };
+            if !marked.ends_with(VALUE) {
+                marked.push(mark);
+            }
+            position += length;
+            continue;
+        }
+        // In a stored pattern, the opening quote may have vanished in a `?`, as in `? Smith')`.
+        match closes_quote(before, rest).then(|| marked.rfind('?')) {
+            Some(Some(start)) => {
+                marked.truncate(start);
+                marked.push(VALUE);
+            }
+            _ => marked.push(next),
+        }
+        position += next.len_utf8();
+    }
+    marked
+}
+
+/// Returns the length of the quoted string at the start of `rest`, if one starts there. A string that is not closed
+/// extends to the end of the line.
+fn quoted_length(before: &str, rest: &str) -> Option<usize> {
+    // JSON within a string has `\"` for its quotes.
+    let unescaped = rest.strip_prefix('\\').unwrap_or(rest);
+    let is_escaped = unescaped.len() < rest.len();
+    let opening = unescaped.chars().next()?;
+    let (_, closing) = QUOTES.iter().find(|(it, _)| *it == opening)?;
+    let content = &unescaped[opening.len_utf8()..];
+
+    let find_end = || {
+        let mut follows_backslash = false;
+        content.char_indices().find_map(|(at, it)| {
+            let end = at + it.len_utf8();
+            let is_end = closing.contains(it)
+                && follows_backslash == is_escaped
+                && (is_east_asian(it) || !content[end..].starts_with(is_word_character));
+            follows_backslash = it == '\\' && (is_escaped || !follows_backslash);
+            is_end.then_some(rest.len() - content.len() + end)
+        })
+    };
+    let follows_word = before.ends_with(|it| is_word_character(it) || matches!(it, ')' | ']'));
+    if !follows_word || is_east_asian(opening) {
+        return Some(find_end().unwrap_or(rest.len()));
+    }
+    // After a word, the mark is usually an apostrophe, as in `can't` and `users'`.
+    let word = before.rsplit(|it| !is_word_character(it)).next()?;
+    match opening {
+        '"' if content.starts_with(is_word_character) => Some(find_end().unwrap_or(rest.len())),
+        '"' | '\'' if LITERAL_PREFIXES.contains(&word) => find_end(),
+        _ => None,
+    }
+}
+
+/// Whether `rest` starts with a quotation mark that ends a word, and is not the apostrophe of a plural.
+fn closes_quote(before: &str, rest: &str) -> bool {
+    let Some(after) = rest.strip_prefix(['"', '\'']) else {
+        return false;
+    };
+    let is_plural = before.ends_with('s') && rest.starts_with("' ");
+    !is_plural && !after.starts_with(is_word_character)
+}
+
+/// Returns the length of the unquoted value at the start of `rest`, if `before` ends with a sensitive key.
+fn secret_length(before: &str, rest: &str) -> Option<usize> {
+    let is_masked = rest
+        .strip_prefix('?')
+        .is_some_and(|it| !it.starts_with(is_word_character));
+    if !before.ends_with([' ', '=', ':', '>'])
+        || rest.starts_with([' ', '=', ':', '>', ';'])
+        || is_masked
+    {
+        return None;
+    }
+    let first_word = || {
+        let word = &rest[..rest.find(char::is_whitespace).unwrap_or(rest.len())];
+        Some(word.trim_end_matches([',', ';', ')', ']', '}', '>'])).filter(|it| !it.is_empty())
+    };
+    let head = before.trim_end();
+
+    let assigned = head.strip_suffix("=>").or_else(|| head.strip_suffix('='));
+    let Some(key) = assigned.or_else(|| head.strip_suffix(':')) else {
+        let token = ends_with_any(head, &["bearer"]).then(first_word)??;
+        return (token.len() >= MIN_TOKEN_BYTES).then_some(token.len());
+    };
+    let key = key.trim_end().trim_end_matches(['"', '\'', '\\']);
+    let is_sensitive = ends_with_any(key, &SECRET_KEYS)
+        || (assigned.is_some() && ends_with_any(key, &ASSIGNED_KEYS));
+    if !is_sensitive {
+        return None;
+    }
+    let word = first_word()?;
+
+    if ends_with_any(key, &["authorization", "cookie"]) {
+        // These headers have several words.
+        return Some(rest.len());
+    }
+    // In a connection string, a value can contain spaces, and ends at a semicolon.
+    if assigned.is_some() && key.contains(';') {
+        return Some(rest.find(';').unwrap_or(rest.len()));
+    }
+    // The next value may be quoted and contain spaces, as in `user=ada,password='a b'`.
+    let next_quote = ["='", "=\"", ":'", ":\""]
+        .into_iter()
+        .filter_map(|it| word.find(it));
+    Some(next_quote.min().map_or(word.len(), |at| at + 1))
+}
+
+fn ends_with_any(text: &str, endings: &[&str]) -> bool {
+    endings.iter().any(|ending| {
+        let start = text.len().saturating_sub(ending.len());
+        text.as_bytes()[start..].eq_ignore_ascii_case(ending.as_bytes())
+    })
+}
+
+fn is_word_character(character: char) -> bool {
+    character.is_alphanumeric() && !is_east_asian(character)
+}
+
+fn is_east_asian(character: char) -> bool {
+    character >= '\u{2e80}'
+}
+
+/// Splits a text where it changes between characters of East Asian scripts and other characters.
+fn split_by_script(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let first = is_east_asian(text.chars().next()?);
+        let length = text
+            .find(|it| is_east_asian(it) != first)
+            .unwrap_or(text.len());
+        let part;
+        (part, text) = text.split_at(length);
+        Some(part)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn assert_patterns(cases: &[(&str, &str)]) {
+        for (message, expected) in cases {
+            assert_eq!(message_pattern(message), *expected, "{message}");
+            assert_eq!(mask_pattern(expected), *expected);
+        }
+    }
+
+    #[test]
+    fn messages_that_differ_only_in_their_values_have_one_pattern() {
+        assert_patterns(&[
+            (
+                "user 17 (a@example.com) not found\n  at main",
+                "user ? ? not found",
+            ),
+            (
+                "no product 'blue suede shoes' in \"cart\", sorry",
+                "no product ? in ? sorry",
+            ),
+            ("can't open /tmp/x: 'unfinished quote", "can't open ? ?"),
+            ("用户123不存在：商品a42", "用户?不存在：商品?"),
+            ("无法打开/home/张三/a.txt now", "无法打开? now"),
+            ("", ""),
+        ]);
+        assert!(message_pattern(&"é".repeat(500)).len() <= MAX_PATTERN_BYTES);
+    }
+
+    #[test]
+    fn quoted_values_are_masked_wherever_they_start() {
+        assert_patterns(&[
+            (
+                "cannot open Account(user='Ada O'Hara', password='a\\' b1')",
+                "cannot open Account(user=?, password=?)",
+            ),
+            (
+                "undefined method `greet' for #<struct Member name=\"Ada Byron\">",
+                "undefined method ? for #<struct Member name=?>",
+            ),
+            (
+                r#"rejected {"name":"Ada Byron"} twice"#,
+                "rejected {?:?} twice",
+            ),
+            (r#"rejected {\"name\":\"Ada Byron\"}"#, "rejected {?:?}"),
+            ("bad b'a b', ('it''s so')", "bad b?, (?)"),
+            ("no “Ada Byron” or «Ada Byron» here", "no ? or ? here"),
+            ("「张三」不存在", "?不存在"),
+        ]);
+    }
+
+    #[test]
+    fn unquoted_credentials_are_masked() {
+        assert_patterns(&[
+            (
+                "login(user=ada, password=a,b) failed",
+                "login(user=?, password=?) failed",
+            ),
+            ("bad DB_PASSWORD: hunter here", "bad DB_PASSWORD: ? here"),
+            (
+                "Server=db;User Id=ada;Pwd=a b;Pool=on",
+                "Server=db;User Id=?;Pwd=?;Pool=on",
+            ),
+            ("(user=ada,password='a b')", "(user=?)"),
+            (
+                "sent Authorization: Basic YWRhOmFi",
+                "sent Authorization: ?",
+            ),
+            ("Bearer abcdefgh expired", "Bearer ? expired"),
+            ("dial postgres://ada:a/b@db/shop failed", "dial ? failed"),
+        ]);
+    }
+
+    #[test]
+    fn prose_is_not_masked() {
+        for message in [
+            "can't read the users' list, it's locked",
+            "l'utilisateur n'existe pas",
+            "rpc error: code = Unavailable desc = closed",
+            "cannot load user: connection refused, reason=Timeout",
+        ] {
+            assert_eq!(message_pattern(message), message);
+        }
+    }
+
+    #[test]
+    fn patterns_of_earlier_releases_lose_their_values() {
+        for (stored, expected) in [
+            ("bill Member(name='Ada Byron')", "bill Member(name=?)"),
+            ("bill ? Byron') again", "bill ? again"),
+            ("at /app/card2.js", "at /app/card2.js"),
+        ] {
+            assert_eq!(mask_pattern(stored), expected);
+        }
+    }
+}
