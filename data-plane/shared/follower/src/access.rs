@@ -163,7 +163,7 @@ impl AccessIndex {
     /// resource was deleted. `rows` must still contain the previous version.
     ///
     /// # Errors
-    /// Fails if the new or the previous row cannot be decoded.
+    /// Fails if the new row cannot be decoded. The previous version is removed even so, because it may grant more.
     pub fn apply_row(
         &mut self,
         rows: &ResourceRows,
@@ -172,7 +172,8 @@ impl AccessIndex {
     ) -> Result<(), prost::DecodeError> {
         match Resource::try_from(key.resource) {
             Ok(Resource::Token) => {
-                let before = rows.0.get(key).map(decode_token).transpose()?.flatten();
+                // A previous row that cannot be decoded was never indexed.
+                let before = rows.0.get(key).and_then(|it| decode_token(it).ok()?);
                 if let Some((hash, _)) = before {
                     self.tokens.remove(&hash);
                 }
@@ -180,22 +181,22 @@ impl AccessIndex {
                     self.tokens.insert(hash, Arc::new(token));
                 }
             }
-            Ok(Resource::AccessPolicy) => match row.map(decode_row).transpose()?.flatten() {
-                Some(Row::AccessPolicy(proto)) => {
+            Ok(Resource::AccessPolicy) => {
+                self.policies.remove(&key.name);
+                if let Some(Row::AccessPolicy(proto)) = row.map(decode_row).transpose()?.flatten() {
                     let policy = AccessPolicy {
                         name: key.name.clone(),
                         ..AccessPolicy::from(proto.spec.unwrap_or_default())
                     };
                     self.policies.insert(key.name.clone(), Arc::new(policy));
                 }
-                _ => drop(self.policies.remove(&key.name)),
-            },
-            Ok(Resource::OidcIssuer) => match row.map(decode_row).transpose()?.flatten() {
-                Some(Row::OidcIssuer(issuer)) => {
+            }
+            Ok(Resource::OidcIssuer) => {
+                self.issuers.remove(&key.name);
+                if let Some(Row::OidcIssuer(issuer)) = row.map(decode_row).transpose()?.flatten() {
                     self.issuers.insert(key.name.clone(), Arc::new(issuer));
                 }
-                _ => drop(self.issuers.remove(&key.name)),
-            },
+            }
             _ => {}
         }
         Ok(())
@@ -229,7 +230,7 @@ pub(crate) fn decode_row(row: &Bytes) -> Result<Option<Row>, prost::DecodeError>
 }
 
 /// Converts a policy from the admin API. Fails closed: a scope, network or tenant name that this version cannot parse
-/// grants nothing.
+/// grants nothing, and an unknown redaction mode hides the whole trace.
 impl From<admin::AccessPolicySpec> for AccessPolicy {
     fn from(spec: admin::AccessPolicySpec) -> Self {
         let networks = spec.networks.iter().map(|text| IpNetwork::parse(text));
@@ -245,6 +246,15 @@ impl From<admin::AccessPolicySpec> for AccessPolicy {
             let rule = rule.map(|(allow, deny)| VisibilityRule { allow, deny });
             Some(Realm { tenant, rule })
         };
+        let mut realms: Vec<Realm> = spec.realms.iter().filter_map(realm).collect();
+        if realms.len() < spec.realms.len() {
+            // The unreadable realm may restrict tenants that the wildcard covers, so close the wildcard.
+            realms.retain(|realm| realm.tenant.is_some());
+            realms.push(Realm {
+                tenant: None,
+                rule: None,
+            });
+        }
         Self {
             name: String::new(),
             scopes: spec
@@ -258,7 +268,7 @@ impl From<admin::AccessPolicySpec> for AccessPolicy {
                 .map(convert_required_attribute)
                 .collect(),
             redaction: convert_redaction(spec.redaction.as_ref()),
-            realms: spec.realms.iter().filter_map(realm).collect(),
+            realms,
             is_inactive: spec.inactive || networks.is_none(),
             networks: networks.unwrap_or_default(),
             expires_at: spec.expires_at.map(UnixNano),
@@ -283,8 +293,15 @@ fn convert_redaction(proto: Option<&admin::Redaction>) -> Redaction {
     let Some(proto) = proto else {
         return Redaction::default();
     };
+    let Ok(mode) = RedactionMode::try_from(proto.mode) else {
+        // A mode from a newer version may be stricter than any that this version has.
+        return Redaction {
+            mode: RedactionLevel::Hide,
+            reveal: BTreeSet::new(),
+        };
+    };
     Redaction {
-        mode: match proto.mode() {
+        mode: match mode {
             RedactionMode::Unspecified | RedactionMode::Attributes => RedactionLevel::Attributes,
             RedactionMode::Spans => RedactionLevel::Spans,
             RedactionMode::Hide => RedactionLevel::Hide,
@@ -336,5 +353,43 @@ impl AccessPolicy {
     fn matching_realms(&self, tenant: &TenantId) -> impl Iterator<Item = &Realm> {
         let is_of = move |realm: &&Realm| realm.tenant.as_ref().is_none_or(|one| one == tenant);
         self.realms.iter().filter(is_of)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_redaction_mode_is_the_strictest() {
+        let policy = AccessPolicy::from(admin::AccessPolicySpec {
+            redaction: Some(admin::Redaction {
+                mode: 99,
+                reveal: vec!["resource.service.name".to_owned()],
+            }),
+            ..admin::AccessPolicySpec::default()
+        });
+        assert_eq!(policy.redaction.mode, RedactionLevel::Hide);
+        assert!(policy.redaction.reveal.is_empty());
+    }
+
+    #[test]
+    fn a_realm_with_an_unreadable_tenant_closes_the_wildcard() {
+        let realms = ["*", "shop", "teams/../*"].map(|tenant| admin::Realm {
+            tenant: tenant.to_owned(),
+            allow: Vec::new(),
+            deny: Vec::new(),
+        });
+        let policy = AccessPolicy::from(admin::AccessPolicySpec {
+            realms: realms.to_vec(),
+            ..admin::AccessPolicySpec::default()
+        });
+        let covers = |tenant: &str| {
+            let tenant = TenantId::new(tenant).unwrap();
+            policy.visibility_rule(&tenant).is_some()
+        };
+        assert!(covers("shop"));
+        assert!(!covers("other"));
+        assert!(!policy.is_unrestricted());
     }
 }

@@ -22,10 +22,6 @@ pub(crate) enum UpdateError {
     #[error("the update contains an invalid tenant id")]
     Tenant(#[from] IdError),
     #[error(
-        "tenant `{tenant}` has the unknown state `{state}`; the control plane runs a newer version, so upgrade this process"
-    )]
-    State { tenant: TenantId, state: i32 },
-    #[error(
         "the update goes back from revision {from} to {to}, but is not marked as a reset of the control plane's state"
     )]
     Backwards { from: Revision, to: Revision },
@@ -94,9 +90,15 @@ impl ViewState {
             moved |= key.resource == i32::from(Resource::Node);
             seated |= key.resource == i32::from(Resource::Partition);
             // These two indexes can ignore `change.all`, because their rows are never deleted in bulk by tenant.
-            self.view
-                .access
-                .apply_row(&self.view.rows, &key, change.row.as_ref())?;
+            let view = &mut self.view;
+            // Rejecting the update would keep the previous permissions, and block all later revocations.
+            if let Err(error) = view.access.apply_row(&view.rows, &key, change.row.as_ref()) {
+                tracing::warn!(
+                    name = key.name,
+                    %error,
+                    "cannot decode a token, access policy or issuer, so it grants no access; upgrade this process"
+                );
+            }
             self.view.sampling.apply_row(&key, change.row.as_ref())?;
             if key.resource == i32::from(Resource::Job)
                 && let Some(row) = &change.row
@@ -158,16 +160,21 @@ impl ViewState {
     /// Recomputes a tenant's entry in the view from its tenant resource and limit overrides, or removes the entry.
     fn rebuild_tenant(&mut self, tenant: &str) -> Result<(), UpdateError> {
         let id = TenantId::new(tenant)?;
-        let Some(Row::Tenant(proto)) = self.row(Resource::Tenant, tenant)? else {
+        let Some(row) = self.view.rows.get(Resource::Tenant, tenant, "") else {
             self.view.tenants.remove(&id);
             return Ok(());
+        };
+        // A tenant that cannot be decoded has no state, which denies access. Without an entry, it might be accepted.
+        let proto = match decode_row(row) {
+            Ok(Some(Row::Tenant(proto))) => proto,
+            _ => admin::Tenant::default(),
         };
         let limits = match self.merged_overrides(tenant)? {
             Some(own) => Arc::new(own.apply_to(&self.view.defaults)),
             None => Arc::clone(&self.view.defaults),
         };
         let tenant = Tenant {
-            state: tenant_state(&id, &proto)?,
+            state: tenant_state(&id, &proto),
             limits,
             block_format: block_format(&proto),
             cell: proto.cell,
@@ -205,22 +212,21 @@ impl ViewState {
         self.view.nodes = nodes.into();
         Ok(())
     }
-
-    fn row(&self, resource: Resource, tenant: &str) -> Result<Option<Row>, UpdateError> {
-        let found = self.view.rows.get(resource, tenant, "");
-        found.map_or(Ok(None), |row| Ok(decode_row(row)?))
-    }
 }
 
-fn tenant_state(id: &TenantId, proto: &admin::Tenant) -> Result<TenantState, UpdateError> {
+fn tenant_state(id: &TenantId, proto: &admin::Tenant) -> TenantState {
     match Told::try_from(proto.state) {
-        Ok(Told::Active) => Ok(TenantState::Active),
-        Ok(Told::Suspended) => Ok(TenantState::Suspended),
-        Ok(Told::Deleting) => Ok(TenantState::Deleting),
-        Ok(Told::Deleted) => Ok(TenantState::Deleted),
+        Ok(Told::Active) => TenantState::Active,
+        Ok(Told::Suspended) => TenantState::Suspended,
+        Ok(Told::Deleting) => TenantState::Deleting,
+        Ok(Told::Deleted) => TenantState::Deleted,
         Ok(Told::Unspecified) | Err(_) => {
-            let (tenant, state) = (id.clone(), proto.state);
-            Err(UpdateError::State { tenant, state })
+            tracing::warn!(
+                tenant = %id,
+                state = proto.state,
+                "this version does not support the tenant's state, and rejects its requests; upgrade this process"
+            );
+            TenantState::Unsupported
         }
     }
 }

@@ -20,6 +20,8 @@ pub enum TenantState {
     /// All of the tenant's data is being deleted.
     Deleting,
     Deleted,
+    /// A state that this version cannot interpret. The tenant can neither read nor write, and its data is kept.
+    Unsupported,
 }
 
 /// One tenant as the data plane sees it.
@@ -132,7 +134,8 @@ impl View {
     /// Checks that the tenant may read. A suspended tenant may still read.
     ///
     /// # Errors
-    /// Fails if the tenant is deleted or being deleted, or is unknown while unknown tenants are rejected.
+    /// Fails if the tenant is deleted, being deleted or in an unsupported state, or is unknown while unknown tenants are
+    /// rejected.
     pub fn ensure_tenant_may_read(&self, tenant: &TenantId) -> Result<(), ApiError> {
         if self.unknown == UnknownTenantPolicy::Reject && !self.tenants.contains_key(tenant) {
             return Err(ApiError::new(
@@ -149,7 +152,15 @@ impl View {
                 "TENANT_DELETED",
                 format!("tenant `{tenant}` is deleted"),
             )),
-            _ => Ok(()),
+            // Clients should retry, because an upgraded process may accept the request.
+            Some(TenantState::Unsupported) => Err(ApiError::new(
+                ErrorCode::Unavailable,
+                "TENANT_STATE_UNSUPPORTED",
+                format!(
+                    "tenant `{tenant}` has a state that this version of Takt does not support; upgrade this process"
+                ),
+            )),
+            Some(TenantState::Active | TenantState::Suspended) | None => Ok(()),
         }
     }
 }

@@ -218,15 +218,6 @@ fn a_reset_forgets_and_anything_else_may_not_go_back() {
     ));
     for senseless in [
         update(6, vec![tenant("../etc", Told::Active)]),
-        update(6, vec![tenant("b", Told::Unspecified)]),
-        update(
-            6,
-            vec![change(
-                Resource::Tenant,
-                "b",
-                Some(Bytes::from_static(b"\xff")),
-            )],
-        ),
         update(6, vec![wire::RowChange::default()]),
         wire::SubscribeResponse::default(),
     ] {
@@ -279,4 +270,71 @@ fn all_of_a_kind_and_tenant_is_forgotten_at_once() {
         .iter()
         .map(|(key, _)| (key.tenant.as_str(), key.name.as_str()));
     assert_eq!(left.collect::<Vec<_>>(), [("a", "3"), ("b", "1")]);
+}
+
+/// A row that is not valid protobuf, and one whose only field is of a kind that this version does not know.
+const UNREADABLE_ROWS: [&[u8]; 2] = [b"\xff", b"\x7a\x00"];
+
+#[test]
+fn a_tenant_that_cannot_be_interpreted_is_rejected() {
+    let newer = row(Row::Tenant(admin::Tenant {
+        state: 99,
+        ..admin::Tenant::default()
+    }));
+    let rows = UNREADABLE_ROWS.map(Bytes::from_static).into_iter();
+    let changes = rows
+        .chain([newer])
+        .map(|row| change(Resource::Tenant, "a", Some(row)));
+    for unreadable in changes.chain([tenant("a", Told::Unspecified)]) {
+        let mut state = held();
+        state
+            .apply(update(1, vec![tenant("a", Told::Active)]))
+            .unwrap();
+        state.apply(update(2, vec![unreadable])).unwrap();
+
+        let read = state.view.ensure_tenant_may_read(&id("a"));
+        assert_eq!(read.unwrap_err().reason, "TENANT_STATE_UNSUPPORTED");
+        assert!(state.view.ensure_tenant_may_write(&id("a")).is_err());
+    }
+}
+
+#[test]
+fn an_unreadable_access_row_revokes_its_previous_version() {
+    let hash = takt_policy::secret::TokenHash([1; 32]);
+    let token = wire::NodeRow {
+        row: Some(node_row::Row::Token(wire::NodeToken {
+            token: None,
+            hash: hash.0.to_vec(),
+        })),
+    };
+    let readable = [
+        (Resource::Token, Bytes::from(token.encode_to_vec())),
+        (
+            Resource::AccessPolicy,
+            row(Row::AccessPolicy(admin::AccessPolicy::default())),
+        ),
+        (
+            Resource::OidcIssuer,
+            row(Row::OidcIssuer(admin::OidcIssuer::default())),
+        ),
+    ];
+    let known = |state: &ViewState| {
+        let access = &state.view.access;
+        [
+            access.token_name(&hash).is_some(),
+            access.policy("", UnixNano(0)).is_some(),
+            access.issuer("").is_some(),
+        ]
+    };
+    for unreadable in UNREADABLE_ROWS.map(Bytes::from_static) {
+        let mut state = held();
+        for (revision, is_readable) in [(1, true), (2, false), (3, true)] {
+            let changes = readable.iter().map(|(resource, row)| {
+                let row = if is_readable { row } else { &unreadable };
+                change(*resource, "", Some(row.clone()))
+            });
+            state.apply(update(revision, changes.collect())).unwrap();
+            assert_eq!(known(&state), [is_readable; 3]);
+        }
+    }
 }
