@@ -271,7 +271,7 @@ fn print_block_error(tenant: &TenantId, block: BlockId, reason: &str) {
         .unwrap_or(reason);
     eprintln!(
         "{tenant}/{block}: {}",
-        crate::ctl::escape_for_terminal(reason, "")
+        crate::terminal::escape_for_terminal(reason, "")
     );
 }
 

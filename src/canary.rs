@@ -17,10 +17,11 @@ use prometheus_client::registry::Registry;
 use takt_canary::{Canary, Client, Metrics, ProbeResult};
 use takt_follower::AsyncAction;
 use takt_kit::{Clock as _, SystemClock, ids};
+use takt_model::{Secret, SecretUrl};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
-use crate::config::{self, Secret};
+use crate::config;
 use crate::query::{self, ServerArgs};
 
 /// Options of the canary.
@@ -58,8 +59,9 @@ pub(crate) struct Args {
 /// # Errors
 /// Fails if metrics cannot be served or, when running a single round, if a check fails.
 pub(crate) async fn run(args: Args) -> Result<()> {
+    let otlp: SecretUrl = args.otlp.parse().context("`--otlp` is not a URL")?;
     let canary = Canary {
-        clients: build_clients(&args.server, &args.otlp)?,
+        clients: build_clients(&args.server, &otlp)?,
         other_tenant: args.stranger,
         metered_tenant: args.server.tenant.clone().filter(|_| args.metered),
         timeout: Duration::from_secs(args.patience.into()),
@@ -131,13 +133,13 @@ pub(crate) fn build_embedded_canary(
         )
     };
     let server = ServerArgs {
-        endpoint: settings.api_url.to_string(),
+        endpoint: settings.api_url.reveal().to_string(),
         tenant: Some(settings.tenant.to_string()),
         headers: settings.token.iter().map(bearer).collect(),
         token_file: None,
         ca: settings.ca_file.clone(),
     };
-    let otlp = settings.otlp_url.to_string();
+    let otlp = settings.otlp_url.clone();
     let canary = Canary {
         clients: build_clients(&server, &otlp).context("`canary`")?,
         other_tenant: settings.stranger.as_ref().map(ToString::to_string),
@@ -161,7 +163,7 @@ pub(crate) fn build_embedded_canary(
 struct EmbeddedCanary {
     canary: Canary,
     server: ServerArgs,
-    otlp: String,
+    otlp: SecretUrl,
     metrics: Metrics,
     pause: Duration,
 }
@@ -195,11 +197,20 @@ impl EmbeddedCanary {
 }
 
 /// Creates the canary's two HTTP clients. Both use the same server and tenant, but they share no connection.
-fn build_clients(server: &ServerArgs, otlp: &str) -> Result<[Client; 2]> {
+fn build_clients(server: &ServerArgs, otlp: &SecretUrl) -> Result<[Client; 2]> {
+    let authorization = server
+        .headers
+        .iter()
+        .find(|(name, _)| name == "authorization")
+        .map(|(_, value)| Secret::from(value.as_str()));
     let client = || -> Result<Client> {
         let query::client::QueryClient { http, base } = query::client::QueryClient::new(server)?;
-        let [otlp, api] = [otlp, base.as_str()].map(|url| url.trim_end_matches('/').to_owned());
-        Ok(Client { http, otlp, api })
+        Ok(Client {
+            http,
+            authorization: authorization.clone(),
+            otlp: otlp.clone(),
+            api: base.into(),
+        })
     };
     Ok([client()?, client()?])
 }
@@ -222,7 +233,7 @@ fn print_probe_result(finding: &ProbeResult) -> Result<()> {
         Err(reason) => format!(
             "FAILED for {}: {}",
             finding.trace,
-            crate::ctl::escape_for_terminal(reason, "")
+            crate::terminal::escape_for_terminal(reason, "")
         ),
     };
     let (kind, check) = (finding.kind.name(), finding.check.name());

@@ -27,8 +27,6 @@ mod usage;
 mod warnings;
 mod watch;
 
-use std::io::Write as _;
-
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand as _, value_parser};
 use clap_complete::Shell;
@@ -39,7 +37,9 @@ use tonic_types::StatusExt as _;
 pub(crate) use call::AdminClient;
 pub(crate) use connection::{ConnectionArgs, StatusPageClient, ensure_no_credentials};
 pub(crate) use policies::{policy_set_as_yaml, read_policy_set};
-pub(crate) use table::{escape_csv_cell, escape_for_terminal};
+pub(crate) use table::escape_csv_cell;
+
+pub(crate) use crate::terminal::escape_for_terminal;
 
 use schema::{AdminSchema, MethodCommand, ServiceCommand};
 use show::CtlOutputFormat;
@@ -146,8 +146,7 @@ enum CtlError {
 /// Fails if the arguments are invalid, or if the server rejects the request or is unavailable. [`exit_code`]
 /// distinguishes these cases.
 pub(crate) async fn run(args: Args) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    run_with_output(args, &mut |text| Ok(out.write_all(text.as_bytes())?)).await
+    run_with_output(args, &mut |text| Ok(crate::terminal::print_document(text)?)).await
 }
 
 /// Runs a command and passes each part of its output to `emit` as soon as it is ready.

@@ -29,6 +29,7 @@ use takt_traceql::{MetricsExpr, QueryBody};
 use self::client::QueryClient;
 use self::screen::TerminalScreen;
 use self::services::ServiceReportSection;
+use crate::terminal;
 
 /// Options of a query.
 #[derive(Debug, Parser)]
@@ -178,19 +179,21 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         response.remarks.extend(remark);
     }
     // Print warnings first, because missing data may explain an empty result.
-    let mut stderr = std::io::stderr().lock();
     for remark in response.remarks {
-        writeln!(stderr, "{remark}")?;
+        writeln!(terminal::stderr(), "{remark}")?;
     }
-    drop(stderr);
-    let text = match args.output {
-        QueryOutputFormat::Json => serde_json::to_string_pretty(&response.body)?,
-        QueryOutputFormat::Text => {
-            let body = json::without_control_characters(response.body);
-            render(&request.kind, &body, &TerminalScreen::for_stdout())?
+    match args.output {
+        QueryOutputFormat::Json => {
+            let text = serde_json::to_string_pretty(&response.body)?;
+            writeln!(terminal::stdout(), "{text}")?;
         }
-    };
-    writeln!(std::io::stdout().lock(), "{}", text.trim_end())?;
+        QueryOutputFormat::Text => {
+            // The rendered text has colours, so the response is escaped instead.
+            let body = json::without_control_characters(response.body);
+            let text = render(&request.kind, &body, &TerminalScreen::for_stdout())?;
+            writeln!(std::io::stdout().lock(), "{}", text.trim_end())?;
+        }
+    }
     Ok(())
 }
 

@@ -12,11 +12,11 @@ use serde_json::Value;
 use takt_dialects::Translation;
 use takt_wire::takt::admin::v1::{Policy, PolicySet};
 
-use crate::ctl;
 use crate::input::encoding::read_file_or_stdin;
 use crate::query::client::QueryClient;
 use crate::query::json::{array_field, str_field, u64_field, without_control_characters};
 use crate::query::{QueryOutputFormat, ServerArgs};
+use crate::{ctl, terminal};
 use show::{format_anomalies, format_backtest, format_brief_decision, format_explanation};
 
 /// Maximum number of trace IDs per request, so that they fit in the URL.
@@ -118,12 +118,17 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         } => {
             let route = if brief { "decisions" } else { "explain" };
             let decisions = fetch_decisions(&client, route, &read_trace_ids(traces)?).await?;
-            let show = |decision: &Value| match output {
-                QueryOutputFormat::Json => format!("{decision}\n"),
-                QueryOutputFormat::Text if brief => format_brief_decision(decision),
-                QueryOutputFormat::Text => format_explanation(decision),
+            let format_text = match brief {
+                true => format_brief_decision,
+                false => format_explanation,
             };
-            decisions.iter().map(show).collect()
+            let show = |decision: Value| match output {
+                QueryOutputFormat::Json => {
+                    terminal::json_escape_controls(&decision.to_string(), "") + "\n"
+                }
+                QueryOutputFormat::Text => format_text(&without_control_characters(decision)),
+            };
+            decisions.into_iter().map(show).collect()
         }
         Command::Restore {
             traces,
@@ -153,7 +158,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
             format_backtest(&without_control_characters(response.body))
         }
     };
-    write!(std::io::stdout().lock(), "{text}")?;
+    terminal::print_document(&text)?;
     Ok(())
 }
 
@@ -175,10 +180,7 @@ async fn fetch_decisions(
     let (path, mut all) = (["api", "sampling", route], Vec::new());
     for ids in traces.chunks(IDS_PER_REQUEST) {
         let response = client.get(&path, &[("ids", ids.join(","))]).await?;
-        all.extend_from_slice(array_field(
-            &without_control_characters(response.body),
-            "traces",
-        ));
+        all.extend_from_slice(array_field(&response.body, "traces"));
     }
     Ok(all)
 }
@@ -193,11 +195,12 @@ async fn restore(client: &QueryClient, traces: &[String]) -> Result<()> {
         restored += u64_field(&response, "traces");
         spans += u64_field(&response, "spans");
         if u64_field(&response, "traces") < ids.len() as u64 {
-            let decisions = fetch_decisions(client, "decisions", ids).await?.into_iter();
+            let decisions = fetch_decisions(client, "decisions", ids).await?;
+            let decisions = decisions.into_iter().map(without_control_characters);
             missing.extend(decisions.filter(|decision| str_field(decision, "outcome") != "kept"));
         }
     }
-    let mut out = std::io::stdout().lock();
+    let mut out = terminal::stdout();
     match (restored, traces.len()) {
         (0, 0) => writeln!(out, "nothing to restore: no dropped traces found")?,
         (0, _) if missing.is_empty() => {
@@ -251,9 +254,9 @@ fn export_policies(file: &str, to: ExportDialect) -> Result<String> {
 fn print_remarks<T>(translated: Translation<T>) -> Result<T> {
     for remark in translated.remarks {
         writeln!(
-            std::io::stderr().lock(),
+            terminal::stderr(),
             "note: {}",
-            ctl::escape_for_terminal(&remark, "")
+            terminal::escape_for_terminal(&remark, "")
         )?;
     }
     Ok(translated.value)
@@ -288,14 +291,14 @@ async fn search_dropped_traces(
             .collect();
         let response = client.get(&["api", "search"], &params).await?;
         found.extend(
-            array_field(&response.body, "traces")
+            array_field(&without_control_characters(response.body), "traces")
                 .iter()
                 .map(|trace| str_field(trace, "traceID").to_owned()),
         );
         page = response.next_page;
         if page.is_none() {
             for remark in response.remarks {
-                writeln!(std::io::stderr().lock(), "{remark}")?;
+                writeln!(terminal::stderr(), "{remark}")?;
             }
         }
         if page.is_none() || found.len() >= limit {

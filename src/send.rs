@@ -92,7 +92,11 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     .await;
     bar.finish_and_clear();
     let summary = summary?;
-    print!("{summary}");
+    let summary_text = summary.to_string();
+    print!(
+        "{}",
+        crate::terminal::escape_for_terminal(&summary_text, "\n")
+    );
     summary.ensure_all_delivered()
 }
 

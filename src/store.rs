@@ -12,11 +12,11 @@ use takt_store::{Catalogue, Store, catalogue};
 
 use crate::ConfigArgs;
 use crate::config::{self, Settings};
-use crate::ctl::escape_for_terminal;
 use crate::query::units::format_timestamp;
 use crate::serve::retention_preview::describe_impacts;
 use crate::serve::store::installation_settings;
 use crate::serve::wiring;
+use crate::terminal::escape_for_terminal;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

@@ -3,6 +3,7 @@
 //! The traces are exported with OTLP to any endpoint, including this process. They omit the spans of third-party crates
 //! and the spans of background tasks. A task lives as long as the process, so all its requests would form one trace.
 
+use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
@@ -19,6 +20,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer, Registry, fmt};
 
 use crate::config::{LogFormat, SelfTracingConfig, TelemetryConfig};
+use crate::terminal;
 
 /// Timeout for exporting the remaining spans at shutdown.
 const FLUSH_BUDGET: Duration = Duration::from_secs(3);
@@ -68,27 +70,29 @@ impl TelemetryHandle {
 }
 
 /// Prints a fatal error with its chain of causes.
-#[expect(
-    clippy::print_stderr,
-    reason = "the last word of a command goes to standard error"
-)]
 pub(crate) fn print_fatal_error(error: &anyhow::Error) {
-    // Escape the message, because it may contain untrusted text.
-    eprintln!(
-        "takt: {}",
-        crate::ctl::escape_for_terminal(&format!("{error:#}"), "\n")
-    );
+    let message = format!("{error:#}");
+    let message = terminal::escape_for_terminal(&message, "\n");
+    // `eprintln!` would panic if the terminal or the pipe has closed.
+    let _unwritten = writeln!(std::io::stderr(), "takt: {message}");
 }
 
 fn log_layer(settings: &TelemetryConfig) -> Box<dyn Layer<Registry> + Send + Sync> {
     use std::io::IsTerminal as _;
-    let lines = fmt::layer()
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal());
     let levels = settings.log_level.targets();
     match settings.log_format {
-        LogFormat::Text => lines.with_filter(levels).boxed(),
-        LogFormat::Json => lines.json().flatten_event(true).with_filter(levels).boxed(),
+        LogFormat::Text => fmt::layer()
+            .with_writer(std::io::stderr)
+            .with_ansi(std::io::stderr().is_terminal())
+            .fmt_fields(terminal::EscapedFields)
+            .with_filter(levels)
+            .boxed(),
+        LogFormat::Json => fmt::layer()
+            .with_writer(terminal::stderr)
+            .json()
+            .flatten_event(true)
+            .with_filter(levels)
+            .boxed(),
     }
 }
 
@@ -111,13 +115,14 @@ fn tracer_provider(settings: &SelfTracingConfig) -> Result<SdkTracerProvider> {
         bearer.set_sensitive(true);
         headers.insert("authorization", bearer);
     }
+    let endpoint = &settings.endpoint;
     let exporter = opentelemetry_otlp::SpanExporter::builder()
         .with_tonic()
-        .with_endpoint(&settings.endpoint)
+        .with_endpoint(endpoint.reveal().as_str())
         .with_metadata(headers)
         .build()
+        .map_err(|error| anyhow::Error::msg(endpoint.mask_echoes(&error.to_string(), None)))
         .with_context(|| {
-            let endpoint = &settings.endpoint;
             format!("cannot set up the export of Takt's own traces to `{endpoint}` (`telemetry.self_tracing.endpoint`)")
         })?;
     let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(settings.sample_ratio)));

@@ -20,6 +20,7 @@ use takt_trace::{SpanColumns, SpanKind, SpanStatusCode};
 
 use super::{BlockSelection, format_block_count};
 use crate::ctl::escape_csv_cell;
+use crate::terminal::json_escape_controls;
 
 /// Maximum number of spans in one exported request. Receivers commonly accept requests of up to 4 MB.
 const BATCH: usize = 1000;
@@ -157,7 +158,10 @@ impl ExportFormat {
         let request = encode_trace_proto(columns, rows);
         match self {
             Self::Otlp => Ok([&u32::try_from(request.len())?.to_le_bytes(), &request[..]].concat()),
-            Self::Json => Ok([to_otlp_json(&request)?.as_bytes(), b"\n"].concat()),
+            Self::Json => {
+                let line = json_escape_controls(&to_otlp_json(&request)?, "") + "\n";
+                Ok(line.into_bytes())
+            }
             Self::Csv => encode_csv_rows(
                 meta.tenant.as_str(),
                 &ExportTraceServiceRequest::decode(&request[..])?,

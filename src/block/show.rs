@@ -11,10 +11,10 @@ use takt_model::{BlockId, TenantId};
 use takt_store::Catalogue;
 
 use super::BlockSelection;
-use crate::ctl::escape_for_terminal;
 use crate::query::screen::TerminalScreen;
 use crate::query::table::TerminalTable;
 use crate::query::units::format_timestamp;
+use crate::terminal::{self, escape_for_terminal};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ListArgs {
@@ -77,7 +77,7 @@ pub(super) async fn list(catalogue: &Catalogue, args: ListArgs) -> Result<()> {
             table.draw(&TerminalScreen::plain())
         }
     };
-    std::io::stdout().write_all(text.as_bytes())?;
+    terminal::stdout().write_all(text.as_bytes())?;
     selected.report_unreadable().into_result()
 }
 
@@ -151,7 +151,7 @@ pub(super) async fn inspect(catalogue: &Catalogue, args: InspectArgs) -> Result<
             )
         }
     };
-    Ok(std::io::stdout().write_all(text.as_bytes())?)
+    Ok(terminal::stdout().write_all(text.as_bytes())?)
 }
 
 fn meta_to_json(meta: &BlockMeta) -> Value {

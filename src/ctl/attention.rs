@@ -3,8 +3,8 @@
 use prost_reflect::Value;
 use takt_wire::takt::admin::v1::Need;
 
-use super::table::escape_for_terminal;
 use super::text::format_time;
+use crate::terminal::escape_for_terminal;
 
 pub(super) const NEED: &str = "takt.admin.v1.Need";
 

@@ -117,7 +117,7 @@ impl AdminClient {
         if let Some(trouble) = response.metadata().get("x-takt-licence") {
             let trouble = trouble.to_str().unwrap_or_default();
             // Use standard error, because a program may be parsing standard output.
-            let _ = writeln!(std::io::stderr(), "licences: {trouble}");
+            let _ = writeln!(crate::terminal::stderr(), "licences: {trouble}");
         }
         decode_response(verb, response.into_inner())
     }

@@ -15,8 +15,11 @@ use takt_wire::takt::admin::v1::Outcome;
 use uuid::Uuid;
 
 use super::schema::OUTCOME;
-use super::table::{ColumnWidths, escape_for_terminal, format_table, json_escape_controls};
+use super::table::{ColumnWidths, format_table};
 use super::{attention, money, text, usage};
+use crate::terminal::{
+    LAYOUT_CHARACTERS, escape_for_terminal, is_terminal_control, json_escape_controls,
+};
 
 /// The message that identifies a resource. See `resources.proto`.
 const SUBJECT: &str = "takt.admin.v1.Subject";
@@ -45,11 +48,16 @@ pub(super) fn format_response(message: &DynamicMessage, output: CtlOutputFormat)
                 "\n",
             ) + "\n"
         }
-        CtlOutputFormat::Yaml => serde_saphyr::to_string(&WithUnitComments {
-            field: "",
-            value: &message_to_json(message)?,
-        })?,
-        CtlOutputFormat::Table => format_text(message)?,
+        CtlOutputFormat::Yaml => {
+            let yaml = serde_saphyr::to_string(&WithUnitComments {
+                field: "",
+                value: &message_to_json(message)?,
+            })?;
+            json_escape_controls(&yaml, LAYOUT_CHARACTERS)
+        }
+        CtlOutputFormat::Table => {
+            escape_for_terminal(&format_text(message)?, LAYOUT_CHARACTERS).into_owned()
+        }
     })
 }
 
@@ -70,6 +78,11 @@ impl Serialize for WithUnitComments<'_> {
         }
         if let Some(items) = value.as_array() {
             return serializer.collect_seq(items.iter().map(|value| Self { field, value }));
+        }
+        // YAML reads escapes only within double quotes.
+        let needs_escape = |it: char| is_terminal_control(it) && !LAYOUT_CHARACTERS.contains(it);
+        if let Some(text) = value.as_str().filter(|text| text.contains(needs_escape)) {
+            return serde_saphyr::DoubleQuoted(text).serialize(serializer);
         }
         match value
             .as_u64()

@@ -1,7 +1,6 @@
-//! Aligns text in columns, and escapes untrusted text for terminals and CSV files.
+//! Aligns text in columns, and escapes untrusted text for CSV files.
 
-use std::borrow::Cow;
-use std::fmt::Write as _;
+use crate::terminal::{escape_for_terminal, json_escape_controls};
 
 /// Formats rows as aligned columns, two spaces apart and without trailing spaces. The first row may be a heading.
 pub(super) fn format_table<Row: AsRef<[String]>>(rows: &[Row]) -> String {
@@ -38,28 +37,6 @@ impl ColumnWidths {
     }
 }
 
-/// Whether a terminal may interpret a character: control characters, and those that change the direction of text.
-fn is_terminal_control(c: char) -> bool {
-    let turns_text =
-        matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    c.is_control() || turns_text
-}
-
-/// Escapes the characters that a terminal would interpret or that would break a table row, except those in `except`.
-///
-/// Names and labels can contain such characters.
-pub(crate) fn escape_for_terminal<'a>(cell: &'a str, except: &str) -> Cow<'a, str> {
-    let is_harmful = |c: char| is_terminal_control(c) && !except.contains(c);
-    if !cell.contains(is_harmful) {
-        return Cow::Borrowed(cell);
-    }
-    let shown = cell.chars().map(|c| match is_harmful(c) {
-        true => c.escape_default().to_string(),
-        false => c.to_string(),
-    });
-    Cow::Owned(shown.collect())
-}
-
 /// Makes untrusted text safe for a CSV file that is opened in a spreadsheet or printed to a terminal.
 ///
 /// Text that a spreadsheet would run as a formula gets a leading `'`. Control characters other than tabs and line
@@ -70,19 +47,6 @@ pub(crate) fn escape_csv_cell(text: &str) -> String {
         cell.insert(0, '\'');
     }
     cell
-}
-
-/// Escapes the characters that a terminal may interpret with JSON's `\u` syntax, except those in `except`.
-pub(super) fn json_escape_controls(text: &str, except: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        if is_terminal_control(c) && !except.contains(c) {
-            let _infallible = write!(escaped, "\\u{:04x}", u32::from(c));
-        } else {
-            escaped.push(c);
-        }
-    }
-    escaped
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ const MIN_PLAUSIBLE_NANOS: u64 = 100_000;
 pub(super) fn print_unit_warnings(request: &MessageDescriptor, document: &Value) {
     let warnings = money::small_amount_warnings(request, document).into_iter();
     for warning in warnings.chain(short_duration_warnings(request, document)) {
-        let _unimportant = writeln!(std::io::stderr(), "warning: {warning}");
+        let _unimportant = writeln!(crate::terminal::stderr(), "warning: {warning}");
     }
 }
 

@@ -6,6 +6,7 @@ use anyhow::{Context as _, bail};
 use reqwest::Url;
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
+use takt_model::SecretUrl;
 
 use super::ServerArgs;
 
@@ -30,7 +31,6 @@ pub(crate) struct ApiResponse {
 
 impl QueryClient {
     pub(crate) fn new(args: &ServerArgs) -> anyhow::Result<Self> {
-        let endpoint = &args.endpoint;
         let mut headers =
             HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static("application/json"))]);
         if let Some(tenant) = &args.tenant {
@@ -54,12 +54,10 @@ impl QueryClient {
                     .context("`--header` has an invalid header value")?,
             );
         }
-        let base: Url = endpoint
-            .parse()
-            .with_context(|| format!("`{endpoint}` is not a URL"))?;
+        let base: Url = args.endpoint.parse().context("`--endpoint` is not a URL")?;
         anyhow::ensure!(
             !base.cannot_be_a_base(),
-            "`{endpoint}` is not an HTTP address"
+            "`--endpoint` must start with http:// or https://"
         );
         let http = crate::send::http_client_builder(args.ca.as_deref())?
             .default_headers(headers)
@@ -98,7 +96,8 @@ impl QueryClient {
         let response = request
             .send()
             .await
-            .with_context(|| format!("cannot reach {}", self.base))?;
+            .map_err(reqwest::Error::without_url)
+            .with_context(|| format!("cannot reach {}", SecretUrl::from(self.base.clone())))?;
         let status = response.status();
         let mut remarks = header_warnings(response.headers());
         let next_page = response.headers().get(takt_query::NEXT_PAGE_HEADER);

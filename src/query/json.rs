@@ -2,20 +2,22 @@
 
 use serde_json::Value;
 
-/// Replaces control characters in all string values, because span data could otherwise control the terminal.
-pub(crate) fn without_control_characters(mut body: Value) -> Value {
-    replace_control_characters(&mut body);
-    body
-}
+use crate::terminal::escape_for_terminal;
 
-fn replace_control_characters(value: &mut Value) {
-    match value {
-        Value::String(text) if text.contains(char::is_control) => {
-            *text = text.replace(char::is_control, "\u{fffd}");
+/// Escapes control characters in all strings, because span data could otherwise control the terminal. That includes
+/// the keys of objects, some of which are service names.
+pub(crate) fn without_control_characters(body: Value) -> Value {
+    let escape = |text: &str| escape_for_terminal(text, "").into_owned();
+    match body {
+        Value::String(text) => Value::String(escape(&text)),
+        Value::Array(values) => values.into_iter().map(without_control_characters).collect(),
+        Value::Object(fields) => {
+            let escaped = fields
+                .into_iter()
+                .map(|(key, value)| (escape(&key), without_control_characters(value)));
+            Value::Object(escaped.collect())
         }
-        Value::Array(values) => values.iter_mut().for_each(replace_control_characters),
-        Value::Object(fields) => fields.values_mut().for_each(replace_control_characters),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        Value::Null | Value::Bool(_) | Value::Number(_) => body,
     }
 }
 
@@ -96,8 +98,9 @@ mod tests {
     }
 
     #[test]
-    fn a_span_cannot_command_the_terminal() {
-        let body = without_control_characters(json!({"a": [{"b": "\u{1b}[2Jclear"}]}));
-        assert_eq!(str_field(&body["a"][0], "b"), "\u{fffd}[2Jclear");
+    fn control_characters_are_escaped_in_values_and_keys() {
+        let body = json!({"a": [{"\u{1b}[35mcart": "\u{9b}2J\u{202e}\n"}]});
+        let expected = json!({"a": [{r"\u{1b}[35mcart": r"\u{9b}2J\u{202e}\n"}]});
+        assert_eq!(without_control_characters(body), expected);
     }
 }

@@ -98,9 +98,9 @@ impl OtlpClient {
                 grpc_transport(&format!("https://{rest}"), headers, authority)?
             }
             Some(("http" | "https", _)) => http_transport(endpoint, headers, authority)?,
-            _ => anyhow::bail!(
-                "endpoint `{endpoint}` must start with http://, https://, grpc:// or grpcs://"
-            ),
+            _ => {
+                anyhow::bail!("`--endpoint` must start with http://, https://, grpc:// or grpcs://")
+            }
         };
         Ok(Self {
             transport,
@@ -145,7 +145,7 @@ impl OtlpClient {
             if !self.has_printed_retry.swap(true, Ordering::Relaxed) {
                 let notice = format!("request failed, retrying: {}\n", failure.message);
                 // A closed standard error must not stop the replay.
-                let _ = std::io::stderr().write_all(notice.as_bytes());
+                let _ = crate::terminal::stderr().write_all(notice.as_bytes());
             }
             tokio::select! {
                 () = self.given_up.cancelled() => break failure,
@@ -290,7 +290,7 @@ fn grpc_transport(
     authority: Option<&Path>,
 ) -> anyhow::Result<OtlpTransport> {
     let mut endpoint = Endpoint::from_shared(url.to_owned())
-        .with_context(|| format!("invalid endpoint `{url}`"))?
+        .context("`--endpoint` is not a valid URL")?
         .connect_timeout(ATTEMPT_TIMEOUT)
         .timeout(ATTEMPT_TIMEOUT);
     if url.starts_with("https") {

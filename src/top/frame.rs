@@ -7,10 +7,10 @@ use takt_query::SlowQuery;
 
 use super::ProcessSnapshot;
 use super::exposition::label_value;
-use crate::ctl::escape_for_terminal;
 use crate::query::screen::{TerminalScreen, TextStyle};
 use crate::query::table::TerminalTable;
 use crate::query::units::DisplayUnit;
+use crate::terminal::escape_for_terminal;
 
 const DISCARDED: &str = "tempo_discarded_spans_total";
 
@@ -94,7 +94,8 @@ impl TopScreen {
         let lags = format_gauges(&LAGS, &self.lags, DisplayUnit::Seconds);
         let mut head = format!("held  {held}\nlag   {lags}\n");
         for missing in &self.missing {
-            head += &(screen.apply_style(missing, TextStyle::Strong) + "\n");
+            let missing = escape_for_terminal(missing, "");
+            head += &(screen.apply_style(&missing, TextStyle::Strong) + "\n");
         }
         let slowest = self.slowest_queries_table().draw(screen);
         // Reserve six rows: two blank lines, the heading, the total, the count of omitted tenants, and the cursor.
