@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::recent::collect_ingest_report;
-use crate::work::{QueryHandle, join_in_order};
+use crate::work::join_in_order;
 
 const DISTORTED: &str = "some trace IDs in this time range are not random, so sampling has kept too many or too few traces, and the estimates may be wrong; make the senders generate random IDs, or count only the stored spans with the hint `extrapolate=false`";
 const UNCHECKED: &str = "Takt could not read all records of the samplers, so it has not checked that the trace IDs are suitable for estimates";
@@ -79,13 +79,14 @@ where
         .build()
 }
 
-/// Marks a query that estimates counts as partial if `window` has trace IDs that are not random.
-/// Returns a warning if that could not be checked.
-pub(crate) async fn mark_distorted_estimates(
+/// Returns a warning for a query that estimates counts, if `window` has trace IDs that are not
+/// random or if that could not be checked.
+///
+/// The result is not partial, because that would also stop the rules on traces that are all kept.
+pub(crate) async fn check_estimates(
     context: &RequestContext,
     tenants: &[TenantId],
     window: TimeRange,
-    handle: &QueryHandle,
 ) -> Option<String> {
     if context.kept_or_dropped() == KeptOrDropped::Dropped {
         return None;
@@ -101,10 +102,7 @@ pub(crate) async fn mark_distorted_estimates(
     match join_all(checks).await.into_iter().max()? {
         Finding::Random => None,
         Finding::Unknown => Some(UNCHECKED.to_owned()),
-        Finding::NotRandom => {
-            handle.mark_partial(DISTORTED.to_owned());
-            None
-        }
+        Finding::NotRandom => Some(DISTORTED.to_owned()),
     }
 }
 

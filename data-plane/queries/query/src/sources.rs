@@ -16,7 +16,7 @@ use crate::context::{KeptOrDropped, RequestContext};
 use crate::dropped::pending_restore::sources_with_pending_restores;
 use crate::error::QueryError;
 use crate::execution::locate::BYTES_PER_NEW_TRACE;
-use crate::non_random_ids::mark_distorted_estimates;
+use crate::non_random_ids::check_estimates;
 use crate::plan::QueryPlan;
 use crate::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
 use crate::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
@@ -121,7 +121,7 @@ pub(crate) async fn list_sources_for_plan(
         all.warnings.push(DISTANT_TEMPO_BLOCKS.to_owned());
     }
     if matches!(plan, QueryPlan::Metrics(metrics) if metrics.options.extrapolate) {
-        let check = mark_distorted_estimates(context, tenants, window, running.handle());
+        let check = check_estimates(context, tenants, window);
         all.warnings.extend(Box::pin(check).await);
     }
     Ok((all, running))

@@ -1,4 +1,4 @@
-//! Tests that estimates are marked as partial where a sampler has found non-random trace IDs.
+//! Tests that estimates carry a warning where a sampler has found non-random trace IDs.
 
 use serde_json::{Value, json};
 use takt_query::Settings;
@@ -30,11 +30,8 @@ async fn metrics(fixture: &Fixture, tenants: &str, query: &str, range: &str) -> 
 
 fn is_marked(result: &Value) -> bool {
     let message = result["message"].as_str().unwrap_or_default();
-    assert_eq!(
-        result["status"] == "PARTIAL",
-        message.contains("random"),
-        "{result}"
-    );
+    // A partial result would stop the tenant's rules.
+    assert_ne!(result["status"], "PARTIAL", "{result}");
     message.contains("random")
 }
 

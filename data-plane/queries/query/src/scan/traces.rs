@@ -15,7 +15,7 @@ use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::execution::{MergedResult, QueryExecution, SpanSource, SplitTraceSources, gather};
 use crate::hints::{self, EXTRAPOLATE};
-use crate::non_random_ids::mark_distorted_estimates;
+use crate::non_random_ids::check_estimates;
 use crate::plan::{self, QueryPlan};
 use crate::response::QueryResponse;
 use crate::series::prepare_extrapolation;
@@ -73,7 +73,7 @@ impl<'a> TraceReader<'a> {
         warnings.extend(estimates);
         let is_weighted = weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
         if is_weighted {
-            let check = mark_distorted_estimates(&context, &places.local, range, running.handle());
+            let check = check_estimates(&context, &places.local, range);
             warnings.extend(Box::pin(check).await);
         }
         Ok(Self {

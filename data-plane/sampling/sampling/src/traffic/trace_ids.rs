@@ -1,6 +1,6 @@
 //! Detects that a tenant's trace IDs are not random enough for sampling (ADR 49).
 //!
-//! The result causes a warning, and marks the estimates of the affected minutes as partial. It
+//! The result causes warnings for the operator and in the estimates of the affected minutes. It
 //! never changes a decision, because other samplers see other traces.
 
 use std::collections::BTreeMap;
