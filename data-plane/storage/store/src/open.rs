@@ -5,6 +5,7 @@ mod azure;
 mod ca_file;
 mod container;
 mod credentials;
+mod echoes;
 mod environment;
 mod federation;
 mod google;
@@ -25,6 +26,7 @@ use object_store::client::HttpConnector;
 use object_store::list::PaginatedListStore;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
+use takt_model::Secret;
 use takt_store_reader::listing::DirectoryLister;
 
 pub use self::credentials::CredentialsError;
@@ -101,18 +103,16 @@ pub enum Backend {
 }
 
 /// Settings for Amazon S3 or a compatible store. Without keys, the [`Environment`] selects the identity.
-/// `Debug` omits the keys, because settings are logged.
-#[derive(Clone, Default, derive_more::Debug)]
-#[debug("S3 {{ bucket: {bucket:?}, endpoint: {endpoint:?}, .. }}")]
+#[derive(Debug, Clone, Default)]
 pub struct S3 {
     pub bucket: String,
     pub prefix: Option<String>,
     /// Host and port, or a URL.
     pub endpoint: Option<String>,
     pub region: Option<String>,
-    pub access_key: Option<String>,
-    pub secret_key: Option<String>,
-    pub session_token: Option<String>,
+    pub access_key: Option<Secret>,
+    pub secret_key: Option<Secret>,
+    pub session_token: Option<Secret>,
     pub insecure: bool,
     pub forcepathstyle: bool,
     /// The server-side encryption to request. `None` uses the bucket's default.
@@ -137,13 +137,12 @@ pub struct Gcs {
     pub service_account_file: Option<PathBuf>,
 }
 
-/// Azure Blob Storage. Without a key or a client ID, the [`Environment`] selects the identity. `Debug` omits the key.
-#[derive(Clone, Default, derive_more::Debug)]
-#[debug("Azure {{ container_name: {container_name:?}, endpoint: {endpoint:?}, .. }}")]
+/// Azure Blob Storage. Without a key or a client ID, the [`Environment`] selects the identity.
+#[derive(Debug, Clone, Default)]
 pub struct Azure {
     pub container_name: String,
     pub storage_account_name: String,
-    pub storage_account_key: Option<String>,
+    pub storage_account_key: Option<Secret>,
     /// Client ID of a user-assigned managed identity.
     pub user_assigned_id: Option<String>,
     pub prefix: Option<String>,

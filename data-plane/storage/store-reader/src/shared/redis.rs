@@ -14,6 +14,7 @@ use redis::{
     AsyncCommands as _, AsyncConnectionConfig, ConnectionInfo, IntoConnectionInfo as _,
     RedisConnectionInfo, RedisResult, TlsCertificates, TlsMode,
 };
+use takt_model::{MASK, Secret};
 
 use super::{CacheClient, CacheError};
 
@@ -40,11 +41,10 @@ pub enum RedisTopology {
     Sentinel(String, RedisCredentials),
 }
 
-#[derive(Clone, Default, derive_more::Debug)]
-#[debug("RedisCredentials {{ username: {username:?}, .. }}")]
+#[derive(Debug, Clone, Default)]
 pub struct RedisCredentials {
     pub username: Option<String>,
-    pub password: Option<String>,
+    pub password: Option<Secret>,
 }
 
 /// Applies the builder method `set` to `to` if `value` is `Some`. Otherwise returns `to` unchanged.
@@ -98,7 +98,7 @@ impl RedisSettings {
         let message = message.split(", with args").next().unwrap_or_default();
         let passwords = self.credentials.password.iter().chain(of_sentinels);
         passwords.fold(message.to_owned(), |message, it| {
-            message.replace(it, "<secret>")
+            message.replace(it.reveal(), MASK)
         })
     }
 
@@ -106,7 +106,8 @@ impl RedisSettings {
         let RedisCredentials { username, password } = &self.credentials;
         let auth = RedisConnectionInfo::default().set_db(self.db.into());
         let auth = set_if_some(auth, username.as_ref(), |it, name| it.set_username(name));
-        let auth = set_if_some(auth, password.as_ref(), |it, word| it.set_password(word));
+        let password = password.as_ref().map(Secret::reveal);
+        let auth = set_if_some(auth, password, |it, word| it.set_password(word));
         let scheme = if self.tls { "rediss" } else { "redis" };
         let info = format!("{scheme}://{endpoint}").into_connection_info()?;
         Ok(info.set_redis_settings(auth))
@@ -139,13 +140,13 @@ impl RedisSettings {
             builder = builder.set_client_to_redis_username(username);
         }
         if let Some(password) = &self.credentials.password {
-            builder = builder.set_client_to_redis_password(password);
+            builder = builder.set_client_to_redis_password(password.reveal());
         }
         if let Some(username) = &auth.username {
             builder = builder.set_client_to_sentinel_username(username);
         }
         if let Some(password) = &auth.password {
-            builder = builder.set_client_to_sentinel_password(password);
+            builder = builder.set_client_to_sentinel_password(password.reveal());
         }
         if self.tls {
             builder = builder.set_client_to_redis_tls_mode(TlsMode::Secure);
@@ -181,7 +182,7 @@ mod tests {
     #[test]
     fn what_a_server_repeats_of_a_password_is_not_told() {
         let mut redis = RedisSettings::default();
-        redis.credentials.password = Some("sesame".to_owned());
+        redis.credentials.password = Some("sesame".into());
         let unknown = "unknown command 'AUTH', with args beginning with: 'sesa";
         assert_eq!(redis.redact_passwords(unknown), "unknown command 'AUTH'");
         assert_eq!(redis.redact_passwords("no sesame"), "no <secret>");

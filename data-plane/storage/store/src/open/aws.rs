@@ -6,10 +6,12 @@ use std::path::Path;
 use http::{HeaderValue, Uri};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::client::HttpConnector;
+use takt_model::Secret;
 
 use super::ca_file::CaFileConnector;
 use super::container::{ContainerAuthToken, TokenInjector};
 use super::credentials::CloudIdentity;
+use super::echoes::EchoMasker;
 use super::network::{self, check_header, check_url};
 use super::refresh::with_background_refresh;
 use super::{Environment, S3, S3Encryption, Settings, read_file};
@@ -92,7 +94,7 @@ pub(super) fn build_client(
         builder = builder.with_credentials(with_background_refresh(unchecked.credentials(), url));
     }
     // Restore the plain connector: `use_container_role` may have set one that would send its token to the bucket.
-    let client = builder.with_http_connector(connector).build();
+    let client = builder.with_http_connector(EchoMasker(connector)).build();
     Ok((client.map_err(Error::Open)?, identity.description))
 }
 
@@ -115,7 +117,8 @@ fn use_configured_keys(builder: AmazonS3Builder, s3: &S3) -> AuthenticatedS3Buil
         let reason = "the credentials in `storage.s3` are incomplete; set both `access_key` and `secret_key`, or remove them and `session_token`";
         return Err(Error::Setup(reason.to_owned()));
     };
-    let builder = with_keys(builder, id, secret, s3.session_token.as_deref())?;
+    let token = s3.session_token.as_ref().map(Secret::reveal);
+    let builder = with_keys(builder, id.reveal(), secret.reveal(), token)?;
     let identity = "the access key in `storage.s3.access_key`";
     Ok((builder, CloudIdentity::from_static_key(identity)))
 }

@@ -49,7 +49,7 @@ pub(super) fn build_client(
         (Some(key), _) => {
             let identity = "the account key in `storage.azure.storage_account_key`";
             (
-                builder.with_access_key(key),
+                builder.with_access_key(key.reveal()),
                 CloudIdentity::from_static_key(identity),
             )
         }

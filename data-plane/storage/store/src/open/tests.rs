@@ -124,11 +124,11 @@ fn what_a_killed_put_left_goes_when_it_is_old_and_nothing_else() {
 #[test]
 fn settings_that_are_logged_show_no_keys() {
     let s3 = S3 {
-        secret_key: Some("hidden".to_owned()),
+        secret_key: Some("hidden".into()),
         ..S3::default()
     };
     let azure = Azure {
-        storage_account_key: Some("hidden".to_owned()),
+        storage_account_key: Some("hidden".into()),
         ..Azure::default()
     };
     let with_variable = settings(Backend::S3(s3), &[("AWS_SECRET_ACCESS_KEY", "hidden")]);

@@ -397,7 +397,7 @@ async fn a_reader_loses_no_block_when_the_index_that_it_has_read_is_damaged() {
 
 /// With a static key, as `make test-all` starts them.
 fn s3_at(endpoint: &str, bucket: &str) -> Backend {
-    let key = Some("takt-test".to_owned());
+    let key = Some(takt_model::Secret::from("takt-test"));
     Backend::S3(S3 {
         bucket: bucket.to_owned(),
         prefix: Some("p".to_owned()),
@@ -605,7 +605,7 @@ async fn azure() {
         Backend::Azure(Azure {
             container_name: container.to_owned(),
             storage_account_name: account.clone(),
-            storage_account_key: Some(key.clone()),
+            storage_account_key: Some(key.as_str().into()),
             endpoint: Some(format!("{endpoint}/{account}")),
             ..Azure::default()
         })

@@ -118,7 +118,7 @@ fn at(servers: &[&CacheServer]) -> RedisSettings {
 fn password(word: &str) -> RedisCredentials {
     RedisCredentials {
         username: None,
-        password: Some(word.to_owned()),
+        password: Some(word.into()),
     }
 }
 

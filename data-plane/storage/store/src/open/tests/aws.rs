@@ -15,8 +15,8 @@ fn keyless() -> S3 {
 
 fn with_keys() -> S3 {
     S3 {
-        access_key: Some("FROM-FILE".to_owned()),
-        secret_key: Some("secret".to_owned()),
+        access_key: Some("FROM-FILE".into()),
+        secret_key: Some("secret".into()),
         ..keyless()
     }
 }
@@ -128,14 +128,14 @@ async fn a_value_that_cannot_be_sent_is_an_error() {
     for (s3, expected) in [
         (
             S3 {
-                access_key: text("a\n"),
+                access_key: Some("a\n".into()),
                 ..with_keys()
             },
             "access key ID",
         ),
         (
             S3 {
-                session_token: text("t\n"),
+                session_token: Some("t\n".into()),
                 ..with_keys()
             },
             "session token",

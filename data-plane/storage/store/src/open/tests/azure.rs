@@ -135,7 +135,7 @@ async fn an_account_key_comes_before_other_identities() {
     let mock = Mock::start().await;
     let incomplete = ("AZURE_CLIENT_SECRET", "hidden");
     for (key, variables) in [
-        (Some("a2V5".to_owned()), vec![incomplete]),
+        (Some(takt_model::Secret::from("a2V5")), vec![incomplete]),
         (None, vec![incomplete, ("AZURE_STORAGE_KEY", "a2V5")]),
         (None, vec![("AZURE_STORAGE_ACCOUNT_KEY", "a2V5")]),
     ] {
