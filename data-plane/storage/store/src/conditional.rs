@@ -47,10 +47,16 @@ impl ConditionalWriteSupport {
     /// When a plain write fails too.
     pub async fn probe_new_path(objects: &dyn ObjectStore, path: &Path) -> Result<Self, Error> {
         let created = objects.put_opts(path, PutPayload::new(), PutMode::Create.into());
-        let created = created.await;
+        let created = match created.await {
+            // The client may have repeated a write that succeeded, but whose response was lost.
+            Err(conflict @ object_store::Error::AlreadyExists { .. }) => {
+                objects.head(path).await.map(drop).map_err(|_| conflict)
+            }
+            created => created.map(drop),
+        };
         let found = Self::probe(objects, path).await?;
         Ok(match created {
-            Ok(_) => found,
+            Ok(()) => found,
             Err(error) => Self::Rejected(takt_kit::root_cause(&error)),
         })
     }

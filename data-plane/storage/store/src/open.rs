@@ -14,6 +14,7 @@ mod protection;
 mod refresh;
 #[cfg(test)]
 mod tests;
+mod throttling;
 mod url;
 
 use std::path::PathBuf;
@@ -33,6 +34,7 @@ pub use self::credentials::CredentialsError;
 pub use self::environment::Environment;
 use self::network::ProxyConnector;
 pub use self::protection::DeletedObjectRetention;
+use self::throttling::RetryThrottledWrites;
 pub use self::url::open_url;
 use crate::Error;
 
@@ -49,6 +51,7 @@ pub struct Settings {
     /// Timeout for a single attempt of a request.
     pub try_timeout: Duration,
     /// Time limit for all attempts of a request. Within it, failed attempts are retried with backoff and jitter.
+    /// A write that the bucket throttles is retried even after this time.
     pub deadline: Duration,
     /// The backend's storage class for the data of merged blocks. `None` uses the bucket's default.
     pub merged_class: Option<String>,
@@ -207,6 +210,7 @@ impl BackendClient {
         if let Some(class) = &settings.merged_class {
             network::check_header(class, "`storage.merged_class`")?;
         }
+        let connector = RetryThrottledWrites(connector);
         Ok(match &settings.backend {
             Backend::Local { path } => local_client(path, settings.read_only)?,
             Backend::S3(it) => Self::from_bucket(

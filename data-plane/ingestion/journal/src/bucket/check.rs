@@ -27,9 +27,7 @@ impl BucketJournals {
     pub async fn check_conditional_writes(&self) -> Result<(), OpenError> {
         let dir = self.root.clone().join("check");
         // Keep the directory non-empty. An empty one is deleted, even while another process runs this check.
-        self.store
-            .put(&dir.clone().join("keep"), PutPayload::new())
-            .await?;
+        self.ensure_exists(&dir.clone().join("keep")).await?;
         let start = Instant::now();
         for _ in 0..ROUNDS {
             let races = (0..RACES_PER_ROUND).map(|_| self.race(&dir));
@@ -45,6 +43,19 @@ impl BucketJournals {
             }
         }
         Ok(())
+    }
+
+    /// Creates an empty object unless it exists. All processes share its name, and some stores
+    /// accept only one write per second to a name.
+    async fn ensure_exists(&self, path: &Path) -> object_store::Result<()> {
+        if self.store.head(path).await.is_ok() {
+            return Ok(());
+        }
+        match self.store.put(path, PutPayload::new()).await {
+            Ok(_) => Ok(()),
+            // Another process may have created it in the meantime.
+            Err(error) => self.store.head(path).await.map(drop).map_err(|_| error),
+        }
     }
 
     /// Lets several writers create one new object in `dir`, and deletes it.

@@ -8,6 +8,7 @@ mod google;
 mod mock;
 mod network;
 mod refresh;
+mod throttling;
 mod url;
 
 use std::time::Duration;
