@@ -9,6 +9,7 @@
 
 mod partitions;
 mod poll;
+mod removals;
 mod stored;
 mod tenant;
 
@@ -80,6 +81,8 @@ struct RecentCatalogueUpdates {
     outdated: u64,
     /// The latest time that was passed to [`CatalogueReader::observe_redaction`].
     redacted_at: UnixNano,
+    /// When this process learned of that redaction.
+    redaction_observed_at: Option<Instant>,
 }
 
 /// Recent updates to a tenant's blocks, which another process may not know yet.
@@ -116,7 +119,7 @@ impl CatalogueReader {
     /// Returns the blocks of a tenant. Polls for the blocks of other processes if the last poll is too old.
     ///
     /// # Errors
-    /// When the store is unreachable and there is no previous list.
+    /// When the store is unreachable, and there is no previous list or that list may predate a redaction.
     pub async fn blocks(&self, tenant: &TenantId) -> Result<BlockListing, Error> {
         self.blocks_with_delta(tenant, &CatalogueDelta::default())
             .await
@@ -142,7 +145,9 @@ impl CatalogueReader {
         tenant: &TenantId,
         delta: &CatalogueDelta,
     ) -> Result<BlockListing, Error> {
-        let mut listed = self.poll_or_use_stale(tenant, delta).await?;
+        let entry = self.tenant_entry(tenant);
+        Box::pin(self.apply_removals(tenant, &entry)).await?;
+        let mut listed = self.poll_or_use_stale(tenant, &entry, delta).await?;
         if let StoreAccessLevel::WrongStore(reason) = self.store.access().level() {
             listed.partial_reason = Some(format!("stored spans may be missing: {reason}"));
         }
@@ -218,6 +223,7 @@ impl CatalogueReader {
         let mut recent = self.recent.lock();
         if finished_at > recent.redacted_at {
             recent.redacted_at = finished_at;
+            recent.redaction_observed_at = Some(Instant::now());
             recent.outdated += 1;
         }
     }

@@ -64,6 +64,16 @@ impl StoreReader {
         }))
     }
 
+    /// Returns the object version of a tenant's catalogue index, or `None` if there is no index.
+    pub(crate) async fn catalogue_index_version(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<Option<String>, Error> {
+        let path = self.index_path(tenant);
+        let found = none_if_missing(&path, self.objects.head(&path).await)?;
+        Ok(found.as_ref().map(object_version))
+    }
+
     pub async fn read_change(
         &self,
         tenant: &TenantId,

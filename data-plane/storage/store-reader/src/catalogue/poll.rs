@@ -25,6 +25,8 @@ const BACKOFF: Duration = Duration::from_secs(10);
 pub(super) struct PollState {
     /// When the last successful poll began, or `None` if there was none. The list of blocks is complete up to this time.
     pub(super) listed_at: Option<Instant>,
+    /// When the catalogue in the store was last found to be unchanged, without a poll.
+    pub(super) unchanged_at: Option<Instant>,
     /// The duration of the last successful poll.
     took: Duration,
     includes: CatalogueFreshness,
@@ -41,6 +43,11 @@ struct CatalogueFreshness {
 }
 
 impl PollState {
+    /// Returns the time up to which the list includes all removals of blocks.
+    pub(super) fn current_at(&self) -> Option<Instant> {
+        self.listed_at.max(self.unchanged_at)
+    }
+
     /// Returns the delay until a background poll should start, which is two poll durations before the list is stale. `None` means now.
     fn time_until_background_poll(&self, interval: Duration) -> Option<Duration> {
         let left = interval.saturating_sub(self.listed_at?.elapsed() + 2 * self.took);
@@ -57,14 +64,14 @@ impl CatalogueReader {
     pub(super) async fn poll_or_use_stale(
         &self,
         tenant: &TenantId,
+        entry: &Arc<TenantCatalogue>,
         delta: &CatalogueDelta,
     ) -> Result<BlockListing, Error> {
-        let entry = self.tenant_entry(tenant);
         let required = CatalogueFreshness {
             outdated: self.recent.lock().outdated,
             changes: delta.changes,
         };
-        let error = match self.poll_if_stale(tenant, &entry, delta, required).await {
+        let error = match self.poll_if_stale(tenant, entry, delta, required).await {
             Ok(listed) => return Ok(listed),
             Err(error) => error,
         };
@@ -162,6 +169,19 @@ impl CatalogueReader {
             }
             Ok::<_, Infallible>(())
         });
+    }
+
+    /// Spawns a poll, however fresh the list of blocks is, and returns a receiver for its result.
+    pub(super) fn poll_now(
+        &self,
+        tenant: &TenantId,
+        entry: &Arc<TenantCatalogue>,
+        listing: OwnedMutexGuard<()>,
+    ) -> oneshot::Receiver<Result<(), Error>> {
+        let outdated = self.recent.lock().outdated;
+        let changes = entry.polls.lock().includes.changes;
+        let includes = CatalogueFreshness { outdated, changes };
+        self.start_poll(tenant, entry, includes, listing)
     }
 
     /// Spawns a poll of the store, and returns a receiver for its result. The poll continues if the receiver is dropped.

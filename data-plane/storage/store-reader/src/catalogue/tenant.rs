@@ -62,6 +62,8 @@ pub struct TenantCatalogue {
     pub(super) polls: Mutex<PollState>,
     /// Lock that is held while fetching the metadata of blocks announced by other processes, so that each is read only once.
     fetching: tokio::sync::Mutex<()>,
+    /// Lock that is held while checking for changes, so that concurrent queries share one check.
+    pub(super) confirming: tokio::sync::Mutex<()>,
     state: Mutex<CatalogueState>,
     blocks: ArcSwap<TenantBlocks>,
     metrics: Metrics,
@@ -103,6 +105,7 @@ impl TenantCatalogue {
             listing: Arc::default(),
             polls: Mutex::default(),
             fetching: tokio::sync::Mutex::default(),
+            confirming: tokio::sync::Mutex::default(),
             state: Mutex::default(),
             blocks: ArcSwap::default(),
             metrics: metrics.clone(),

@@ -8,5 +8,6 @@ mod expired;
 mod fixture;
 mod missing;
 mod poll;
+mod removals;
 mod shared;
 mod tempo;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
+use takt_kit::StoreAccessLevel;
 use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
 use super::{
-    BACKLOG_FILTER_BYTES, CatalogueState, LISTING_MARGIN, MAX_READS, TenantCatalogue,
-    enforce_filter_budget,
+    BACKLOG_FILTER_BYTES, CatalogueState, LISTING_MARGIN, MAX_READS, REWRITE_THRESHOLD,
+    TenantCatalogue, enforce_filter_budget,
 };
 use crate::catalogue::{CatalogueChange, CatalogueIndex, block_creation_time};
 use crate::listing::{ListedObject, ObjectListing};
@@ -26,6 +27,8 @@ struct PollResult {
     failed_reads: BTreeSet<BlockId>,
     changes: BTreeMap<u64, Arc<CatalogueChange>>,
     partitions: BTreeMap<PartitionId, ListedObject>,
+    /// Whether the store's owner has deleted the tenant, so that its blocks do not count as lost.
+    is_tenant_deleted: bool,
 }
 
 /// A complete listing of a tenant's objects, used to detect deleted blocks.
@@ -135,6 +138,33 @@ impl TenantCatalogue {
         Ok(names)
     }
 
+    /// Returns false if Takt has removed none of the tenant's blocks since the last poll. Unlike
+    /// a poll, this lists nothing: a removal adds a change record, or changes or deletes the index.
+    pub(in crate::catalogue) async fn may_have_changed(
+        &self,
+        store: &StoreReader,
+        tenant: &TenantId,
+    ) -> Result<bool, Error> {
+        let (known_version, next_change) = {
+            let state = self.state.lock();
+            // Only a poll notices the deletion of a tenant that has no index. That poll is cheap,
+            // unless Tempo has written many blocks.
+            let is_costly = state.compacted.is_some() && state.metas.len() >= REWRITE_THRESHOLD;
+            if state.index.is_none() && !is_costly {
+                return Ok(true);
+            }
+            let version = state.index.as_ref().map(|it| it.object_version.clone());
+            (version, state.next_change)
+        };
+
+        let next_change = store.change_path(tenant, next_change);
+        let (version, has_new_change) = futures::try_join!(
+            store.catalogue_index_version(tenant),
+            store.has_object(&next_change),
+        )?;
+        Ok(has_new_change || version != known_version)
+    }
+
     /// Whether Tempo may remove this tenant's blocks, which leaves no change record.
     pub fn may_be_shared_with_tempo(&self) -> bool {
         let state = self.state.lock();
@@ -225,6 +255,10 @@ impl TenantCatalogue {
             }
             newer.insert(block, meta);
         }
+        // A read-only process has no control plane that would tell it of a deletion.
+        let is_tenant_deleted = matches!(store.access().level(), StoreAccessLevel::ReadOnly(_))
+            && index.is_none()
+            && names.objects.is_empty();
         Ok(PollResult {
             began,
             index,
@@ -232,6 +266,7 @@ impl TenantCatalogue {
             failed_reads,
             changes,
             partitions: names.partitions.clone(),
+            is_tenant_deleted,
         })
     }
 
@@ -300,7 +335,10 @@ impl TenantCatalogue {
             state.apply(*number, change);
         }
         (state.changes, state.listed_partitions) = (found.changes, found.partitions);
-        let unlisted = state.unlisted_blocks(&before);
+        let unlisted = match found.is_tenant_deleted {
+            true => Vec::new(),
+            false => state.unlisted_blocks(&before),
+        };
         if let Some(all) = all {
             state.forget_deleted(all);
         }
