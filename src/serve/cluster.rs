@@ -1,5 +1,7 @@
 //! Startup and membership of a process in a cluster. See `docs/scaling.md`.
 
+pub(super) mod deployment;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -66,7 +68,7 @@ impl ServerBuilder<'_> {
         &mut self,
         cluster: &ClusterConfig,
     ) -> Result<DiscoveredCluster> {
-        self.ensure_local_journal_flushed().await?;
+        Box::pin(deployment::check_local_disk(self.settings)).await?;
         let (store, root) =
             takt_store::client(&wiring::journal_store_settings(self.settings, cluster))?;
         let settings = wiring::bucket_journal_settings(self.settings, cluster);
@@ -85,7 +87,11 @@ impl ServerBuilder<'_> {
         ]) {
             let checked = bucket.check_conditional_writes().await;
             checked.context("cannot join the cluster: the check of the cluster's bucket failed")?;
+            let uses_kafka = self.settings.ingest.kafka.is_some();
+            let checked = deployment::check_bucket(&*store, &root, uses_kafka, &self.problems);
+            Box::pin(checked).await?;
         }
+        deployment::record_kafka_use(self.settings)?;
         let is_member = target.has(ProcessRole::ControlPlane);
         self.stores.check_layout_matches_cluster(is_member).await?;
         let protecting = Box::pin(self.protect_ports(&store, &root, is_member));
@@ -143,29 +149,6 @@ impl ServerBuilder<'_> {
             records.record_own_certificate().await?;
             if can_found && is_new {
                 records.mark_complete().await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Fails if the local journal from a standalone run has spans that are not in a block yet, because a cluster would
-    /// not find those spans.
-    async fn ensure_local_journal_flushed(&self) -> Result<()> {
-        let journal = &self.settings.journal;
-        for topic in [Topic::SPANS, Topic::ARRIVALS] {
-            if !LocalJournals::has_log(&journal.dir, topic)? {
-                continue;
-            }
-            let taken = LocalJournals::new(journal.clone(), takt_journal::Metrics::default())
-                .open(topic)
-                .await?;
-            let is_left = taken.checkpoints.low_watermark() < *taken.log.watch_end().borrow();
-            taken.log.close().await;
-            if is_left {
-                bail!(
-                    "the local journal `{}` has spans that are not yet in a block; to flush them, start once without `cluster.enabled`, wait for `ingest.decision_wait`, and stop with SIGTERM",
-                    journal.dir.display()
-                );
             }
         }
         Ok(())

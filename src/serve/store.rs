@@ -17,6 +17,7 @@ use takt_reconcile::installation::{
 use takt_store::shared::{self, SharedCaches};
 use takt_store::{Catalogue, Store};
 
+use super::cluster::deployment;
 use super::{ServerBuilder, losses, wiring};
 use crate::config::{self, Backend, Settings};
 
@@ -143,8 +144,9 @@ impl ServerBuilder<'_> {
     /// Restores a standalone process's control log from the backup in the object store, if the local log is lost. This
     /// may wait until the store is reachable, or until the installation that owns the store stops sending heartbeats.
     ///
-    /// Also reports a loss of spans if the journal is gone after a crash.
+    /// Also reports a loss of spans if the journal is gone after a crash, and fails if a cluster has left spans behind.
     pub(super) async fn restore_control_log(&mut self) -> Result<()> {
+        Box::pin(deployment::check_local_disk(self.settings)).await?;
         let control = &self.settings.control;
         let installation = self.stores.installation.as_mut();
         if let Some(installation) = installation.filter(|_| control.addresses.is_empty()) {
