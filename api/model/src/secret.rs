@@ -1,11 +1,17 @@
 //! Types for credentials. They cannot be printed or serialized by accident.
 
+use std::cmp::Reverse;
 use std::fmt;
 
 use url::{Position, Url};
 
 /// The text that is printed in place of a secret.
 pub const MASK: &str = "<secret>";
+
+/// Shorter text is not masked in a response, because it would match ordinary words.
+const MIN_MASKED_BYTES: usize = 4;
+/// A path segment or query value of at least this length counts as a secret on its own.
+const MIN_KEY_BYTES: usize = 8;
 
 /// A password, key or token. Only [`Secret::reveal`] exposes it.
 #[derive(Clone, PartialEq, Eq)]
@@ -51,6 +57,44 @@ impl SecretUrl {
     pub fn reveal(&self) -> &Url {
         &self.0
     }
+
+    /// Returns the whole URL with `path`, which starts with `/`, appended to its own path.
+    #[must_use]
+    pub fn reveal_with_path(&self, path: &str) -> String {
+        let base = self.0[..Position::AfterPath].trim_end_matches('/');
+        let query = &self.0[Position::AfterPath..];
+        format!("{base}{path}{query}")
+    }
+
+    /// Masks the credentials that `response` repeats from a request to this URL, as in
+    /// `Cannot POST /hooks/KEY`. `authorization` is the request's `Authorization` header.
+    #[must_use]
+    pub fn mask_echoes(&self, response: &str, authorization: Option<&[u8]>) -> String {
+        let url = &self.0;
+        let authorization = String::from_utf8_lossy(authorization.unwrap_or_default());
+        let mut secrets = vec![
+            url.username(),
+            url.password().unwrap_or_default(),
+            url.path(),
+            url.query().unwrap_or_default(),
+            authorization.split_whitespace().next_back().unwrap_or(""),
+        ];
+        let words = url[Position::BeforePath..].split(['/', '?', '&', '=', '#']);
+        secrets.extend(words.filter(|word| word.len() >= MIN_KEY_BYTES));
+        mask_secrets(response, secrets)
+    }
+}
+
+/// Replaces each of `secrets` in `text` with [`MASK`]. Use it on text from another server, which
+/// may repeat the credentials that it was sent.
+#[must_use]
+pub fn mask_secrets(text: &str, mut secrets: Vec<&str>) -> String {
+    secrets.retain(|secret| secret.len() >= MIN_MASKED_BYTES);
+    // One secret may contain another, so start with the longest.
+    secrets.sort_by_key(|secret| Reverse(secret.len()));
+    secrets
+        .into_iter()
+        .fold(text.to_owned(), |text, secret| text.replace(secret, MASK))
 }
 
 impl From<Url> for SecretUrl {
@@ -126,6 +170,36 @@ mod tests {
             assert_eq!(url.to_string(), shown);
             assert_eq!(format!("{url:?}"), shown);
             assert_eq!(url.reveal().as_str(), text);
+        }
+    }
+
+    #[test]
+    fn a_path_is_appended_before_the_query() {
+        for (base, expected) in [
+            ("http://a.example", "http://a.example/v1/traces"),
+            (
+                "http://a.example/b/?k=1",
+                "http://a.example/b/v1/traces?k=1",
+            ),
+        ] {
+            let base: SecretUrl = base.parse().unwrap();
+            assert_eq!(base.reveal_with_path("/v1/traces"), expected);
+        }
+    }
+
+    #[test]
+    fn credentials_that_a_response_repeats_are_masked() {
+        let url: SecretUrl = "https://a.example/hooks/path-key?k=query-key"
+            .parse()
+            .unwrap();
+        let authorization = "Bearer sesame".as_bytes();
+        for (response, masked) in [
+            ("Cannot POST /hooks/path-key", "Cannot POST <secret>"),
+            ("no path-key or query-key", "no <secret> or <secret>"),
+            ("Bearer sesame has expired", "Bearer <secret> has expired"),
+            ("too many hooks", "too many hooks"),
+        ] {
+            assert_eq!(url.mask_echoes(response, Some(authorization)), masked);
         }
     }
 }

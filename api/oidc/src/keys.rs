@@ -132,7 +132,7 @@ impl IssuerClient for HttpIssuerClient {
         if let Some((user, password)) = basic {
             request = request.basic_auth(user, Some(password));
         }
-        let response = request.send().await?;
+        let response = request.send().await.map_err(reqwest::Error::without_url)?;
         let status = response.status().as_u16();
         if !matches!(status, 400 | 401) {
             return read_success_body(response).await;

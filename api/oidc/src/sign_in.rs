@@ -2,13 +2,13 @@
 //! from OpenID Connect Discovery 1.0.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use moka::future::Cache;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
+use takt_model::Secret;
 use tokio::sync::Semaphore;
 
 use super::{FetchError, IssuerClient};
@@ -22,23 +22,13 @@ const MAX_EXCHANGES: usize = 16;
 const REDIRECT_PATH: &str = "/console/signed-in";
 
 /// The console's OAuth client at one issuer.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OAuthClientConfig {
     pub id: String,
     /// `None` for a public client.
-    pub secret: Option<String>,
+    pub secret: Option<Secret>,
     /// Scopes to request, separated by spaces. `None` selects the console's default.
     pub scope: Option<String>,
-}
-
-impl fmt::Debug for OAuthClientConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OAuthClientConfig")
-            .field("id", &self.id)
-            .field("has_secret", &self.secret.is_some())
-            .field("scope", &self.scope)
-            .finish()
-    }
 }
 
 /// An authorization code, with the PKCE verifier and the redirect URI of the request that it was issued for.
@@ -232,7 +222,7 @@ impl SignInFlow {
             ("redirect_uri", code.redirect_uri),
         ];
         let (id, url) = (client.id.as_str(), &provider.token_endpoint);
-        let body = match client.secret.as_deref() {
+        let body = match client.secret.as_ref().map(Secret::reveal) {
             // RFC 6749 encodes both parts. Okta rejects a request that has the client ID in the form too.
             Some(secret) if provider.supports_basic_auth() => {
                 let (user, password) = (percent_encode(id), percent_encode(secret));

@@ -15,7 +15,7 @@ use takt_domain::ledger::budget::{BudgetKind, MonthlyBudget, RECEIVED_BYTES, mon
 use takt_domain::{State, overrides};
 use takt_kit::{Clock, Tasks};
 use takt_log::{Leader, LogHandle};
-use takt_model::{Limits, TenantId, UnixNano};
+use takt_model::{Limits, SecretUrl, TenantId, UnixNano};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// URL that receives each notification as JSON.
-    pub webhook: String,
+    pub webhook: SecretUrl,
     /// Thresholds, in percent of the budget.
     pub thresholds: Vec<u64>,
 }
@@ -119,7 +119,7 @@ impl BudgetNotifier {
         for notification in due {
             let sent = self
                 .client
-                .post(&self.settings.webhook)
+                .post(self.settings.webhook.reveal().clone())
                 .json(&notification.to_json());
             let response = sent.send().await;
             if let Err(error) = response.and_then(reqwest::Response::error_for_status) {

@@ -37,8 +37,8 @@ impl Stored {
             bucket: "traces".to_owned(),
             prefix: Some("blocks".to_owned()),
             endpoint: Some(bucket.address().to_owned()),
-            access_key: Some("a".to_owned()),
-            secret_key: Some("b".to_owned()),
+            access_key: Some("a".into()),
+            secret_key: Some("b".into()),
             insecure: true,
             forcepathstyle: true,
             ..S3::default()

@@ -20,7 +20,7 @@ const GRANT: &str = "grant_type=authorization_code&code=c&code_verifier=v\
 fn sign_ins(fetch: Arc<dyn IssuerClient>, secret: Option<&str>) -> SignInFlow {
     let client = OAuthClientConfig {
         id: "takt".into(),
-        secret: secret.map(str::to_owned),
+        secret: secret.map(Into::into),
         scope: None,
     };
     SignInFlow::new(fetch, [("corp".to_owned(), client)].into())

@@ -18,13 +18,13 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Client, Url};
+use reqwest::Client;
 use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
 use takt_journal::{Checkpoint, Offset, OpenedLog};
 use takt_kit::rate::Throttle;
 use takt_kit::{Backoff, Tasks};
-use takt_model::TenantId;
+use takt_model::{SecretUrl, TenantId};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
@@ -50,7 +50,7 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 pub struct Endpoint {
     /// Identifies the endpoint in metrics and in the saved progress.
     pub name: String,
-    pub url: Url,
+    pub url: SecretUrl,
     pub version: Version,
     pub authorization: Option<HeaderValue>,
     /// `Authorization` values by tenant ID. They take precedence over `authorization`.

@@ -162,7 +162,7 @@ pub(crate) fn base_config(settings: &Connection) -> ClientConfig {
             config
                 .set("sasl.mechanism", mechanism)
                 .set("sasl.username", username)
-                .set("sasl.password", password);
+                .set("sasl.password", password.reveal());
         }
         Some(Sasl::OAuth(_) | Sasl::MskIam { .. }) => {
             config.set("sasl.mechanism", "OAUTHBEARER");

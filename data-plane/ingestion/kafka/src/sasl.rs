@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use takt_kit::rate::Throttle;
 use takt_kit::{Backoff, Tasks};
+use takt_model::Secret;
 use tokio::time::sleep;
 
 pub(crate) use self::native::NativeClient;
@@ -23,21 +24,18 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// The way in which Takt authenticates to the brokers. `Debug` omits the password.
-#[derive(Clone, derive_more::Debug)]
+/// The way in which Takt authenticates to the brokers.
+#[derive(Debug, Clone)]
 pub enum Sasl {
-    #[debug("Sasl({mechanism}, {username})")]
     Password {
         /// Kafka's name for the mechanism: `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`.
         mechanism: String,
         username: String,
-        password: String,
+        password: Secret,
     },
     /// OAuth client credentials. Requires [`TokenRefresher::start_oauth`].
-    #[debug("Sasl({_0:?})")]
     OAuth(OAuthClient),
     /// IAM access control of Amazon MSK. Requires [`TokenRefresher::start_msk_iam`].
-    #[debug("Sasl(AWS_MSK_IAM, {region})")]
     MskIam { region: String },
 }
 

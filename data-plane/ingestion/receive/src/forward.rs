@@ -19,10 +19,10 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use reqwest::{Client, ClientBuilder, Url};
+use reqwest::{Client, ClientBuilder};
 use takt_follower::ViewHandle;
 use takt_kit::{Backoff, FairBudget, FairReservation, Tasks};
-use takt_model::TenantId;
+use takt_model::{SecretUrl, TenantId};
 use takt_sampling::SpanSelector;
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -55,7 +55,7 @@ const SHUTDOWN_SEND_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone)]
 pub struct Destination {
     /// The base URL. For OTLP/HTTP, `/v1/traces` is appended.
-    pub endpoint: Url,
+    pub endpoint: SecretUrl,
     pub is_grpc: bool,
     pub authorization: Option<HeaderValue>,
     /// Span filters, each paired with `true` if a span must match the filter, or `false` if a span must not match. A
@@ -331,11 +331,10 @@ impl Forwarder {
             ..
         } = &self.destination;
         let _turn = self.permits.acquire().await;
-        let base = endpoint.as_str().trim_end_matches('/');
-        let at = |path, kind| {
+        let at = |path: &str, kind| {
             self.client
                 .borrow()
-                .post(format!("{base}{path}"))
+                .post(endpoint.reveal_with_path(path))
                 .header(CONTENT_TYPE, kind)
         };
         let mut request = match is_grpc {
@@ -352,7 +351,7 @@ impl Forwarder {
         let response = request
             .send()
             .await
-            .map_err(|error| (takt_kit::root_cause(&error), true))?;
+            .map_err(|error| (takt_kit::root_cause(&error.without_url()), true))?;
         let (head, body) = http::Response::from(response).into_parts();
         if !head.status.is_success() {
             use StatusCode as Http;
@@ -381,10 +380,11 @@ impl Forwarder {
         ];
         match status.code() {
             Code::Ok => Ok(()),
-            code => Err((
-                format!("{code:?}: {}", status.message()),
-                passing.contains(&code),
-            )),
+            code => {
+                let authorization = authorization.as_ref().map(HeaderValue::as_bytes);
+                let message = endpoint.mask_echoes(status.message(), authorization);
+                Err((format!("{code:?}: {message}"), passing.contains(&code)))
+            }
         }
     }
 }

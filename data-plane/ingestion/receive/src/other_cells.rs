@@ -116,7 +116,8 @@ async fn export(
     tenant: &TenantId,
     request: Bytes,
 ) -> Result<ExportTracePartialSuccess, ApiError> {
-    let post = cell.client.post(format!("{}/v1/traces", cell.address.otlp));
+    let url = cell.address.otlp.reveal_with_path("/v1/traces");
+    let post = cell.client.post(url);
     let post = post.header(CONTENT_TYPE, "application/x-protobuf");
     let response = cell.send(std::slice::from_ref(tenant), post.body(request));
     let (head, body) = response.await?.into_parts();
@@ -140,12 +141,18 @@ fn to_api_error(
     headers: &HeaderMap,
     body: &[u8],
 ) -> ApiError {
-    let text = Status::decode(body).map(|status| status.message);
+    let text = Status::decode(body).map(|status| cell.mask_echoes(&status.message));
     let text = text.ok().filter(|text| !text.is_empty());
     let text = text.unwrap_or_else(|| format!("it responded with {status}"));
     let code = match status {
         StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE => ErrorCode::Invalid,
         StatusCode::TOO_MANY_REQUESTS => ErrorCode::Exhausted,
+        // A 500 with another reason may come from a proxy in front of the cell.
+        StatusCode::INTERNAL_SERVER_ERROR
+            if cell_reason(body).is_some_and(|reason| reason == "INTERNAL_ERROR") =>
+        {
+            ErrorCode::Internal
+        }
         // The client is authenticated, and must not lose its spans because the credentials between two cells are wrong.
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
             return cell.record_unavailable(&format!(
@@ -163,12 +170,16 @@ fn to_api_error(
 /// Returns the reason code for a cell's rejection. A request above a rate limit is invalid only until an operator
 /// raises the limit, so it gets its own code.
 fn rejection_reason(code: ErrorCode, body: &[u8]) -> &'static str {
-    let status = Status::decode(body).ok();
-    let info = status.and_then(|status| status.get_details_error_info());
-    match code == ErrorCode::Invalid && info.is_some_and(|info| is_rate_limit(&info.reason)) {
+    match code == ErrorCode::Invalid && cell_reason(body).is_some_and(|it| is_rate_limit(&it)) {
         true => CELL_RATE_LIMITED,
         false => CELL_REFUSED,
     }
+}
+
+/// Returns the reason code in the body of a cell's error response.
+fn cell_reason(body: &[u8]) -> Option<String> {
+    let status = Status::decode(body).ok()?;
+    Some(status.get_details_error_info()?.reason)
 }
 
 #[cfg(test)]
@@ -176,6 +187,14 @@ mod tests {
     use super::*;
     use crate::Transport;
     use crate::error::ReceiveError;
+
+    #[test]
+    fn a_kafka_message_that_causes_a_panic_here_or_in_a_cell_is_skipped() {
+        for reason in ["INTERNAL_ERROR", CELL_REFUSED] {
+            let error = ReceiveError::Rejected(ApiError::new(ErrorCode::Internal, reason, "bug"));
+            assert!(!Transport::Kafka.should_retry(&error), "{reason}");
+        }
+    }
 
     #[test]
     fn a_rate_limit_is_recognized_by_its_reason_and_not_by_its_message() {

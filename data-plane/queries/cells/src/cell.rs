@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::header::{ACCEPT, AUTHORIZATION};
-use http::{HeaderName, Response};
+use http::{HeaderName, HeaderValue, Response};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use reqwest::redirect::Policy;
@@ -72,7 +72,7 @@ impl CellClient {
         parameters: &[(&'static str, String)],
         accept: &'static str,
     ) -> Result<Response<reqwest::Body>, ApiError> {
-        let request = self.client.get(format!("{}{path}", self.address.query));
+        let request = self.client.get(self.address.query.reveal_with_path(path));
         let request = request.query(parameters).header(ACCEPT, accept);
         self.send(tenants, request).await
     }
@@ -94,7 +94,16 @@ impl CellClient {
             request = request.header(AUTHORIZATION, authorization);
         }
         let sent = request.send().await.map(Response::from);
-        sent.map_err(|error| self.record_unavailable(&root_cause(&error)))
+        sent.map_err(|error| self.record_unavailable(&root_cause(&error.without_url())))
+    }
+
+    /// Masks the credentials of this server that an error message from the cell repeats.
+    #[must_use]
+    pub fn mask_echoes(&self, message: &str) -> String {
+        let authorization = self.address.authorization.as_ref();
+        let authorization = authorization.map(HeaderValue::as_bytes);
+        let message = self.address.otlp.mask_echoes(message, authorization);
+        self.address.query.mask_echoes(&message, None)
     }
 
     /// Counts a request to this cell that failed for the reason `why`, and logs a warning at most once a minute.

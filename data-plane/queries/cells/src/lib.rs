@@ -14,7 +14,7 @@ use std::time::Duration;
 use prometheus_client::registry::Registry;
 use takt_follower::ViewHandle;
 use takt_kit::{ApiError, ErrorCode};
-use takt_model::{RequestCategory, TenantId};
+use takt_model::{RequestCategory, SecretUrl, TenantId};
 
 pub use cell::{CellClient, PerCellCounter};
 pub use takt_policy::credentials::FROM_CELL;
@@ -52,9 +52,9 @@ impl Settings {
 #[derive(Debug, Clone)]
 pub struct CellConfig {
     /// Base URL for OTLP over HTTP, without a path.
-    pub otlp: String,
+    pub otlp: SecretUrl,
     /// Base URL of Tempo's query API, without `/api`.
-    pub query: String,
+    pub query: SecretUrl,
     /// The `Authorization` header to send to the cell.
     pub authorization: Option<http::HeaderValue>,
     pub timeout: Duration,

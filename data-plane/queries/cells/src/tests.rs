@@ -26,8 +26,8 @@ fn cells(home: &str, overrides: &[(&str, &str)]) -> CellRouter {
         ..View::default()
     });
     let address = CellConfig {
-        otlp: "http://127.0.0.1:9".to_owned(),
-        query: "http://127.0.0.1:9".to_owned(),
+        otlp: "http://127.0.0.1:9".parse().unwrap(),
+        query: "http://127.0.0.1:9".parse().unwrap(),
         authorization: None,
         timeout: Duration::from_secs(1),
     };

@@ -11,6 +11,7 @@ use prost::Message as _;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde_json::Value;
+use takt_model::{Secret, SecretUrl};
 
 use crate::probe::{ProbeTrace, ReportedSamplingDecision};
 use crate::usage::UsageSeries;
@@ -24,18 +25,21 @@ const QUERY_MARGIN_SECONDS: u64 = 120;
 pub struct Client {
     /// An HTTP client that adds the tenant and authentication headers.
     pub http: reqwest::Client,
-    /// The base URL of the OTLP receiver, without a trailing slash. The client appends `/v1/traces`.
-    pub otlp: String,
-    pub api: String,
+    /// The `Authorization` header that `http` adds. It is masked where an error response repeats it.
+    pub authorization: Option<Secret>,
+    /// The base URL of the OTLP receiver. The client appends `/v1/traces`.
+    pub otlp: SecretUrl,
+    pub api: SecretUrl,
 }
 
 impl Client {
     pub(crate) async fn send(&self, spans: ExportTraceServiceRequest) -> Result<(), String> {
         let request = self
             .http
-            .post(format!("{}/v1/traces", self.otlp))
+            .post(self.otlp.reveal_with_path("/v1/traces"))
             .header(CONTENT_TYPE, PROTOBUF);
-        let response = read_body(send_request(request.body(spans.encode_to_vec())).await?).await?;
+        let response = send_request(request.body(spans.encode_to_vec())).await?;
+        let response = self.read_body(response).await?;
         let response =
             ExportTraceServiceResponse::decode(&response[..]).map_err(format_error_chain)?;
         match response
@@ -55,8 +59,8 @@ impl Client {
         let request = self
             .trace_lookup_request("traces", probe)
             .header(ACCEPT, "application/protobuf");
-        let trace = TracesData::decode(&read_body(send_request(request).await?).await?[..])
-            .map_err(format_error_chain)?;
+        let body = self.read_body(send_request(request).await?).await?;
+        let trace = TracesData::decode(&body[..]).map_err(format_error_chain)?;
         let scopes = trace
             .resource_spans
             .into_iter()
@@ -75,7 +79,7 @@ impl Client {
         if response.status() == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        let told = read_json(response).await?;
+        let told = self.read_json(response).await?;
         match told["outcome"].as_str() {
             Some(outcome @ ("kept" | "dropped")) => Ok(Some(ReportedSamplingDecision {
                 is_kept: outcome == "kept",
@@ -129,8 +133,8 @@ impl Client {
 
     /// Returns a tenant's usage from all processes of the cluster, because any process may have metered a trace.
     pub(crate) async fn fetch_usage(&self, tenant: &str) -> Result<UsageSeries, String> {
-        let url = format!("{}/usage_metrics?scope=cluster", self.api);
-        let page = read_body(send_request(self.http.get(url)).await?).await?;
+        let request = self.get("/usage_metrics").query(&[("scope", "cluster")]);
+        let page = self.read_body(send_request(request).await?).await?;
         UsageSeries::parse(&String::from_utf8_lossy(&page), tenant).ok_or_else(|| {
             "`/usage_metrics` has no usage for the tenant; set the tenant's `cost_attribution.dimensions`"
                 .to_owned()
@@ -138,17 +142,17 @@ impl Client {
     }
 
     fn trace_lookup_request(&self, path: &str, probe: &ProbeTrace) -> RequestBuilder {
-        self.http
-            .get(format!("{}/api/{path}/{}", self.api, probe.hex_id()))
+        self.get(&format!("/api/{path}/{}", probe.hex_id()))
+    }
+
+    fn get(&self, path: &str) -> RequestBuilder {
+        self.http.get(self.api.reveal_with_path(path))
     }
 
     async fn query(&self, path: &str, query: &str, probe: &ProbeTrace) -> Result<Value, String> {
         let sent = probe.sent.as_secs();
-        let request = self
-            .http
-            .get(format!("{}/api/{path}", self.api))
-            .query(&[("q", query)]);
-        read_json(
+        let request = self.get(&format!("/api/{path}")).query(&[("q", query)]);
+        self.read_json(
             send_request(request.query(&[
                 ("start", sent - QUERY_MARGIN_SECONDS),
                 ("end", sent + QUERY_MARGIN_SECONDS),
@@ -157,6 +161,31 @@ impl Client {
         )
         .await
     }
+
+    async fn read_body(&self, response: Response) -> Result<Vec<u8>, String> {
+        let status = response.status();
+        let is_message = response
+            .headers()
+            .get(CONTENT_TYPE)
+            .is_some_and(|kind| kind == PROTOBUF);
+        let body = response.bytes().await.map_err(format_request_error)?;
+        if status.is_success() {
+            return Ok(body.into());
+        }
+
+        let reason = match RpcStatus::decode(&body[..]) {
+            Ok(refusal) if is_message => refusal.message,
+            _ => String::from_utf8_lossy(&body).into_owned(),
+        };
+        let authorization = self.authorization.as_ref().map(|it| it.reveal().as_bytes());
+        let reason = self.otlp.mask_echoes(&reason, authorization);
+        let reason = self.api.mask_echoes(&reason, None);
+        Err(format!("{status} {:.300}", reason.trim()))
+    }
+
+    async fn read_json(&self, response: Response) -> Result<Value, String> {
+        serde_json::from_slice(&self.read_body(response).await?).map_err(format_error_chain)
+    }
 }
 
 async fn send_request(request: RequestBuilder) -> Result<Response, String> {
@@ -164,7 +193,7 @@ async fn send_request(request: RequestBuilder) -> Result<Response, String> {
         .timeout(TIMEOUT)
         .send()
         .await
-        .map_err(format_error_chain)
+        .map_err(format_request_error)
 }
 
 /// The message field of a `google.rpc.Status`, which is the body of an OTLP error response.
@@ -174,25 +203,14 @@ struct RpcStatus {
     message: String,
 }
 
-async fn read_body(response: Response) -> Result<Vec<u8>, String> {
-    let status = response.status();
-    let is_message = response
-        .headers()
-        .get(CONTENT_TYPE)
-        .is_some_and(|kind| kind == PROTOBUF);
-    let body = response.bytes().await.map_err(format_error_chain)?;
-    if status.is_success() {
-        return Ok(body.into());
+/// Formats the error of a request, with its URL masked.
+fn format_request_error(error: reqwest::Error) -> String {
+    let url = error.url().cloned().map(SecretUrl::from);
+    let reason = format_error_chain(error.without_url());
+    match url {
+        Some(url) => format!("{url}: {reason}"),
+        None => reason,
     }
-    let reason = match RpcStatus::decode(&body[..]) {
-        Ok(refusal) if is_message => refusal.message,
-        _ => String::from_utf8_lossy(&body).into_owned(),
-    };
-    Err(format!("{status} {:.300}", reason.trim()))
-}
-
-async fn read_json(response: Response) -> Result<Value, String> {
-    serde_json::from_slice(&read_body(response).await?).map_err(format_error_chain)
 }
 
 /// Formats an error together with its causes.

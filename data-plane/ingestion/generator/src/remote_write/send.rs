@@ -10,7 +10,7 @@ use prost::Message as _;
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response};
 use takt_follower::ViewHandle;
 use takt_journal::{Log, Offset};
-use takt_model::TenantId;
+use takt_model::{SecretUrl, TenantId};
 use tokio::sync::{Semaphore, watch};
 
 use super::{Endpoint, Version, encode};
@@ -18,6 +18,8 @@ use crate::collection::SeriesSnapshot;
 
 /// Maximum number of concurrent requests to one endpoint. Each is for a different tenant.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
+/// Maximum length of the part of an error response that is reported.
+const MAX_BODY_BYTES: usize = 300;
 const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");
 /// The response header by which a remote write 2.0 receiver confirms a request. Takt checks for it, because a 1.0
 /// receiver may misread a 2.0 request as empty and report success.
@@ -58,7 +60,7 @@ pub fn client_builder(timeout: Duration) -> ClientBuilder {
         .redirect(reqwest::redirect::Policy::none())
 }
 
-/// Why an endpoint did not accept a request.
+/// Why an endpoint did not accept a request. It contains neither the URL nor the credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
     #[error("no response from the endpoint")]
@@ -77,14 +79,24 @@ pub enum SendError {
 /// # Errors
 /// Fails if there is no response, or its status is not 2xx.
 pub async fn send_once(request: RequestBuilder) -> Result<Response, SendError> {
-    let mut response = request.send().await.map_err(SendError::NoResponse)?;
+    let no_response = |error: reqwest::Error| SendError::NoResponse(error.without_url());
+    let (client, request) = request.build_split();
+    let request = request.map_err(no_response)?;
+    let url = SecretUrl::from(request.url().clone());
+    let authorization = request.headers().get(AUTHORIZATION).cloned();
+
+    let mut response = client.execute(request).await.map_err(no_response)?;
     let status = response.status();
     if status.is_success() {
         return Ok(response);
     }
+
     let retry_after = takt_kit::retry_after(response.headers());
     let start = response.chunk().await.ok().flatten().unwrap_or_default();
-    let body = String::from_utf8_lossy(&start[..start.len().min(300)]);
+    // Mask before truncating, which could cut a credential in two.
+    let authorization = authorization.as_ref().map(HeaderValue::as_bytes);
+    let mut body = url.mask_echoes(&String::from_utf8_lossy(&start), authorization);
+    body.truncate(body.floor_char_boundary(MAX_BODY_BYTES));
     Err(SendError::Status {
         status,
         body: body.trim().to_owned(),
@@ -141,7 +153,7 @@ impl EndpointSender {
         let request = self
             .client
             .borrow()
-            .post(self.endpoint.url.clone())
+            .post(self.endpoint.url.reveal().clone())
             .headers(self.headers(tenant));
         let response = send_once(request.body(body)).await?;
         if self.endpoint.version == Version::Two && !response.headers().contains_key(WRITTEN) {

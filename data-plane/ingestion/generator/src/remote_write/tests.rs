@@ -142,7 +142,7 @@ impl World {
         }
         let endpoint = Endpoint {
             name: "e".to_owned(),
-            url: self.url.clone(),
+            url: self.url.clone().into(),
             version: Version::Two,
             authorization: Some(HeaderValue::from_static("Bearer of-all")),
             tenant_authorization: [("b".to_owned(), HeaderValue::from_static("Bearer of-b"))]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::Value;
 use takt_kit::Tasks;
+use takt_model::{Secret, SecretUrl};
 use takt_oidc::{IssuerClient, percent_encode};
 
 use super::{Token, TokenRefresher, TokenSource};
@@ -13,13 +14,12 @@ use super::{Token, TokenRefresher, TokenSource};
 /// The token lifetime to assume if the response has no `expires_in`.
 const DEFAULT_LIFETIME_SECONDS: u64 = 120;
 
-/// The OAuth client credentials with which Takt requests tokens. `Debug` omits the secret.
-#[derive(Clone, derive_more::Debug)]
-#[debug("OAuthClient {{ token_url: {token_url:?}, id: {id:?}, .. }}")]
+/// The OAuth client credentials with which Takt requests tokens.
+#[derive(Debug, Clone)]
 pub struct OAuthClient {
-    pub token_url: String,
+    pub token_url: SecretUrl,
     pub id: String,
-    pub secret: String,
+    pub secret: Secret,
     pub scope: Option<String>,
     /// SASL extensions that go to the brokers with each token.
     pub extensions: BTreeMap<String, String>,
@@ -42,15 +42,18 @@ struct ClientCredentials<F> {
 #[async_trait]
 impl<F: IssuerClient> TokenSource for ClientCredentials<F> {
     async fn fetch(&self) -> Result<Token, String> {
-        let (client, url) = (&self.client, self.client.token_url.as_str());
+        let client = &self.client;
+        let url = &client.token_url;
         let mut form = vec![("grant_type", "client_credentials")];
         if let Some(scope) = &client.scope {
             form.push(("scope", scope.as_str()));
         }
         // Every token endpoint must accept HTTP Basic authentication, with both parts encoded.
-        let (user, password) = (percent_encode(&client.id), percent_encode(&client.secret));
+        let user = percent_encode(&client.id);
+        let password = percent_encode(client.secret.reveal());
         let basic = Some((user.as_str(), password.as_str()));
-        let token = match self.http.post_form(url, &form, basic).await {
+        let response = self.http.post_form(url.reveal().as_str(), &form, basic);
+        let token = match response.await {
             Ok(body) => parse_response(&body, &client.extensions),
             Err(error) => Err(takt_kit::root_cause(&error)),
         };
@@ -88,13 +91,13 @@ mod tests {
 
     fn source(endpoint: &Endpoint, scope: Option<&str>) -> ClientCredentials<HttpIssuerClient> {
         let client = OAuthClient {
-            token_url: endpoint.url.clone(),
+            token_url: endpoint.url.parse().unwrap(),
             id: "takt".to_owned(),
-            secret: "a:b+c".to_owned(),
+            secret: "a:b+c".into(),
             scope: scope.map(str::to_owned),
             extensions: BTreeMap::from([("logicalCluster".to_owned(), "lkc-1".to_owned())]),
         };
-        assert!(!format!("{client:?}").contains(&client.secret));
+        assert!(!format!("{client:?}").contains(client.secret.reveal()));
         let http = HttpIssuerClient::new().unwrap();
         ClientCredentials { client, http }
     }
@@ -143,7 +146,8 @@ mod tests {
         ] {
             endpoint.respond(StatusCode::from_u16(status).unwrap(), body);
             let error = source.fetch().await.err().unwrap();
-            assert!(error.contains(&endpoint.url), "{error}");
+            let masked_url = source.client.token_url.to_string();
+            assert!(error.contains(&masked_url), "{error}");
             assert!(error.contains(cause), "{error}");
         }
     }

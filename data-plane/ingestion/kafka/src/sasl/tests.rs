@@ -129,9 +129,9 @@ async fn every_kind_of_client_logs_in_with_the_newest_token() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut settings = settings(&listener.local_addr().unwrap().to_string());
     settings.connection.sasl = Some(Sasl::OAuth(OAuthClient {
-        token_url: String::new(),
+        token_url: "http://127.0.0.1:1".parse().unwrap(),
         id: String::new(),
-        secret: String::new(),
+        secret: "unused".into(),
         scope: None,
         extensions: BTreeMap::new(),
     }));

@@ -148,8 +148,8 @@ mod tests {
     #[test]
     fn a_full_mirror_queue_drops_and_counts_copies() {
         let config = takt_cells::CellConfig {
-            otlp: "http://127.0.0.1:1".to_owned(),
-            query: "http://127.0.0.1:1".to_owned(),
+            otlp: "http://127.0.0.1:1".parse().unwrap(),
+            query: "http://127.0.0.1:1".parse().unwrap(),
             authorization: None,
             timeout: std::time::Duration::from_secs(1),
         };
