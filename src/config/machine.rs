@@ -31,7 +31,8 @@ pub(super) fn cpu_count() -> usize {
 }
 
 pub(crate) fn host_name() -> Option<String> {
-    let name = fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
+    let system = rustix::system::uname();
+    let name = system.nodename().to_str().ok()?;
     Some(name.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
