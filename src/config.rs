@@ -10,6 +10,7 @@ mod machine;
 mod name_rules;
 mod print;
 mod problem;
+mod secrets;
 mod sections;
 mod value;
 
@@ -17,14 +18,12 @@ mod value;
 mod tests;
 
 use std::path::Path;
-use std::process::ExitCode;
 
 use anyhow::Context as _;
 
 pub(crate) use machine::{host_name, resident_bytes};
 pub(crate) use problem::ConfigProblems;
 pub(crate) use sections::*;
-pub(crate) use value::Secret;
 
 use crate::input::{encoding, yaml};
 use fields::{ConfigEntry, ConfigReadReport, SectionReader};
@@ -91,35 +90,33 @@ fn parse(
     text: &str,
     surroundings: &ConfigEnvironment<'_>,
 ) -> Result<Config, ConfigProblems> {
-    let report = |problems| ConfigProblems::new(name, text, problems);
-    let root = yaml::parse_configuration(text).map_err(|error| report(vec![error.into()]))?;
-    let (settings, ConfigReadReport { entries, problems }) =
-        SectionReader::read_root(&root, surroundings, Settings::read);
+    let root = yaml::parse_configuration(text)
+        .map_err(|error| ConfigProblems::from_yaml_error(name, text, error))?;
+    let (settings, report) = SectionReader::read_root(&root, surroundings, Settings::read);
+    let ConfigReadReport {
+        entries,
+        problems,
+        secret_lines,
+    } = report;
     if problems.is_empty() {
         Ok(Config { settings, entries })
     } else {
-        Err(report(problems))
+        Err(ConfigProblems::new(name, text, &secret_lines, problems))
     }
-}
-
-/// Runs `takt check-config`: validates the configuration and prints the result.
-///
-/// # Errors
-/// Fails if [`load`] fails.
-pub(crate) fn check(path: Option<&Path>, target: Option<TargetRoles>) -> anyhow::Result<ExitCode> {
-    for warning in load(path, target)?.settings.warnings() {
-        println!("warning: {}; {}", warning.summary, warning.detail);
-    }
-    match path {
-        Some(path) => println!("{} is valid", path.display()),
-        None => println!("no configuration file given; the defaults are valid"),
-    }
-    Ok(ExitCode::SUCCESS)
 }
 
 impl Config {
     /// Returns the effective settings as a YAML configuration file, with secrets masked.
     pub(crate) fn to_yaml(&self) -> String {
         print::effective_yaml(&self.entries)
+    }
+
+    /// Returns the dotted path and the printed value of every field, with secrets masked. Where users
+    /// name the subsections and the file has none, the fields are listed under `NAME`.
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (String, Option<&str>)> {
+        self.entries.iter().filter_map(|entry| {
+            let field = entry.field.as_ref()?;
+            Some((entry.path.join("."), field.value.as_deref()))
+        })
     }
 }

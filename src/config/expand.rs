@@ -2,6 +2,9 @@
 //!
 //! Expansion happens after YAML parsing, so a variable always yields a single value and cannot add structure.
 
+/// Errors give this hint instead of quoting the text, which may be a password that contains `${`.
+const ESCAPE_HINT: &str = "for a literal `${`, write `$${`";
+
 /// Substitutes the variables in `text`. `$${` produces a literal `${`, and any other `$` is left as it is.
 ///
 /// # Errors
@@ -21,7 +24,7 @@ pub(super) fn expand_variables(
         } else if let Some(after) = rest.strip_prefix("${") {
             let (inner, after) = after
                 .split_once('}')
-                .ok_or_else(|| format!("`{rest}` has no closing `}}`"))?;
+                .ok_or_else(|| format!("a `${{` has no closing `}}`; {ESCAPE_HINT}"))?;
             out.push_str(&resolve_variable(inner, variable)?);
             rest = after;
         } else {
@@ -45,7 +48,7 @@ fn resolve_variable(
     if name.is_empty() || !name.chars().all(legal) || name.starts_with(|c: char| c.is_ascii_digit())
     {
         return Err(format!(
-            "`${{{inner}}}` is not a valid variable reference: write `${{NAME}}` or `${{NAME:-default}}`"
+            "a `${{` is not a valid variable reference: write `${{NAME}}` or `${{NAME:-default}}`; {ESCAPE_HINT}"
         ));
     }
     match (variable(name).filter(|value| !value.is_empty()), default) {

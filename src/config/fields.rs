@@ -1,7 +1,9 @@
 //! Reads the fields of one configuration section, and records each field's default and description for the reference
 //! page (the generated documentation of all fields).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use takt_model::MASK;
 
 use super::ConfigEnvironment;
 use super::expand::expand_variables;
@@ -17,6 +19,8 @@ const EXAMPLE: &str = "NAME";
 pub(super) struct ConfigReadReport {
     pub(super) entries: Vec<ConfigEntry>,
     pub(super) problems: Vec<ConfigProblem>,
+    /// Numbers of the lines on which a value starts that is, or may be meant as, a secret.
+    pub(super) secret_lines: BTreeSet<usize>,
 }
 
 /// A section or field of the configuration. Entries are recorded in the order of their definition.
@@ -58,6 +62,8 @@ pub(super) struct SectionReader<'a> {
     pairs: &'a [YamlEntry],
     known: Vec<&'a str>,
     is_present: bool,
+    /// Whether this section defines a field for a secret. An unknown field may be a misspelling of it.
+    has_secret_field: bool,
 }
 
 impl<'a> SectionReader<'a> {
@@ -75,6 +81,7 @@ impl<'a> SectionReader<'a> {
             pairs: &[],
             known: Vec::new(),
             is_present: true,
+            has_secret_field: false,
         };
         root.read_section(Some(node), read)
     }
@@ -96,6 +103,7 @@ impl<'a> SectionReader<'a> {
             pairs: &[],
             known: Vec::new(),
             is_present: pair.is_some(),
+            has_secret_field: false,
         };
         let (value, records) = section.read_section(pair.map(|pair| &pair.value), read);
         self.records = records;
@@ -286,7 +294,11 @@ impl<'a> SectionReader<'a> {
     }
 
     fn parse_field<T: Value>(&mut self, name: &'static str) -> Option<T> {
+        self.has_secret_field |= T::IS_SECRET;
         let pair = self.lookup_known_field(name)?;
+        if T::IS_SECRET {
+            self.records.secret_lines.insert(pair.value.position.line);
+        }
         let text = match &pair.value.kind {
             YamlValue::Empty => return None,
             YamlValue::Text(text) => Some(text.clone()),
@@ -346,10 +358,17 @@ impl<'a> SectionReader<'a> {
     fn report_unknown_fields(&mut self) {
         let pairs = self.pairs;
         for (index, pair) in pairs.iter().enumerate() {
-            let mut path: Vec<&str> = self.path.clone();
-            path.push(&pair.key);
-            let path = path.join(".");
-            if !self.known.contains(&pair.key.as_str()) {
+            let is_unknown = !self.known.contains(&pair.key.as_str());
+            let mut name = pair.key.as_str();
+            if is_unknown && self.has_secret_field {
+                self.records.secret_lines.insert(pair.key_position.line);
+                // In `{ password: a,b }` and `{ password:b }`, the secret ends up in a key.
+                if pair.value.kind == YamlValue::Empty {
+                    name = MASK;
+                }
+            }
+            let path = self.path_of(name).join(".");
+            if is_unknown {
                 let message = format!("unknown field; expected one of: {}", self.known.join(", "));
                 self.report_problem(pair.key_position, path, message);
             } else if let Some(first) = pairs[..index].iter().find(|other| other.key == pair.key) {

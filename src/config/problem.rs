@@ -1,5 +1,6 @@
 //! Validation errors of a configuration file, with their positions.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::input::yaml::{self, YamlPosition};
@@ -13,32 +14,49 @@ pub(super) struct ConfigProblem {
     pub(super) message: String,
 }
 
-impl From<yaml::Error> for ConfigProblem {
-    fn from(error: yaml::Error) -> Self {
-        Self {
-            position: error.position,
-            path: String::new(),
-            message: error.message,
-        }
-    }
-}
-
 /// All validation errors of one file, sorted by position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ConfigProblems {
     file: String,
-    lines: Vec<String>,
+    /// The lines of the file, with `None` for those that may contain a secret.
+    lines: Vec<Option<String>>,
     pub(super) problems: Vec<ConfigProblem>,
 }
 
 impl ConfigProblems {
-    pub(super) fn new(file: &str, text: &str, mut problems: Vec<ConfigProblem>) -> Self {
+    /// Collects the problems of a file. They do not quote the lines numbered in `secret_lines`.
+    pub(super) fn new(
+        file: &str,
+        text: &str,
+        secret_lines: &BTreeSet<usize>,
+        mut problems: Vec<ConfigProblem>,
+    ) -> Self {
         problems.sort_by_key(|problem| problem.position);
+        let lines = text.lines().zip(1_usize..).map(|(line, number)| {
+            let is_secret = secret_lines.contains(&number) || may_have_secret(line);
+            (!is_secret).then(|| line.to_owned())
+        });
         Self {
             file: file.to_owned(),
-            lines: text.lines().map(str::to_owned).collect(),
+            lines: lines.collect(),
             problems,
         }
+    }
+
+    /// Reports that a file is not valid YAML.
+    pub(super) fn from_yaml_error(file: &str, text: &str, error: yaml::Error) -> Self {
+        let yaml::Error { position, message } = error;
+
+        // YAML reads an unquoted password that starts with `!` as a tag, and the message names it.
+        let lines = text.lines().filter(|line| may_have_secret(line));
+        let words = lines.flat_map(|line| line.split([' ', ',', '}', ']']));
+        let tags = words.filter(|word| word.starts_with('!'));
+        let problem = ConfigProblem {
+            position,
+            path: String::new(),
+            message: takt_model::mask_secrets(&message, tags.collect()),
+        };
+        Self::new(file, text, &BTreeSet::new(), vec![problem])
     }
 
     fn write_problem(&self, f: &mut fmt::Formatter<'_>, problem: &ConfigProblem) -> fmt::Result {
@@ -52,8 +70,7 @@ impl ConfigProblems {
             write!(f, "{}: ", problem.path)?;
         }
         writeln!(f, "{}", problem.message)?;
-        let source = self.lines.get(line.saturating_sub(1));
-        let Some(source) = source.filter(|it| !may_have_secret(it)) else {
+        let Some(Some(source)) = self.lines.get(line.saturating_sub(1)) else {
             return Ok(());
         };
         let indent = column.saturating_sub(1);
@@ -79,18 +96,24 @@ impl fmt::Display for ConfigProblems {
 impl std::error::Error for ConfigProblems {}
 
 /// Whether a line may contain a secret. Errors do not quote such lines, because they end up in logs and tickets.
+///
+/// This guess covers what the definitions cannot: invalid YAML, and fields in the wrong section.
 fn may_have_secret(text: &str) -> bool {
     let words = [
         "secret",
         "token",
-        "password",
+        "pass",
         "authorization",
         "key:",
         "key\":",
         "@",
+        "://",
+        "url",
+        "hook",
     ];
     let text = text.to_lowercase();
-    words.iter().any(|word| text.contains(word))
+    // A line without a key continues a value, which may be any field's.
+    !text.contains(':') || words.iter().any(|word| text.contains(word))
 }
 
 #[cfg(test)]
@@ -114,7 +137,7 @@ mod tests {
                 path: String::new(),
                 message: "wrong".to_owned(),
             };
-            let told = ConfigProblems::new("f", text, vec![problem]).to_string();
+            let told = ConfigProblems::new("f", text, &BTreeSet::new(), vec![problem]).to_string();
             assert!(told.starts_with("f:1:1: wrong"), "{told}");
             assert_eq!(told.contains('7'), is_quoted, "{told}");
         }

@@ -1,3 +1,5 @@
+mod secrets;
+
 use expect_test::{expect, expect_file};
 use takt_model::ByteSize;
 
@@ -354,7 +356,13 @@ ruler:
     let all = read(text).unwrap().settings.ruler.unwrap().alertmanagers;
     let found: Vec<_> = all
         .iter()
-        .map(|(queue, it)| (queue.as_str(), it.url.as_str(), it.authorization.is_some()))
+        .map(|(queue, it)| {
+            (
+                queue.as_str(),
+                it.url.reveal().as_str(),
+                it.authorization.is_some(),
+            )
+        })
         .collect();
     let expected = [
         ("alertmanager", "http://am-0:9093/", false),
@@ -372,7 +380,7 @@ fn a_webhook_needs_a_url_and_can_be_limited_to_a_tenant() {
         "ruler: { enabled: true, webhooks: { chat: { url: 'http://chat/hook', tenant: shop } } }";
     let all = read(text).unwrap().settings.ruler.unwrap().webhooks;
     assert_eq!(
-        all["webhook/chat"].endpoint.url.as_str(),
+        all["webhook/chat"].endpoint.url.reveal().as_str(),
         "http://chat/hook"
     );
     assert_eq!(
@@ -392,7 +400,7 @@ fn rules_are_evaluated_only_where_that_is_enabled() {
     let ruler = config.settings.ruler.unwrap();
     assert_eq!(ruler.external_url.as_str(), "http://127.0.0.1:3200/");
     let alertmanager = &ruler.alertmanagers["alertmanager"];
-    assert_eq!(alertmanager.url.as_str(), "http://am:9093/");
+    assert_eq!(alertmanager.url.reveal().as_str(), "http://am:9093/");
     assert!(ruler.remote_write.is_none());
     let shared = "open_to_everybody: true\nserver: { http_listen_address: '0.0.0.0:3200' }\nruler: { enabled: true }";
     let ruler = read(shared).unwrap().settings.ruler.unwrap();
@@ -414,7 +422,7 @@ fn console_sign_in_can_have_a_client_secret_and_scopes() {
         assert_eq!(clients["corp"].id, "takt");
         assert_eq!(clients["corp"].secret, None);
         assert_eq!(clients["dex"].id, "console");
-        assert_eq!(clients["dex"].secret.as_deref(), Some("hunter2"));
+        assert_eq!(clients["dex"].secret, Some("hunter2".into()));
         assert_eq!(clients["dex"].scope.as_deref(), Some("openid groups"));
     }
     let wrong = auth("sign_in: corp=takt, sign_in_clients: { corp: { scopes: [groups] } }");

@@ -1,6 +1,5 @@
 //! The types of configuration values, and how to parse and print them.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,6 +15,8 @@ pub(super) trait Value: Sized {
     const UNIT: &'static str;
     /// Whether the value can also be written as a YAML list.
     const IS_LIST: bool = false;
+    /// Whether the value can hold a secret. If so, errors do not quote its lines.
+    const IS_SECRET: bool = false;
 
     /// Parses the text of a YAML scalar.
     ///
@@ -23,36 +24,6 @@ pub(super) trait Value: Sized {
     /// Fails if the text is invalid, with a message that says what was expected.
     fn parse(text: &str) -> Result<Self, String>;
     fn print(&self) -> String;
-}
-
-/// A string that is masked in debug output and in the printed configuration.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Secret(String);
-
-impl Secret {
-    pub(crate) fn reveal(&self) -> &str {
-        &self.0
-    }
-
-    pub(super) fn into_inner(self) -> String {
-        self.0
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("<secret>")
-    }
-}
-
-impl Value for Secret {
-    const UNIT: &'static str = "secret";
-    fn parse(text: &str) -> Result<Self, String> {
-        String::parse(text).map(Self)
-    }
-    fn print(&self) -> String {
-        format!("{self:?}")
-    }
 }
 
 impl Value for String {
@@ -201,22 +172,31 @@ impl Value for SocketAddr {
     }
 }
 
+/// A URL that is public by nature, such as the address of the console. Takt prints it whole. Use
+/// `SecretUrl` for a URL to which Takt sends requests.
 impl Value for Url {
     const UNIT: &'static str = "URL";
     fn parse(text: &str) -> Result<Self, String> {
-        let url = Self::parse(text).ok();
-        let url = url.filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
-        let url = url.ok_or_else(|| {
-            format!("`{text}` is not a URL such as `http://127.0.0.1:9093` or `https://host/path`")
-        })?;
-        if !url.username().is_empty() || url.password().is_some() {
-            return Err("the URL must not contain a user name or password, because URLs are printed and logged".to_owned());
+        let url = parse_http_url(text)?;
+        if has_user_info(&url) {
+            return Err("the URL must not contain a user name or password".to_owned());
         }
         Ok(url)
     }
     fn print(&self) -> String {
         self.to_string()
     }
+}
+
+/// Parses an HTTP or HTTPS URL. The error does not quote `text`, which may contain a credential.
+pub(super) fn parse_http_url(text: &str) -> Result<Url, String> {
+    let url = Url::parse(text).ok();
+    let url = url.filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
+    url.ok_or_else(|| "is not a URL such as `http://127.0.0.1:9093` or `https://host/path`".into())
+}
+
+pub(super) fn has_user_info(url: &Url) -> bool {
+    !url.username().is_empty() || url.password().is_some()
 }
 
 impl Value for TenantId {

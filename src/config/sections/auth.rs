@@ -9,6 +9,7 @@ use takt_http::CertificateNameRule;
 use super::{ControlConfig, ReceiversConfig, ServerConfig};
 use crate::config::fields::SectionReader;
 use crate::config::name_rules::NameValueRules;
+use crate::config::secrets::UrlWithUserInfo;
 use crate::config::value::words;
 
 words!(AuthMode, "`off` or `required`": AuthMode::Off => "off", AuthMode::Required => "required");
@@ -16,7 +17,7 @@ words!(AuthMode, "`off` or `required`": AuthMode::Off => "off", AuthMode::Requir
 /// Reads `forward_auth`, which configures an external authentication service.
 fn read_forward_auth(fields: &mut SectionReader<'_>) -> Option<forward_auth::Settings> {
     fields.section("forward_auth", "An external authentication service for callers whose credentials Takt does not recognize. It works like nginx's `auth_request` and Traefik's `ForwardAuth`.", |fields| {
-        let url: Option<String> = fields.optional_value("url", "none: disabled", "URL of the service. It receives the caller's `Authorization` and `Cookie` headers and must return 200 for a known caller, or 401 or 403 otherwise. On any other response, Takt rejects the request with a retry hint.");
+        let url: Option<UrlWithUserInfo> = fields.optional_value("url", "none: disabled", "URL of the service. It receives the caller's `Authorization` and `Cookie` headers and must return 200 for a known caller, or 401 or 403 otherwise. On any other response, Takt rejects the request with a retry hint.");
         let header: String = fields.value("policies_header", "x-takt-policies", "Response header in which the service lists the caller's access policies, separated by commas.");
         let cache_ttl = fields.value("keep", "10s", "How long a result is cached. A revoked user keeps access for this long.");
         let timeout = fields.value("timeout", "2s", "Timeout for a request to the service.");
@@ -29,10 +30,7 @@ fn read_forward_auth(fields: &mut SectionReader<'_>) -> Option<forward_auth::Set
             name.ok()
         };
         let (policies, name) = (named("policies_header", header), name.map(|name| named("name_header", name)));
-        if let Some(url) = &url && !(url.starts_with("http://") || url.starts_with("https://")) {
-            fields.reject_field("url", format!("`{url}` is not a URL: write `https://{url}`"));
-        }
-        Some(forward_auth::Settings { url: url?, policies: policies?, name: name.flatten(), cache_ttl, timeout })
+        Some(forward_auth::Settings { url: url?.0, policies: policies?, name: name.flatten(), cache_ttl, timeout })
     })
 }
 

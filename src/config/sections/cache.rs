@@ -5,12 +5,11 @@ use std::net::SocketAddrV6;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use takt_model::ByteSize;
+use takt_model::{ByteSize, Secret};
 use takt_store::shared::{
     CacheRole, CacheServers, RedisCredentials, RedisSettings, RedisTopology, Settings,
 };
 
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
 
 pub(super) fn read_section(fields: &mut SectionReader<'_>) -> Vec<Settings> {
@@ -201,7 +200,6 @@ fn read_credentials(
     if username.is_some() && password.is_none() {
         fields.reject_field(names[0], format!("requires `{}`", names[1]));
     }
-    let password = password.map(Secret::into_inner);
     RedisCredentials { username, password }
 }
 

@@ -4,15 +4,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use reqwest::Url;
 use takt_gateway::AuthMode;
-use takt_model::TenantId;
+use takt_model::{Secret, SecretUrl, TenantId};
 
 use super::{
     MultitenancyConfig, ProcessRole, ReceiversConfig, ServerConfig, TargetRoles,
     connectable_address,
 };
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
 
 #[derive(Debug, Clone)]
@@ -21,8 +19,8 @@ pub(crate) struct CanaryConfig {
     pub(crate) stranger: Option<TenantId>,
     pub(crate) metered: bool,
     pub(crate) token: Option<Secret>,
-    pub(crate) api_url: Url,
-    pub(crate) otlp_url: Url,
+    pub(crate) api_url: SecretUrl,
+    pub(crate) otlp_url: SecretUrl,
     pub(crate) ca_file: Option<PathBuf>,
     pub(crate) pause: Duration,
     pub(crate) patience: Duration,
@@ -88,7 +86,7 @@ impl CanaryConfig {
     }
 }
 
-fn local_url(listening: SocketAddr, has_tls: bool) -> Url {
+fn local_url(listening: SocketAddr, has_tls: bool) -> SecretUrl {
     let scheme = if has_tls { "https" } else { "http" };
     let url = format!("{scheme}://{}", connectable_address(listening));
     url.parse()

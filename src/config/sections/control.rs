@@ -20,6 +20,7 @@ use takt_server::auth::{OAuthClientConfig, Role};
 use super::{DeploymentMode, sign_in};
 use crate::config::fields::SectionReader;
 use crate::config::name_rules::{NameValueRules, RuleValue};
+use crate::config::secrets::{UrlWithUserInfo, reject_credentials};
 use crate::config::value::{Value as _, words};
 
 /// A public key that verifies licences, as bytes and as its Base64 text.
@@ -177,7 +178,8 @@ impl ControlConfig {
                     Some(_) => StartMode::Wait { join },
                 },
             };
-            let audit_archive = fields.optional_value("audit_archive", "none: old audit events are deleted", "Where audit events are archived before they are removed from disk: an `s3://`, `gs://` or `az://` URL such as `s3://bucket/takt-audit`, or a directory shared by all voters. Credentials come from the environment. `takt ctl audit list-entries` also reads the archive. While the archive is unavailable, events stay on disk, up to twice `audit_bytes`. Use the same value on all voters.");
+            let audit_archive: Option<String> = fields.optional_value("audit_archive", "none: old audit events are deleted", "Where audit events are archived before they are removed from disk: an `s3://`, `gs://` or `az://` URL such as `s3://bucket/takt-audit`, or a directory shared by all voters. Credentials come from the environment. `takt ctl audit list-entries` also reads the archive. While the archive is unavailable, events stay on disk, up to twice `audit_bytes`. Use the same value on all voters.");
+            reject_credentials(fields, "audit_archive", &audit_archive);
             let trust = read_licence_trust_anchors(fields);
             if log.node.0 == 0 {
                 fields.reject_field("node_id", "must be greater than zero");
@@ -242,17 +244,14 @@ fn read_control_plane_addresses(
 /// Reads the settings for budget notifications. Returns `None` if no webhook is set.
 fn read_budget_notifications(fields: &mut SectionReader<'_>) -> Option<budgets::Settings> {
     fields.section("budgets", "Notifications for when a month's usage exceeds the `budget.*` overrides. See docs/billing.md.", |fields| {
-        let webhook: Option<String> = fields.optional_value("webhook", "none: no notifications", "URL that receives a JSON POST each time actual or forecast usage crosses a threshold in `shares`.");
+        let webhook: Option<UrlWithUserInfo> = fields.optional_value("webhook", "none: no notifications", "URL that receives a JSON POST each time actual or forecast usage crosses a threshold in `shares`.");
         let shares: Vec<String> = fields.value("shares", "80, 100", "Notification thresholds, as percentages of the budget.");
         let percent = |text: &String| text.trim_end_matches('%').trim_end().parse().ok().filter(|share| *share > 0);
         let read: Option<Vec<u64>> = shares.iter().map(percent).collect();
         if read.is_none() {
             fields.reject_field("shares", "expected whole percentages above zero, such as `50, 80, 100`");
         }
-        if let Some(url) = &webhook && !(url.starts_with("http://") || url.starts_with("https://")) {
-            fields.reject_field("webhook", format!("`{url}` is not a URL: write `https://{url}`"));
-        }
-        Some(budgets::Settings { webhook: webhook?, thresholds: read? })
+        Some(budgets::Settings { webhook: webhook?.0, thresholds: read? })
     })
 }
 

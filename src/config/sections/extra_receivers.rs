@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
-use reqwest::Url;
 use takt_formats::Format;
 use takt_kafka::Connection;
-use takt_model::TenantId;
+use takt_model::{SecretUrl, TenantId};
 use takt_receive::{BodyFormat, Destination, Transport};
 use takt_sampling::SpanSelector;
 
@@ -217,7 +216,7 @@ pub(crate) type ForwarderConfigs = BTreeMap<String, (Destination, Option<PathBuf
 pub(super) fn read_forwarders(fields: &mut SectionReader<'_>) -> ForwarderConfigs {
     let doc = "An external OTLP endpoint, under a name of your choice. It receives copies of the spans of tenants whose `forwarders` override lists that name. See docs/sending.md.";
     let all = fields.named_sections("forwarders", doc, |_, fields| {
-        let endpoint: Option<Url> = fields.optional_value("endpoint", "none; required", "URL of the endpoint, such as `http://collector:4317` or `https://…`.");
+        let endpoint: Option<SecretUrl> = fields.optional_value("endpoint", "none; required", "URL of the endpoint, such as `http://collector:4317` or `https://…`.");
         let protocol: String = fields.value("protocol", "grpc", "OTLP transport: `grpc` or `http`.");
         if !["grpc", "http"].contains(&protocol.as_str()) {
             fields.reject_field("protocol", "expected `grpc` or `http`");
@@ -229,7 +228,7 @@ pub(super) fn read_forwarders(fields: &mut SectionReader<'_>) -> ForwarderConfig
         if endpoint.is_none() {
             fields.reject_field("endpoint", "is required; set the URL to forward spans to");
         }
-        if endpoint.as_ref().is_some_and(|url| url.path().ends_with("/v1/traces")) {
+        if endpoint.as_ref().is_some_and(|url| url.reveal().path().ends_with("/v1/traces")) {
             fields.reject_field("endpoint", "must not end with `/v1/traces`; `protocol: http` appends that path automatically");
         }
         let selectors = only.map(|it| (it, true)).into_iter().chain(except.map(|it| (it, false))).collect();

@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use reqwest::Url;
 use takt_kafka::{Connection, OAuthClient, Sasl, Settings, Tls};
-use takt_model::ByteSize;
+use takt_model::{ByteSize, Secret, SecretUrl};
 
 use super::ServerConfig;
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
+use crate::config::secrets::reject_credentials;
 use crate::config::value::{JsonText, Value as _, words};
 
 /// Maximum length of the topic name. Kafka allows 249 bytes, and the second topic adds a suffix to the name.
@@ -101,6 +100,7 @@ pub(super) fn read_connection(
     if brokers.as_ref().is_some_and(Vec::is_empty) {
         fields.reject_field(field, "must list at least one broker as `host:port`");
     }
+    reject_credentials(fields, field, brokers.iter().flatten());
     let sasl = read_sasl(fields, brokers.as_deref().unwrap_or_default());
     let (tls, rack) = (read_tls(fields), String::new());
     if matches!(sasl, Some(Sasl::MskIam { .. })) && tls.is_none() {
@@ -172,7 +172,7 @@ fn read_sasl_password(fields: &mut SectionReader<'_>, mechanism: SaslMechanism) 
     Some(Sasl::Password {
         mechanism: mechanism.print(),
         username: username?,
-        password: password?.into_inner(),
+        password: password?,
     })
 }
 
@@ -182,7 +182,7 @@ fn read_sasl_oauth(fields: &mut SectionReader<'_>, mechanism: SaslMechanism) -> 
     const SECRET: &str = "sasl_oauthbearer_client_secret";
     const EXTENSIONS: &str = "sasl_oauthbearer_extensions";
     let required = "none; required for `OAUTHBEARER`";
-    let url: Option<Url> = fields.optional_value(
+    let url: Option<SecretUrl> = fields.optional_value(
         URL,
         required,
         "URL of the OAuth token endpoint. Takt requests tokens with the client credentials grant.",
@@ -223,9 +223,9 @@ fn read_sasl_oauth(fields: &mut SectionReader<'_>, mechanism: SaslMechanism) -> 
         );
     }
     Some(Sasl::OAuth(OAuthClient {
-        token_url: url?.to_string(),
+        token_url: url?,
         id: id?,
-        secret: secret?.into_inner(),
+        secret: secret?,
         scope,
         extensions: extensions?,
     }))
@@ -362,9 +362,12 @@ mod tests {
         let Some(Sasl::OAuth(client)) = settings.connection.sasl else {
             panic!("the mechanism is OAUTHBEARER");
         };
-        assert_eq!(client.token_url, "https://idp.example/token");
+        assert_eq!(
+            client.token_url.reveal().as_str(),
+            "https://idp.example/token"
+        );
         assert_eq!(client.id, "takt");
-        assert_eq!(client.secret, "sesame");
+        assert_eq!(client.secret.reveal(), "sesame");
         assert_eq!(client.scope.as_deref(), Some("kafka"));
         assert_eq!(client.extensions["logicalCluster"], "lkc-1");
     }

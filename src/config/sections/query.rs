@@ -1,11 +1,12 @@
 //! `query`: limits and resources for queries. Limits use Tempo's names and most of its defaults.
 
-use takt_model::ByteSize;
+use takt_model::{ByteSize, Secret};
 use takt_query::{MetricsSettings, SearchSettings, Settings, TraceByIdSettings};
 use takt_server::auth::TokenSecret;
 
 use super::{MultitenancyConfig, ServerConfig};
-use crate::config::{self, fields::SectionReader};
+use crate::config::fields::SectionReader;
+use crate::config::secrets::reject_credentials;
 
 pub(super) fn read_section(
     fields: &mut SectionReader<'_>,
@@ -93,7 +94,7 @@ pub(super) fn read_section(
 
 /// Reads the token with which this process authenticates to queriers.
 fn read_querier_token(fields: &mut SectionReader<'_>) -> Option<TokenSecret> {
-    let token: Option<config::Secret> = fields.optional_value(
+    let token: Option<Secret> = fields.optional_value(
         "querier_token",
         "none",
         "Token sent to `queriers` that require authentication. Its access policy needs the `control:node` scope.",
@@ -110,6 +111,7 @@ fn read_querier_token(fields: &mut SectionReader<'_>) -> Option<TokenSecret> {
 fn read_queriers(fields: &mut SectionReader<'_>) -> Vec<String> {
     let given: Option<Vec<String>> = fields.optional_value("queriers", "none", "Other processes that run query jobs on stored blocks, such as `http://querier-1:9095,http://querier-2:9095`. If the list is empty, this process runs the jobs.");
     let given = given.unwrap_or_default();
+    reject_credentials(fields, "queriers", &given);
     let is_url = |address: &&String| {
         ["http://", "https://"]
             .iter()

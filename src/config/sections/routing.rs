@@ -2,9 +2,10 @@
 
 use http::HeaderValue;
 use takt_cells::{CellConfig, Settings};
+use takt_model::Secret;
 
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
+use crate::config::secrets::UrlWithUserInfo;
 
 pub(super) fn read_section(fields: &mut SectionReader<'_>) -> Settings {
     let doc = "Routes tenants to several cells behind one gateway. A cell is another Takt or Tempo installation. Tenants are assigned to cells at runtime; see docs/tenants.md.";
@@ -23,21 +24,17 @@ pub(super) fn read_section(fields: &mut SectionReader<'_>) -> Settings {
 
 /// Reads the address of one cell. Reports a problem and returns `None` if an endpoint is missing.
 fn read_cell_address(_name: &str, fields: &mut SectionReader<'_>) -> Option<CellConfig> {
-    let otlp: Option<String> = fields.optional_value(
+    let otlp: Option<UrlWithUserInfo> = fields.optional_value(
         "otlp_endpoint",
         "none; required",
         "URL of the cell's OTLP/HTTP endpoint, such as `https://eu-1.example.com:4318`.",
     );
-    let query: Option<String> = fields.optional_value("query_endpoint", "none; required", "URL of the cell's Tempo query API, including any path prefix, such as `https://eu-1.example.com:3200`.");
+    let query: Option<UrlWithUserInfo> = fields.optional_value("query_endpoint", "none; required", "URL of the cell's Tempo query API, including any path prefix, such as `https://eu-1.example.com:3200`.");
     let token: Option<Secret> = fields.optional_value("token", "none", "Token sent to the cell as `Authorization: Bearer …`. It must allow reading and writing for every tenant in that cell.");
     let timeout = fields.value("timeout", "20s", "Timeout for a request to the cell. On timeout, spans are rejected with a retry hint, and queries return results from the other cells only. Set it lower than `query.api_timeout`.");
     for (name, given) in [("otlp_endpoint", &otlp), ("query_endpoint", &query)] {
-        match given {
-            None => fields.reject_field(name, "is required"),
-            Some(url) if !(url.starts_with("http://") || url.starts_with("https://")) => {
-                fields.reject_field(name, format!("`{url}` has no scheme; write `http://{url}`"));
-            }
-            Some(_) => {}
+        if given.is_none() {
+            fields.reject_field(name, "is required");
         }
     }
     let header = token.map(|token| HeaderValue::try_from(format!("Bearer {}", token.reveal())));
@@ -52,10 +49,9 @@ fn read_cell_address(_name: &str, fields: &mut SectionReader<'_>) -> Option<Cell
         header.set_sensitive(true);
         header
     });
-    let without_slash = |url: String| url.trim_end_matches('/').to_owned();
     Some(CellConfig {
-        otlp: without_slash(otlp?),
-        query: without_slash(query?),
+        otlp: otlp?.0,
+        query: query?.0,
         authorization,
         timeout,
     })

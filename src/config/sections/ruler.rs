@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use reqwest::Url;
+use takt_model::Secret;
 use takt_model::rules::{MAX_LIMIT, MIN_INTERVAL};
 use takt_rules::{Endpoint, Settings, Webhook};
 
 use super::{MultitenancyConfig, ServerConfig};
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
 
 /// Name of the delivery queue for `alertmanager_url`, and prefix of the queues for `alertmanagers`.

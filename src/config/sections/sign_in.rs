@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use takt_model::Secret;
 use takt_server::auth::OAuthClientConfig;
 
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
 use crate::config::name_rules::{NameValueRules, RuleValue};
 
@@ -79,7 +79,7 @@ fn read_client(fields: &mut SectionReader<'_>) -> OAuthClientConfig {
     }
     OAuthClientConfig {
         id: id.unwrap_or_default(),
-        secret: secret.map(Secret::into_inner),
+        secret,
         scope,
     }
 }

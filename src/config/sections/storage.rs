@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use takt_kit::Problem;
-use takt_model::ByteSize;
+use takt_model::{ByteSize, Secret};
 use takt_store::{Azure, Backend, DiskCacheSettings, Environment, Gcs, S3, S3Encryption};
 
 use super::ServerConfig;
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
+use crate::config::secrets::reject_credentials;
 use crate::config::value::words;
 
 #[derive(Debug, Clone)]
@@ -196,8 +196,8 @@ fn read_s3(fields: &mut SectionReader<'_>, used: bool) -> S3 {
     fields.section("s3", "Amazon S3 or an S3-compatible store.", |fields| { let s3 = S3 {
         bucket: read_required_name(fields, "bucket", used, "Name of an existing bucket."),
         prefix: read_prefix(fields),
-        endpoint: fields.optional_value(
-            "endpoint",
+        endpoint: read_endpoint(
+            fields,
             "the AWS endpoint of the region",
             "Host and port of an S3-compatible store. Not needed for AWS.",
         ),
@@ -206,9 +206,9 @@ fn read_s3(fields: &mut SectionReader<'_>, used: bool) -> S3 {
             "access_key",
             "the identity in the environment, or the instance's role",
             "Access key ID for static credentials. Requires `secret_key`. For IAM roles, see docs/object-storage.md.",
-        ).map(Secret::into_inner),
-        secret_key: fields.optional_value("secret_key", "none", "Secret access key for static credentials.").map(Secret::into_inner),
-        session_token: fields.optional_value("session_token", "none", "Session token for temporary credentials.").map(Secret::into_inner),
+        ),
+        secret_key: fields.optional_value("secret_key", "none", "Secret access key for static credentials."),
+        session_token: fields.optional_value("session_token", "none", "Session token for temporary credentials."),
         insecure: fields.value(
             "insecure",
             "false",
@@ -223,9 +223,9 @@ fn read_s3(fields: &mut SectionReader<'_>, used: bool) -> S3 {
     };
         for (name, value) in [
             ("region", s3.region.as_deref()),
-            ("access_key", s3.access_key.as_deref()),
-            ("secret_key", s3.secret_key.as_deref()),
-            ("session_token", s3.session_token.as_deref()),
+            ("access_key", s3.access_key.as_ref().map(Secret::reveal)),
+            ("secret_key", s3.secret_key.as_ref().map(Secret::reveal)),
+            ("session_token", s3.session_token.as_ref().map(Secret::reveal)),
         ] {
             if used && value.is_some_and(|it| it.contains(char::is_control)) {
                 fields.reject_field(name, "must not contain a line break or another control character; if the value comes from a file or a Secret, remove its final line break");
@@ -267,8 +267,8 @@ fn read_gcs(fields: &mut SectionReader<'_>, used: bool) -> Gcs {
     fields.section("gcs", "Google Cloud Storage.", |fields| Gcs {
         bucket_name: read_required_name(fields, "bucket_name", used, "Name of an existing bucket."),
         prefix: read_prefix(fields),
-        endpoint: fields.optional_value(
-            "endpoint",
+        endpoint: read_endpoint(
+            fields,
             "Google's endpoint",
             "Base URL of an alternative server, such as an emulator.",
         ),
@@ -298,19 +298,29 @@ fn read_azure(fields: &mut SectionReader<'_>, used: bool) -> Azure {
             "storage_account_key",
             "the identity in the environment, or the machine's managed identity",
             "Access key of the storage account. For workload identity, see docs/object-storage.md.",
-        ).map(Secret::into_inner),
+        ),
         user_assigned_id: fields.optional_value(
             "user_assigned_id",
             "none",
             "Client ID of a user-assigned managed identity. Ignored if `storage_account_key` is set.",
         ),
         prefix: read_prefix(fields),
-        endpoint: fields.optional_value(
-            "endpoint",
+        endpoint: read_endpoint(
+            fields,
             "the Azure endpoint of the account",
             "Base URL of an alternative server, including the account name.",
         ),
     })
+}
+
+fn read_endpoint(
+    fields: &mut SectionReader<'_>,
+    absent: &'static str,
+    doc: &'static str,
+) -> Option<String> {
+    let endpoint: Option<String> = fields.optional_value("endpoint", absent, doc);
+    reject_credentials(fields, "endpoint", &endpoint);
+    endpoint
 }
 
 fn read_prefix(fields: &mut SectionReader<'_>) -> Option<String> {

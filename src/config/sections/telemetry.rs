@@ -1,10 +1,10 @@
 //! `telemetry`: Takt's own logs and traces.
 
-use takt_model::TenantId;
+use takt_model::{Secret, SecretUrl, TenantId};
 use tracing_subscriber::filter::Targets;
 
-use crate::config::Secret;
 use crate::config::fields::SectionReader;
+use crate::config::secrets::UrlWithUserInfo;
 use crate::config::value::{Value, words};
 
 #[derive(Debug, Clone)]
@@ -51,7 +51,7 @@ words!(LogFormat, "`text` or `json`": LogFormat::Text => "text", LogFormat::Json
 /// Where Takt sends the traces of its own work.
 #[derive(Debug, Clone)]
 pub(crate) struct SelfTracingConfig {
-    pub(crate) endpoint: String,
+    pub(crate) endpoint: SecretUrl,
     pub(crate) tenant: TenantId,
     pub(crate) sample_ratio: f64,
     pub(crate) token: Option<Secret>,
@@ -67,16 +67,11 @@ impl TelemetryConfig {
                 )
             });
             let self_tracing = fields.section("self_tracing", "Traces of Takt's own work, exported with OTLP over gRPC.", |fields| {
-                let endpoint: Option<String> = fields.optional_value("endpoint", "none: off", "OTLP endpoint for these traces, such as `http://127.0.0.1:4317`. It can be this process.");
-                if let Some(endpoint) = &endpoint
-                    && !(endpoint.starts_with("http://") || endpoint.starts_with("https://"))
-                {
-                    fields.reject_field("endpoint", format!("`{endpoint}` is not a URL: write `http://host:4317` or `https://host:4317`"));
-                }
+                let endpoint: Option<UrlWithUserInfo> = fields.optional_value("endpoint", "none: off", "OTLP endpoint for these traces, such as `http://127.0.0.1:4317`. It can be this process.");
                 let tenant = fields.value("tenant", "takt", "Tenant for these traces, sent as `X-Scope-OrgID`.");
                 let sample_ratio = fields.value("sample_ratio", "0.01", "Fraction of traces to export.");
                 let token = fields.optional_value("token", "none", "Token sent as `Authorization: Bearer …`, if the endpoint requires authentication.");
-                endpoint.map(|endpoint| SelfTracingConfig { endpoint, tenant, sample_ratio, token })
+                endpoint.map(|UrlWithUserInfo(endpoint)| SelfTracingConfig { endpoint, tenant, sample_ratio, token })
             });
             Self { log_level, log_format, self_tracing }
         })
