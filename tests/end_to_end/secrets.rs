@@ -1,0 +1,312 @@
+//! Puts a marker into every configuration field that can hold a secret, makes each connection fail,
+//! and looks for the marker in everything that Takt prints.
+//!
+//! The list of fields comes from the reference page, which is generated from their definitions.
+//! `src/config/tests/secrets.rs` checks that no other field can hold a secret.
+
+mod mock;
+mod scenarios;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::ensure;
+use futures::future::join_all;
+use serde_json::{Value, json};
+use takt_policy::secret::TokenSecret;
+use takt_testkit::{Client, Server, TIMEOUT, Work, eventually, free_ports, v1};
+use tempfile::TempDir;
+use tokio::net::UdpSocket;
+use tokio::process::Command;
+
+use self::mock::{FailingServer, Failure};
+use self::scenarios::{Activity, INDIRECT_PROOFS, SCENARIOS, Scenario};
+use super::rules::set_rules;
+use super::sampling::traffic::{encode_traces, send_traces, test_traces};
+use super::{binary, directory};
+
+/// The start of every marker. Six digits follow, which makes it valid base64, as Azure requires.
+const MARKER: &str = "LeakMarker";
+
+const PAGES: [&str; 8] = [
+    "/",
+    "/ready",
+    "/metrics",
+    "/status",
+    "/status/config",
+    "/status/runtime_config",
+    "/prometheus/api/v1/rules",
+    "/prometheus/api/v1/alerts",
+];
+
+const RULES: &str = "
+groups:
+  - name: shop
+    interval: 1s
+    query_window: 24h
+    query_offset: 0s
+    rules:
+      - { alert: Traffic, expr: '{ } | count_over_time() > 0' }
+      - { record: 'shop:spans:count', expr: '{ } | count_over_time()' }
+";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_secret_of_the_configuration_is_printed() {
+    let marked: BTreeSet<String> = SCENARIOS
+        .iter()
+        .flat_map(|scenario| scenario.fields)
+        .filter(|(_, value)| is_marked(value))
+        .map(|(path, _)| documented_path(path))
+        .collect();
+    assert_eq!(
+        marked,
+        secret_fields(),
+        "give every secret field a marker in a scenario"
+    );
+
+    let runs = SCENARIOS.iter().flat_map(|scenario| {
+        let failures = scenario.failures.iter();
+        failures.map(move |failure| Box::pin(check_scenario(scenario, *failure)))
+    });
+    join_all(runs).await;
+}
+
+/// Returns the dotted paths of the fields whose type is `secret` or `secret URL`.
+fn secret_fields() -> BTreeSet<String> {
+    let mut section = String::new();
+    let mut fields = BTreeSet::new();
+    for line in include_str!("../../docs/configuration.md").lines() {
+        if let Some(heading) = line.strip_prefix("## ") {
+            section = format!("{}.", heading.trim_matches('`'));
+        }
+        let cells: Vec<&str> = line.split('|').map(str::trim).collect();
+        if let ["", name, _, "secret" | "secret URL", ..] = cells[..] {
+            fields.insert(format!("{section}{}", name.trim_matches('`')));
+        }
+    }
+    fields
+}
+
+/// Replaces the names that the scenarios give to sections with the reference page's `NAME`.
+fn documented_path(path: &str) -> String {
+    let keys = path.split('.').map(|key| match key {
+        "one" | "two" | "single-tenant" => "NAME",
+        key => key,
+    });
+    keys.collect::<Vec<_>>().join(".")
+}
+
+fn is_marked(value: &str) -> bool {
+    value.contains("{marker}") || value.contains("{token}")
+}
+
+/// The marker for a field that accepts only a Takt token.
+fn marker_token() -> TokenSecret {
+    TokenSecret::from_random_bytes([7; 32])
+}
+
+async fn check_scenario(scenario: &Scenario, failure: Failure) {
+    let mut run = Run::configure(scenario, failure).await;
+    let client = run.start().await;
+    run.wait_for_failures(&client).await;
+
+    for page in PAGES {
+        // A server without its bucket or its brokers may have exited, or may not respond yet.
+        let patience = match scenario.activity {
+            Activity::Startup => Duration::from_millis(250),
+            _ => TIMEOUT,
+        };
+        match tokio::time::timeout(patience, client.get(page)).await {
+            Ok(Ok(response)) => {
+                let text = response.text();
+                run.assert_no_marker(page, &text);
+                if page == "/status/config" && scenario.activity != Activity::Startup {
+                    assert!(text.contains("<secret>"), "{text}");
+                }
+            }
+            _ => assert_eq!(scenario.activity, Activity::Startup, "{page} failed"),
+        }
+    }
+
+    for (command, expected) in [
+        ("print-config", "<secret>"),
+        ("check-config", "is valid"),
+        ("doctor", "problems: "),
+    ] {
+        let output = run.command_output(command).await;
+        assert!(output.contains(expected), "{command}: {output}");
+        run.assert_no_marker(command, &output);
+    }
+    run.assert_no_marker("the log", &run.server.log());
+}
+
+/// A server with the configuration of a scenario, and the mock to which it connects.
+struct Run<'a> {
+    scenario: &'a Scenario,
+    server: Server,
+    mock: FailingServer,
+    /// For each marked field, the text that the mock receives once the field is in use.
+    proofs: Vec<(&'static str, String)>,
+    /// The port for `{port}`.
+    port: u16,
+    dir: TempDir,
+}
+
+impl<'a> Run<'a> {
+    async fn configure(scenario: &'a Scenario, failure: Failure) -> Self {
+        let mock = FailingServer::start(failure).await;
+        let [port] = free_ports().unwrap();
+        let mut config = json!({ "telemetry": { "log": { "level": "info,takt=debug" } } });
+        let mut proofs = Vec::new();
+        for (number, (path, template)) in scenario.fields.iter().enumerate() {
+            let marker = format!("{MARKER}{number:06}");
+            let value = template
+                .replace("{mock}", &mock.address)
+                .replace("{port}", &port.to_string())
+                .replace("{marker}", &marker)
+                .replace("{token}", marker_token().reveal());
+            let keys = path.split('.');
+            *keys.fold(&mut config, |section, key| &mut section[key]) = value.into();
+            if is_marked(template) {
+                let indirect = INDIRECT_PROOFS.iter().find(|(field, _)| field == path);
+                let proof = indirect.map_or(marker, |(_, text)| (*text).to_owned());
+                proofs.push((*path, proof));
+            }
+        }
+
+        // The test kit writes the section `receivers` itself.
+        let dir = directory();
+        let mut server = Server::prepare(binary(), dir.path(), "").unwrap();
+        if let Some(receivers) = config.as_object_mut().unwrap().remove("receivers") {
+            server.receivers = format!(", {}", yaml_fields(&receivers).join(", "));
+        }
+        server.configure(&yaml_fields(&config).join("\n")).unwrap();
+        Self {
+            scenario,
+            server,
+            mock,
+            proofs,
+            port,
+            dir,
+        }
+    }
+
+    /// Starts the server, and returns a client that may read its pages.
+    async fn start(&mut self) -> Client {
+        if self.scenario.activity == Activity::Startup {
+            self.server.spawn().unwrap();
+            return self.server.client();
+        }
+        self.server.run().await.unwrap();
+        let admin = self.server.admin();
+        let token = admin.grant("pages", &["control:read"], "*").await.unwrap();
+        self.server.settle_for(Work::Settings).await.unwrap();
+
+        if self.scenario.activity == Activity::SendSpans {
+            send_traces(&self.server, &test_traces(0..2)).await;
+            self.server.settle().await.unwrap();
+            set_rules(&self.server, &self.dir, RULES);
+            self.sign_in().await;
+        }
+        self.server.client().with_token(&token)
+    }
+
+    /// Makes the server send its client secret to the mock, which acts as an OIDC issuer.
+    async fn sign_in(&self) {
+        let issuer = format!("http://{}/issuer", self.mock.address);
+        let mapping = v1::ClaimMapping {
+            claim: "groups".into(),
+            pattern: "takt-(.*)".into(),
+            ..Default::default()
+        };
+        let spec = v1::OidcIssuerSpec {
+            jwks_url: format!("{issuer}/keys"),
+            issuer,
+            audiences: vec!["takt".into()],
+            algorithms: vec!["ES256".into()],
+            mappings: vec![mapping],
+            ..Default::default()
+        };
+        let registration = v1::CreateOidcIssuerRequest {
+            name: "one".into(),
+            spec: Some(spec),
+            ..Default::default()
+        };
+        let admin = self.server.admin();
+        admin.call(registration).await.unwrap();
+
+        let exchange = v1::ExchangeCodeRequest {
+            issuer: "one".into(),
+            code: "code".into(),
+            code_verifier: "verifier".into(),
+            redirect_uri: "http://127.0.0.1/console/signed-in".into(),
+        };
+        let error = admin.call(exchange).await.unwrap_err();
+        self.assert_no_marker("the sign-in error", &format!("{error:?}"));
+    }
+
+    /// Repeats the scenario's activity until each field was used and the failures are in the log.
+    async fn wait_for_failures(&self, client: &Client) {
+        let failed = eventually(TIMEOUT, || async {
+            self.act(client).await?;
+            let received = self.mock.received();
+            for (field, proof) in &self.proofs {
+                ensure!(received.contains(proof.as_str()), "`{field}` is unused");
+            }
+            let log = self.server.log();
+            for message in self.scenario.log_messages {
+                ensure!(log.contains(*message), "the log lacks `{message}`");
+            }
+            Ok(())
+        });
+        let failed = failed.await;
+        assert!(failed.is_ok(), "{failed:?}\n{}", self.server.log());
+    }
+
+    async fn act(&self, client: &Client) -> anyhow::Result<()> {
+        let spans = encode_traces(&test_traces(0..1));
+        match self.scenario.activity {
+            Activity::Startup => {}
+            Activity::SendSpans => self.server.send(spans).await?,
+            Activity::Search => {
+                self.server.send(spans).await?;
+                // Nothing matches, so the search has to read the blocks too.
+                let query = r#"{ name =~ "no.*such" }"#;
+                let parameters = [("q", query), ("start", "1"), ("end", "4000000000")];
+                let response = client.get_with("/api/search", &parameters).await?;
+                let text = format!("{:?} {}", response.partial, response.text());
+                self.assert_no_marker("a search", &text);
+            }
+            Activity::SendDatagram => {
+                let socket = UdpSocket::bind("127.0.0.1:0").await?;
+                socket.send_to(b"spans", ("127.0.0.1", self.port)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a command with the server's configuration file, and returns all that it prints.
+    async fn command_output(&self, name: &str) -> String {
+        let mut command = Command::from(self.server.command());
+        command.args([name, "--config"]);
+        command.arg(self.server.config_file());
+        let output = command.current_dir(self.dir.path()).output().await.unwrap();
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    }
+
+    fn assert_no_marker(&self, place: &str, text: &str) {
+        let token = marker_token();
+        let has_marker = |line: &&str| line.contains(MARKER) || line.contains(token.reveal());
+        let leaks: Vec<&str> = text.lines().filter(has_marker).collect();
+        let scenario = self.scenario.name;
+        assert!(leaks.is_empty(), "{scenario}: {place} has {leaks:#?}");
+    }
+}
+
+/// Formats each member of a JSON object as a YAML field.
+fn yaml_fields(object: &Value) -> Vec<String> {
+    let members = object.as_object().unwrap().iter();
+    members
+        .map(|(key, value)| format!("{key}: {value}"))
+        .collect()
+}
