@@ -115,8 +115,16 @@ const WORK_QUEUES: &[WorkQueue] = &[
         test: "a_full_queue_drops_the_oldest",
     },
     WorkQueue {
-        name: "notifications and samples of rules",
-        file: "data-plane/queries/rules/src/deliver.rs",
+        name: "notifications of alerting rules",
+        file: "data-plane/queries/rules/src/deliver/outbox.rs",
+        uses: 0,
+        limit: "queue_capacity",
+        metric: "takt_rules_queue_length",
+        test: "a_full_outbox_prefers_resolutions_and_counts_those_that_do_not_fit",
+    },
+    WorkQueue {
+        name: "samples of recording rules",
+        file: "data-plane/queries/rules/src/deliver/samples.rs",
         uses: 1,
         limit: "queue_capacity",
         metric: "takt_rules_queue_length",

@@ -49,6 +49,29 @@ pub(crate) struct QueueLabel {
     pub(crate) queue: String,
 }
 
+/// The metrics of one delivery queue.
+#[derive(Debug, Clone)]
+pub(crate) struct QueueCounters {
+    pub(crate) waiting: Gauge,
+    pub(crate) delivered: Counter,
+    pub(crate) lost: Counter,
+    pub(crate) retries: Counter,
+}
+
+impl QueueMetrics {
+    pub(crate) fn counters(&self, queue: &str) -> QueueCounters {
+        let label = QueueLabel {
+            queue: queue.to_owned(),
+        };
+        QueueCounters {
+            waiting: self.waiting.get_or_create_owned(&label),
+            delivered: self.delivered.get_or_create_owned(&label),
+            lost: self.lost.get_or_create_owned(&label),
+            retries: self.retries.get_or_create_owned(&label),
+        }
+    }
+}
+
 impl Default for Metrics {
     fn default() -> Self {
         Self {

@@ -12,11 +12,12 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use takt_follower::{TenantState, View, ViewHandle};
-use takt_kit::{Clock, Tasks};
+use takt_kit::{Clock, Problems, Tasks};
 use takt_model::rules::RuleGroup;
 use takt_model::{RuleGroups, TenantId, UnixNano};
 use tokio::time::sleep;
 
+use crate::alert::ResendPolicy;
 use crate::evaluation::EvaluationContext;
 use crate::evaluator::QueryEvaluator;
 use crate::group::RuleGroupState;
@@ -38,6 +39,7 @@ pub struct RulerDeps<E> {
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
+    pub problems: Problems,
     pub board: RuleStateStore,
 }
 
@@ -141,16 +143,19 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         let desired = desired_groups(&last_view, evaluation_context.settings.multitenancy);
         // Continue from a group's saved state only while its alerts are valid in Alertmanager, by
         // default for four minutes. Older state is rebuilt from the spans of the recent past.
-        evaluation_context
-            .deps
-            .board
-            .activate_local_ruler(now, |key, shown, age| {
-                let timing = GroupSchedule::new(shown.group.spec(), &evaluation_context.settings);
-                let mut rules = shown.group.rules();
-                desired.contains_key(key)
-                    && age <= evaluation_context.resend_policy(timing).valid_for
-                    && rules.all(|(_, rule)| rule.applied_until <= Some(now.plus(MAX_CLOCK_SKEW)))
-            });
+        let board = &evaluation_context.deps.board;
+        let discarded = board.activate_local_ruler(now, |key, shown, age| {
+            let timing = GroupSchedule::new(shown.group.spec(), &evaluation_context.settings);
+            let mut rules = shown.group.rules();
+            desired.contains_key(key)
+                && age <= evaluation_context.resend_policy(timing).valid_for
+                && rules.all(|(_, rule)| rule.applied_until <= Some(now.plus(MAX_CLOCK_SKEW)))
+        });
+        board.attach_outboxes(&evaluation_context.deliveries.outboxes);
+        for ((tenant, _), entry) in discarded {
+            resolve_discarded_alerts(evaluation_context, &tenant, entry.group.clone(), now);
+        }
+
         let slots = BTreeMap::new();
         let mut term = Self {
             context: evaluation_context,
@@ -244,9 +249,12 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         for (key, slot) in &mut self.slots {
             if !slot.is_running && slot.due > now.plus(slot.timing.interval) {
                 let reset = |group: &mut RuleGroupState| {
-                    *group = RuleGroupState::new(Arc::clone(group.spec()))
+                    let empty = RuleGroupState::new(Arc::clone(group.spec()));
+                    std::mem::replace(group, empty)
                 };
-                self.context.deps.board.update(key, reset);
+                if let Some(discarded) = self.context.deps.board.update(key, reset) {
+                    resolve_discarded_alerts(self.context, &key.0, discarded, now);
+                }
                 slot.due = slot.timing.next_after(now);
             }
         }
@@ -309,12 +317,31 @@ impl<E: QueryEvaluator> Drop for ActiveRuler<'_, E> {
     }
 }
 
+/// Tells the webhooks that the alerts of a group whose state is discarded have ended. Alertmanager
+/// lets such alerts expire, but a webhook would keep them open forever.
+fn resolve_discarded_alerts<E>(
+    context: &EvaluationContext<E>,
+    tenant: &TenantId,
+    group: RuleGroupState,
+    now: UnixNano,
+) {
+    let at_once = ResendPolicy {
+        resend_after: Duration::ZERO,
+        valid_for: Duration::ZERO,
+    };
+    let resolutions = group.close(now, at_once).notifications;
+    let outboxes = context.deliveries.outboxes.iter();
+    for outbox in outboxes.filter(|outbox| outbox.is_webhook()) {
+        let _counted_as_lost = outbox.push(tenant, &resolutions);
+    }
+}
+
 /// Returns the groups to evaluate: those of all active and suspended tenants, or of the single tenant.
 fn desired_groups(view: &View, multitenancy: bool) -> BTreeMap<RuleGroupKey, RuleGroupDefinition> {
     let of = |tenant: &TenantId| {
         let list = view.limits(tenant).rules.clone();
         let keyed = |spec: &Arc<RuleGroup>| {
-            let key = (tenant.clone(), spec.name.clone());
+            let key = (tenant.clone(), spec.qualified_name());
             let (spec, list) = (Arc::clone(spec), list.clone());
             (key, RuleGroupDefinition { spec, list })
         };
@@ -330,7 +357,7 @@ fn desired_groups(view: &View, multitenancy: bool) -> BTreeMap<RuleGroupKey, Rul
         .iter()
         .filter(|(_, tenant)| match tenant.state {
             TenantState::Active | TenantState::Suspended => true,
-            TenantState::Deleting | TenantState::Deleted => false,
+            TenantState::Deleting | TenantState::Deleted | TenantState::Unsupported => false,
         });
     here.flat_map(|(tenant, _)| of(tenant)).collect()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ::http::HeaderValue;
 use reqwest::Url;
-use takt_model::TenantId;
+use takt_model::{SecretUrl, TenantId};
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -35,9 +35,10 @@ pub struct Settings {
     pub remote_write: Option<Endpoint>,
     /// How long one request to an endpoint may take.
     pub request_timeout: Duration,
-    /// How long a failed delivery is retried.
+    /// How long samples are retried, and a notification that the receiver rejects while it accepts
+    /// others.
     pub retry_for: Duration,
-    /// Maximum number of notifications or samples in each delivery queue.
+    /// Maximum number of alerts or samples in each delivery queue.
     pub queue_capacity: usize,
 }
 
@@ -52,7 +53,7 @@ pub struct Webhook {
 /// The URL and credentials of an Alertmanager, a webhook or a remote write receiver.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
-    pub url: Url,
+    pub url: SecretUrl,
     /// The whole value of the `Authorization` header.
     pub authorization: Option<HeaderValue>,
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use takt_model::{RuleGroups, TenantId, UnixNano};
 
-use crate::alert::{Alert, AlertPhase};
+use crate::alert::{Alert, AlertNotification, AlertPhase};
 use crate::group::{RuleGroupState, RuleHealth, RuleState, RuleStatus};
 use crate::labels::Labels;
 use crate::state_store::{RuleGroupEntry, RuleGroupKey, RuleStoreContents};
@@ -20,8 +20,8 @@ use crate::state_store::{RuleGroupEntry, RuleGroupKey, RuleStoreContents};
 pub struct RuleStateVersion {
     /// Identifies the period in which one ruler wrote the state. It is the period's start time in Unix nanoseconds.
     pub term: u64,
-    /// A counter that increases when a group is added or changed within the same `term`. Removing a group does not
-    /// increase it.
+    /// A counter that increases within the same `term` when a group is added or changed, or the
+    /// waiting resolutions change. Removing a group does not increase it.
     pub revision: u64,
 }
 
@@ -33,6 +33,21 @@ pub struct RuleStateSnapshot {
     pub is_active: bool,
     pub(crate) current_at: u64,
     groups: Vec<SnapshotGroupEntry>,
+    /// The resolutions that wait for delivery. `None` if they have not changed since the version
+    /// that the snapshot's receiver has, or if the sender is of a release that does not save them.
+    pub(crate) resolutions: Option<Vec<StoredResolution>>,
+}
+
+/// A notification about a resolved alert, which `receiver` has not accepted yet.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct StoredResolution {
+    pub(crate) receiver: String,
+    pub(crate) tenant: TenantId,
+    group: String,
+    labels: Labels,
+    annotations: BTreeMap<String, String>,
+    fired_at: u64,
+    resolved_at: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -101,8 +116,11 @@ impl RuleStateSnapshot {
                 state: (!is_known).then(|| store(group_entry)),
             }
         });
+        let are_resolutions_known =
+            known.term == contents.version.term && contents.resolutions_revision <= known.revision;
         Self {
             groups: groups.collect(),
+            resolutions: (!are_resolutions_known).then(|| contents.resolutions.to_vec()),
             version: contents.version,
             is_active: contents.is_active,
             current_at: contents.current_at.0,
@@ -110,7 +128,7 @@ impl RuleStateSnapshot {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.groups.is_empty()
+        self.groups.is_empty() && self.resolutions.as_ref().is_none_or(Vec::is_empty)
     }
 
     /// Converts the snapshot to rule groups. A snapshot omits the state of unchanged groups, so that state is taken
@@ -132,6 +150,31 @@ impl RuleStateSnapshot {
             Some((key, shown))
         });
         groups.collect()
+    }
+}
+
+impl StoredResolution {
+    pub(crate) fn new(receiver: &str, tenant: TenantId, notification: AlertNotification) -> Self {
+        Self {
+            receiver: receiver.to_owned(),
+            tenant,
+            group: notification.group,
+            labels: notification.labels,
+            annotations: notification.annotations,
+            fired_at: notification.starts_at.0,
+            resolved_at: notification.ends_at.0,
+        }
+    }
+
+    pub(crate) fn to_notification(&self) -> AlertNotification {
+        AlertNotification {
+            labels: self.labels.clone(),
+            annotations: self.annotations.clone(),
+            starts_at: UnixNano(self.fired_at),
+            ends_at: UnixNano(self.resolved_at),
+            is_resolved: true,
+            group: self.group.clone(),
+        }
     }
 }
 

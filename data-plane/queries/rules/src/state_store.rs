@@ -9,14 +9,15 @@ use parking_lot::RwLock;
 use takt_model::{RuleGroups, TenantId, UnixNano};
 use tokio::time::Instant;
 
+use crate::deliver::Outbox;
 use crate::group::RuleGroupState;
-use crate::snapshot::{RuleStateSnapshot, RuleStateVersion};
+use crate::snapshot::{RuleStateSnapshot, RuleStateVersion, StoredResolution};
 
 /// How long a process serves its copy of the rule state after its last contact with a ruler. This is long enough for a
 /// failover.
 const COPY_VALID_FOR: Duration = Duration::from_secs(120);
 
-/// A group's tenant and name.
+/// A group's tenant, and its name with its namespace.
 pub type RuleGroupKey = (TenantId, String);
 
 /// The state of all groups after their latest evaluation. Clones share the state.
@@ -34,6 +35,28 @@ pub(crate) struct RuleStoreContents {
     /// When this process last received a snapshot from the active ruler, or was the active ruler itself.
     confirmed: Option<Instant>,
     is_expected: bool,
+    /// The notifications about resolved alerts that their receivers have not accepted yet.
+    pub(crate) resolutions: Arc<Vec<StoredResolution>>,
+    /// The value of `RuleStateVersion::revision` when `resolutions` last changed.
+    pub(crate) resolutions_revision: u64,
+    /// The outboxes of this process's ruler, from which `resolutions` is updated. Empty while the
+    /// state is a copy.
+    outboxes: Vec<Outbox>,
+}
+
+impl RuleStoreContents {
+    /// Copies the waiting resolutions from the outboxes.
+    fn save_resolutions(&mut self) {
+        let mut resolutions = Vec::new();
+        for outbox in &self.outboxes {
+            for (tenant, notification) in outbox.resolutions() {
+                resolutions.push(StoredResolution::new(outbox.name(), tenant, notification));
+            }
+        }
+        self.resolutions = Arc::new(resolutions);
+        self.version.revision += 1;
+        self.resolutions_revision = self.version.revision;
+    }
 }
 
 /// One group with its state.
@@ -102,7 +125,17 @@ impl RuleStateStore {
     /// have not changed since that version.
     #[must_use]
     pub fn snapshot(&self, known: RuleStateVersion, now: UnixNano) -> RuleStateSnapshot {
-        let mut contents = self.0.read().clone();
+        let mut all = self.0.write();
+        let mut have_resolutions_changed = false;
+        for outbox in &all.outboxes {
+            have_resolutions_changed |= outbox.take_resolutions_changed();
+        }
+        if have_resolutions_changed {
+            all.save_resolutions();
+        }
+        let mut contents = all.clone();
+        drop(all);
+
         if contents.is_active {
             contents.current_at = now;
         }
@@ -111,7 +144,7 @@ impl RuleStateStore {
 
     /// Replaces the stored state with `snapshot`, and returns whether it did. The snapshot is ignored if this process's
     /// ruler is active or the stored state is newer.
-    pub fn apply_snapshot(&self, snapshot: RuleStateSnapshot) -> bool {
+    pub fn apply_snapshot(&self, mut snapshot: RuleStateSnapshot) -> bool {
         let mut all = self.0.write();
         let (version, current_at) = (snapshot.version, UnixNano(snapshot.current_at));
         let is_same_term = version.term == all.version.term;
@@ -123,10 +156,19 @@ impl RuleStateStore {
         if all.is_active || !is_newer {
             return false;
         }
+        let resolutions = snapshot.resolutions.take();
         let Some(groups) = snapshot.into_groups(&all) else {
             return false;
         };
         (all.groups, all.version, all.current_at) = (groups, version, current_at);
+        if resolutions.is_some() || !is_same_term {
+            all.resolutions = Arc::new(resolutions.unwrap_or_default());
+            all.resolutions_revision = version.revision;
+        }
+        // Another ruler delivers now. A late notification from this one could undo a newer one.
+        for outbox in all.outboxes.drain(..) {
+            outbox.clear();
+        }
         if is_live {
             (all.confirmed, all.is_expected) = (Some(Instant::now()), true);
         }
@@ -134,17 +176,42 @@ impl RuleStateStore {
     }
 
     /// Makes this process's ruler the writer of the state. `keep` receives each existing group and the age of the
-    /// state, and returns whether to keep the group.
+    /// state, and returns whether to keep the group. Returns the groups that were not kept.
     pub(crate) fn activate_local_ruler(
         &self,
         now: UnixNano,
         keep: impl Fn(&RuleGroupKey, &RuleGroupEntry, Duration) -> bool,
-    ) {
+    ) -> Vec<(RuleGroupKey, Arc<RuleGroupEntry>)> {
         let mut all = self.0.write();
         let age = now.since(all.current_at);
-        all.groups.retain(|key, shown| keep(key, shown, age));
+        let mut discarded = Vec::new();
+        all.groups.retain(|key, entry| {
+            let is_kept = keep(key, entry, age);
+            if !is_kept {
+                discarded.push((key.clone(), Arc::clone(entry)));
+            }
+            is_kept
+        });
         all.version.term = now.0;
         all.is_active = true;
+        discarded
+    }
+
+    /// Hands the resolutions that the previous ruler left to `outboxes`, and saves theirs from now
+    /// on. Those for a receiver that is no longer configured are dropped.
+    pub(crate) fn attach_outboxes(&self, outboxes: &[Outbox]) {
+        let mut all = self.0.write();
+        if !all.outboxes.is_empty() {
+            // The previous ruler was this process, so the outboxes still have them.
+            return;
+        }
+        for stored in all.resolutions.iter() {
+            if let Some(outbox) = outboxes.iter().find(|it| it.name() == stored.receiver) {
+                let _counted_as_lost = outbox.push(&stored.tenant, &[stored.to_notification()]);
+            }
+        }
+        all.outboxes = outboxes.to_vec();
+        all.save_resolutions();
     }
 
     pub(crate) fn deactivate_local_ruler(&self, now: UnixNano) {

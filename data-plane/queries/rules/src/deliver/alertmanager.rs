@@ -12,12 +12,17 @@ use super::DeliveryTarget;
 use crate::alert::AlertNotification;
 use crate::labels::Labels;
 use crate::links::rule_url;
+use crate::settings::{Endpoint, Settings};
 use crate::timestamp::rfc3339;
+
+/// The label that names an alert's tenant if multi-tenancy is enabled. Alertmanager identifies an
+/// alert by its labels alone, so without this one, a tenant could resolve another tenant's alert.
+const TENANT_LABEL: &str = "takt_tenant";
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct PostableAlert<'a> {
-    labels: &'a Labels,
+    labels: Labels,
     annotations: &'a BTreeMap<String, String>,
     starts_at: String,
     ends_at: String,
@@ -25,27 +30,39 @@ struct PostableAlert<'a> {
     generator_url: String,
 }
 
-pub(crate) fn delivery_target(
-    name: &str,
-    base: &Url,
-    external_url: Url,
+pub(super) fn delivery_target(
+    endpoint: &Endpoint,
+    settings: &Settings,
 ) -> DeliveryTarget<AlertNotification> {
     let headers = [(CONTENT_TYPE, HeaderValue::from_static("application/json"))];
+    let external_url = settings.external_url.clone();
+    let multitenancy = settings.multitenancy;
     DeliveryTarget {
-        name: name.to_owned(),
-        url: join_path(base, &["api", "v2", "alerts"]),
+        endpoint: Endpoint {
+            url: join_path(endpoint.url.reveal(), &["api", "v2", "alerts"]).into(),
+            authorization: endpoint.authorization.clone(),
+        },
         headers: HeaderMap::from_iter(headers),
-        tenant: None,
-        state_key: None,
-        encode: Box::new(move |tenant, notifications| encode(tenant, notifications, &external_url)),
+        encode: Box::new(move |tenant, notifications| {
+            encode(tenant, notifications, &external_url, multitenancy)
+        }),
     }
 }
 
-fn encode(tenant: &TenantId, notifications: &[AlertNotification], external_url: &Url) -> Vec<u8> {
+fn encode(
+    tenant: &TenantId,
+    notifications: &[AlertNotification],
+    external_url: &Url,
+    multitenancy: bool,
+) -> Vec<u8> {
     let alerts: Vec<_> = notifications
         .iter()
         .map(|notice| PostableAlert {
-            labels: &notice.labels,
+            labels: if multitenancy {
+                with_tenant_label(&notice.labels, tenant)
+            } else {
+                notice.labels.clone()
+            },
             annotations: &notice.annotations,
             starts_at: rfc3339(notice.starts_at),
             ends_at: rfc3339(notice.ends_at),
@@ -53,6 +70,19 @@ fn encode(tenant: &TenantId, notifications: &[AlertNotification], external_url: 
         })
         .collect();
     serde_json::to_vec(&alerts).expect("texts and maps of texts are JSON")
+}
+
+/// Adds [`TENANT_LABEL`]. An alert's own label of that name gets the prefix `exported_`, as in
+/// Prometheus, so that alerts which differ only in that label stay distinct.
+fn with_tenant_label(labels: &Labels, tenant: &TenantId) -> Labels {
+    let own = Labels::default().with(TENANT_LABEL, tenant.as_str());
+    labels.iter().fold(own, |all, (name, value)| {
+        if name.trim_start_matches("exported_") == TENANT_LABEL {
+            all.with(format!("exported_{name}"), value)
+        } else {
+            all.with(name, value)
+        }
+    })
 }
 
 /// Appends path segments to a URL.
@@ -84,7 +114,7 @@ mod tests {
         let tenant = TenantId::new("team-1").unwrap();
         let base = Url::parse("http://takt.example/tempo/").unwrap();
         assert_eq!(
-            String::from_utf8(encode(&tenant, &[notice], &base)).unwrap(),
+            String::from_utf8(encode(&tenant, &[notice], &base, false)).unwrap(),
             r#"[{"labels":{"alertname":"Slow"},"annotations":{"summary":"1 s"},"startsAt":"2023-11-14T22:13:20.000Z","endsAt":"2023-11-14T22:17:20.500Z","generatorURL":"http://takt.example/console/alerts?tenant=team-1&group=shop+%26+pay&rule=Slow"}]"#
         );
     }
@@ -98,9 +128,38 @@ mod tests {
                 "http://m/alertmanager/api/v2/alerts",
             ),
         ] {
-            let base = Url::parse(base).unwrap();
-            let route = delivery_target("alertmanager", &base, Url::parse("http://x").unwrap());
-            assert_eq!(route.url.as_str(), url);
+            let endpoint = Endpoint {
+                url: base.parse().unwrap(),
+                authorization: None,
+            };
+            let target = delivery_target(&endpoint, &Settings::default());
+            assert_eq!(target.endpoint.url.reveal().as_str(), url);
         }
+    }
+
+    #[test]
+    fn an_alert_names_its_own_tenant_whatever_its_labels_say() {
+        let notification = AlertNotification {
+            labels: Labels::default()
+                .with("takt_tenant", "victim")
+                .with("exported_takt_tenant", "other"),
+            annotations: BTreeMap::new(),
+            starts_at: UnixNano::from_secs(1),
+            ends_at: UnixNano::from_secs(2),
+            is_resolved: true,
+            group: "g".to_owned(),
+        };
+        let tenant = TenantId::new("team-1").unwrap();
+        let base = Url::parse("http://takt.example/").unwrap();
+
+        let body = encode(&tenant, &[notification], &base, true);
+
+        let alerts: serde_json::Value = serde_json::from_slice(&body).unwrap();
+        let expected = serde_json::json!({
+            "takt_tenant": "team-1",
+            "exported_takt_tenant": "victim",
+            "exported_exported_takt_tenant": "other",
+        });
+        assert_eq!(alerts[0]["labels"], expected);
     }
 }

@@ -1,20 +1,17 @@
 //! Sends the samples of recording rules by Prometheus remote write 1.0, with the metrics generator's encoder.
 
-use reqwest::Url;
 use takt_generator::remote_write::{Version, WriteRequest};
 
 use super::DeliveryTarget;
 use crate::record::RecordedSample;
+use crate::settings::Endpoint;
 
-pub(crate) const NAME: &str = "remote_write";
+pub(super) const NAME: &str = "remote_write";
 
-pub(crate) fn delivery_target(url: &Url) -> DeliveryTarget<RecordedSample> {
+pub(super) fn delivery_target(endpoint: &Endpoint) -> DeliveryTarget<RecordedSample> {
     DeliveryTarget {
-        name: NAME.to_owned(),
-        url: url.clone(),
+        endpoint: endpoint.clone(),
         headers: Version::One.headers(),
-        tenant: None,
-        state_key: None,
         encode: Box::new(|_, points| encode(points)),
     }
 }

@@ -1,20 +1,27 @@
 //! Tests the delivery queues against servers on loopback that act as an Alertmanager and a remote write receiver.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
-use http::HeaderValue;
+use bytes::Bytes;
 use http::header::RETRY_AFTER;
+use http::{HeaderValue, StatusCode};
 use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use takt_model::UnixNano;
+use takt_model::{RuleGroups, SecretUrl, UnixNano};
 use takt_test_clock::fast_forward;
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 use super::*;
-use crate::alert::AlertNotification;
+use crate::alert::Alerts;
 use crate::labels::Labels;
+use crate::metrics::QueueLabel;
 use crate::record::RecordedSample;
 use crate::settings::Webhook;
 
@@ -29,7 +36,7 @@ struct Server {
 type Answer = (u16, Option<&'static str>);
 
 impl Server {
-    async fn start(&self, tasks: &Tasks) -> Url {
+    async fn start(&self, tasks: &Tasks) -> SecretUrl {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/base", listener.local_addr().unwrap());
         let router = Router::new().fallback(answer).with_state(self.clone());
@@ -64,7 +71,8 @@ struct World {
     serving: Tasks,
     tasks: Tasks,
     metrics: QueueMetrics,
-    queue: DeliveryQueue<RecordedSample>,
+    problems: Problems,
+    queue: SampleQueue,
 }
 
 impl World {
@@ -75,21 +83,24 @@ impl World {
         let metrics = QueueMetrics::default();
         let endpoint = Endpoint {
             authorization: Some(HeaderValue::from_static("Bearer t")),
-            url: url.clone(),
+            url,
         };
         let settings = Settings {
             request_timeout: PATIENT,
             retry_for,
             queue_capacity: 3,
+            remote_write: Some(endpoint),
             ..Settings::default()
         };
-        let route = remote_write::delivery_target(&url);
-        let queue = DeliveryQueue::spawn(route, &endpoint, &settings, &metrics, &tasks).unwrap();
+        let problems = Problems::default();
+        let deliveries = Deliveries::spawn(&settings, &metrics, &problems, &tasks).unwrap();
+        let queue = deliveries.samples.unwrap();
         Self {
             server,
             serving,
             tasks,
             metrics,
+            problems,
             queue,
         }
     }
@@ -178,24 +189,17 @@ async fn notices_arrive_as_alerts() {
     let (server, tasks) = (Server::default(), Tasks::default());
     let url = server.start(&tasks).await;
     let endpoint = Endpoint {
-        url: url.clone(),
+        url,
         authorization: None,
     };
     let settings = Settings {
         request_timeout: PATIENT,
         retry_for: PATIENT,
-        queue_capacity: 10,
+        alertmanagers: [("alertmanager".to_owned(), endpoint)].into(),
         ..Settings::default()
     };
-    let route = alertmanager::delivery_target("alertmanager", &url, url.clone());
-    let queue = DeliveryQueue::spawn(
-        route,
-        &endpoint,
-        &settings,
-        &QueueMetrics::default(),
-        &tasks,
-    )
-    .unwrap();
+    let metrics = QueueMetrics::default();
+    let deliveries = Deliveries::spawn(&settings, &metrics, &Problems::default(), &tasks).unwrap();
     let notice = AlertNotification {
         labels: Labels::default().with("alertname", "A"),
         annotations: BTreeMap::new(),
@@ -204,7 +208,7 @@ async fn notices_arrive_as_alerts() {
         is_resolved: false,
         group: "g".to_owned(),
     };
-    queue.try_push(&tenant(), vec![notice]).unwrap();
+    deliveries.outboxes[0].push(&tenant(), &[notice]).unwrap();
     wait_while(|| server.seen.lock().is_empty()).await;
     let (headers, path, body) = server.seen.lock()[0].clone();
     assert_eq!(path, "/base/api/v2/alerts");
@@ -239,6 +243,24 @@ async fn a_refusal_is_final_and_the_next_parcel_goes_on() {
 }
 
 #[tokio::test]
+async fn rejected_samples_are_reported_until_their_rule_is_accepted_again() {
+    let world = World::new(&[(400, None)], PATIENT).await;
+    world.queue.try_push(&tenant(), points(1)).unwrap();
+    wait_for_count(&world.metrics.lost, 1).await;
+
+    let failure = world.queue.rule_failure(&tenant(), "r").unwrap();
+    assert_eq!(failure.status, Some(StatusCode::BAD_REQUEST));
+    assert_eq!(world.queue.rule_failure(&tenant(), "other"), None);
+    assert_eq!(world.problems.local_problems().len(), 1);
+
+    world.queue.try_push(&tenant(), points(1)).unwrap();
+    wait_for_count(&world.metrics.delivered, 1).await;
+    assert_eq!(world.queue.rule_failure(&tenant(), "r"), None);
+    assert_eq!(world.problems.local_problems(), []);
+    assert_eq!(world.end().await, (2, 1, 1, 0));
+}
+
+#[tokio::test]
 async fn after_the_deadline_it_is_given_up() {
     let world = World::new(&[(500, None); 99], Duration::from_secs(5)).await;
     world.queue.try_push(&tenant(), points(1)).unwrap();
@@ -265,8 +287,10 @@ async fn a_full_queue_refuses_and_has_room_again() {
     // The endpoint asks for a delay of an hour, but the worker retries for only ten minutes. The first batch is
     // therefore lost, and the second is delivered.
     world.requests(2).await;
-    wait_while(|| world.queue.try_push(&tenant(), points(3)).is_err()).await;
-    assert_eq!(world.end().await, (3, 4, 2, 0));
+    wait_while(|| world.metrics.waiting.get_or_create(&label()).get() > 0).await;
+    world.queue.try_push(&tenant(), points(3)).unwrap();
+    // The six samples that did not fit are lost too.
+    assert_eq!(world.end().await, (3, 4, 2 + 6, 0));
 }
 
 #[tokio::test]
@@ -287,15 +311,20 @@ async fn a_webhook_gets_each_state_of_its_tenants_alerts_until_it_accepts_it() {
     let url = server.start(&serving).await;
     let receiver = Webhook {
         endpoint: Endpoint {
-            url: url.clone(),
+            url,
             authorization: None,
         },
         tenant: Some(tenant()),
     };
-    let route = webhook::delivery_target("webhook/chat", &receiver, url);
-    let (settings, metrics) = (Settings::default(), QueueMetrics::default());
-    let queue =
-        DeliveryQueue::spawn(route, &receiver.endpoint, &settings, &metrics, &tasks).unwrap();
+    let settings = Settings {
+        request_timeout: PATIENT,
+        retry_for: PATIENT,
+        webhooks: [("webhook/chat".to_owned(), receiver)].into(),
+        ..Settings::default()
+    };
+    let metrics = QueueMetrics::default();
+    let deliveries = Deliveries::spawn(&settings, &metrics, &Problems::default(), &tasks).unwrap();
+    let outbox = &deliveries.outboxes[0];
     let alert = |is_resolved: bool| AlertNotification {
         labels: Labels::default().with("alertname", "A"),
         annotations: [("summary".to_owned(), "It fails.".to_owned())].into(),
@@ -305,10 +334,11 @@ async fn a_webhook_gets_each_state_of_its_tenants_alerts_until_it_accepts_it() {
         group: "g".to_owned(),
     };
     let other_tenant = TenantId::new("team-2").unwrap();
-    queue.try_push(&other_tenant, vec![alert(false)]).unwrap();
+    outbox.push(&other_tenant, &[alert(false)]).unwrap();
     for is_resolved in [false, false, false, true, true] {
-        queue.try_push(&tenant(), vec![alert(is_resolved)]).unwrap();
+        outbox.push(&tenant(), &[alert(is_resolved)]).unwrap();
     }
+    wait_while(|| server.seen.lock().len() < 3).await;
     tasks.stop();
     assert_eq!(tasks.drain(PATIENT).await, [""; 0]);
     serving.stop();
@@ -329,4 +359,57 @@ async fn a_webhook_gets_each_state_of_its_tenants_alerts_until_it_accepts_it() {
     assert_eq!(firing["endsAt"], "0001-01-01T00:00:00Z");
     assert_eq!(resolved["endsAt"], "1970-01-01T00:00:02.000Z");
     assert_eq!(firing["fingerprint"], resolved["fingerprint"]);
+}
+
+#[tokio::test]
+async fn a_rejecting_webhook_shows_in_its_rule_and_as_a_problem_until_it_recovers() {
+    let server = Server::default();
+    let tasks = Tasks::default();
+    *server.answers.lock() = vec![(400, None); 10_000];
+    let endpoint = Endpoint {
+        url: server.start(&tasks).await,
+        authorization: None,
+    };
+    let receiver = Webhook {
+        endpoint,
+        tenant: None,
+    };
+    let settings = Settings {
+        request_timeout: PATIENT,
+        webhooks: [("webhook/chat".to_owned(), receiver)].into(),
+        ..Settings::default()
+    };
+    let problems = Problems::default();
+    let metrics = QueueMetrics::default();
+    let deliveries = Deliveries::spawn(&settings, &metrics, &problems, &tasks).unwrap();
+
+    let groups = r#"[{"name":"g","rules":[{"alert":"A","expr":"x"},{"alert":"B","expr":"x"}]}]"#;
+    let groups: RuleGroups = groups.parse().unwrap();
+    let state = RuleState::Alerts(Alerts::default());
+    let error = |tenant: TenantId, index: usize| {
+        deliveries.rule_error(&(tenant, "g".to_owned()), &groups[0].rules[index], &state)
+    };
+    let alert = AlertNotification {
+        labels: Labels::default().with("alertname", "A"),
+        annotations: BTreeMap::new(),
+        starts_at: UnixNano::from_secs(1),
+        ends_at: UnixNano::from_secs(2),
+        is_resolved: false,
+        group: "g".to_owned(),
+    };
+    deliveries.outboxes[0].push(&tenant(), &[alert]).unwrap();
+    wait_while(|| problems.local_problems().is_empty()).await;
+
+    // Neither the URL nor the response body is shown.
+    let expected = "cannot deliver to `webhook/chat`: it responded with 400 Bad Request";
+    assert_eq!(error(tenant(), 0).as_deref(), Some(expected));
+    assert_eq!(error(tenant(), 1), None);
+    assert_eq!(error(TenantId::new("team-0").unwrap(), 0), None);
+    let detail = problems.local_problems().remove(0).detail;
+    assert!(detail.contains(&format!("{expected}. Check")), "{detail}");
+
+    server.answers.lock().clear();
+    wait_while(|| !problems.local_problems().is_empty()).await;
+    assert_eq!(error(tenant(), 0), None);
+    tasks.stop();
 }

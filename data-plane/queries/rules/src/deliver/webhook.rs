@@ -10,37 +10,28 @@ use super::DeliveryTarget;
 use crate::alert::AlertNotification;
 use crate::labels::Labels;
 use crate::links::rule_url;
-use crate::settings::Webhook;
+use crate::settings::{Endpoint, Settings};
 use crate::timestamp::rfc3339;
 
 /// The `endsAt` of an alert that still fires.
 const NO_END: &str = "0001-01-01T00:00:00Z";
 
-pub(crate) fn delivery_target(
+pub(super) fn delivery_target(
     name: &str,
-    webhook: &Webhook,
-    external_url: Url,
+    endpoint: &Endpoint,
+    settings: &Settings,
 ) -> DeliveryTarget<AlertNotification> {
     let headers = [(CONTENT_TYPE, HeaderValue::from_static("application/json"))];
     let receiver = name.to_owned();
+    let external_url = settings.external_url.clone();
     DeliveryTarget {
-        name: name.to_owned(),
-        url: webhook.endpoint.url.clone(),
+        endpoint: endpoint.clone(),
         headers: HeaderMap::from_iter(headers),
-        tenant: webhook.tenant.clone(),
-        state_key: Some(state_key),
-        // A target with a `state_key` gets exactly one item per request.
+        // The outbox of a webhook puts exactly one notification into each request.
         encode: Box::new(move |tenant, alerts| {
             encode(&receiver, tenant, &alerts[0], &external_url)
         }),
     }
-}
-
-fn state_key(alert: &AlertNotification) -> String {
-    format!(
-        "{} {} {}",
-        alert.labels, alert.starts_at.0, alert.is_resolved
-    )
 }
 
 fn encode(

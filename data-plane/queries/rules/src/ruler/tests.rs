@@ -11,13 +11,13 @@ use tokio::time::Instant;
 
 mod alertmanagers;
 mod takeover;
+mod webhooks;
 
 use super::*;
-use crate::alert::AlertNotification;
-use crate::deliver::{DeliveryBatch, DeliveryQueue};
+use crate::deliver::{Deliveries, Outbox, ReceiverKind, SampleBatch, SampleQueue};
 use crate::evaluator::{InstantSample, RuleQueryError};
 use crate::group::RuleState;
-use crate::record::{RecordedSample, STALE};
+use crate::record::STALE;
 
 /// The time at which each test begins. It is a whole number of minutes since the Unix epoch.
 const BEGIN: UnixNano = UnixNano::from_secs(1_700_000_040);
@@ -96,10 +96,11 @@ struct World {
     told: Told,
     view: ViewHandle,
     board: RuleStateStore,
-    notices: mpsc::Receiver<DeliveryBatch<AlertNotification>>,
-    /// A further queue for each Alertmanager in the settings, with a capacity of one notification.
-    other_notices: Vec<mpsc::Receiver<DeliveryBatch<AlertNotification>>>,
-    points: mpsc::Receiver<DeliveryBatch<RecordedSample>>,
+    /// The outbox of an Alertmanager, with a capacity of three alerts.
+    notices: Outbox,
+    /// An outbox for each Alertmanager and webhook in the settings.
+    other_notices: Vec<Outbox>,
+    points: mpsc::Receiver<SampleBatch>,
     metrics: Metrics,
     tasks: Tasks,
     clock: Ticking,
@@ -137,13 +138,26 @@ impl World {
         board: RuleStateStore,
     ) -> Self {
         let (tasks, metrics) = (Tasks::default(), Metrics::default());
-        let (to_notices, notices) = DeliveryQueue::channel("alertmanager", 3, &metrics.queues);
-        let (to_points, points) = DeliveryQueue::channel("remote_write", 3, &metrics.queues);
-        let names = settings.alertmanagers.keys();
-        let others =
-            names.map(|name| DeliveryQueue::<AlertNotification>::channel(name, 1, &metrics.queues));
-        let (mut queues, other_notices): (Vec<_>, Vec<_>) = others.unzip();
-        queues.push(to_notices);
+        let small = Settings {
+            queue_capacity: 3,
+            ..Settings::default()
+        };
+        let queues = &metrics.queues;
+        let notices = Outbox::new("alertmanager", ReceiverKind::Alertmanager, &small, queues);
+        let (to_points, points) = SampleQueue::channel(3, queues);
+
+        let mut other_notices = Vec::new();
+        for name in settings.alertmanagers.keys() {
+            let kind = ReceiverKind::Alertmanager;
+            other_notices.push(Outbox::new(name, kind, &settings, queues));
+        }
+        for name in settings.webhooks.keys() {
+            let kind = ReceiverKind::Webhook { tenant: None };
+            other_notices.push(Outbox::new(name, kind, &settings, queues));
+        }
+        let mut outboxes = other_notices.clone();
+        outboxes.push(notices.clone());
+
         let evaluation_context = EvaluationContext {
             settings: Settings {
                 query_offset: Duration::ZERO,
@@ -154,10 +168,13 @@ impl World {
                 view: view.clone(),
                 clock: Arc::new(clock.clone()),
                 metrics: metrics.clone(),
+                problems: Problems::default(),
                 board: board.clone(),
             },
-            alert_queues: queues,
-            sample_queue: Some(to_points),
+            deliveries: Deliveries {
+                outboxes,
+                samples: Some(to_points),
+            },
         };
         let (ruler, stopped) = (
             Ruler {
@@ -198,19 +215,14 @@ impl World {
 
     /// Returns the start and end time of each notification that was queued since the last call.
     fn told(&mut self) -> Vec<(u64, u64)> {
-        let mut told = Vec::new();
-        while let Ok(parcel) = self.notices.try_recv() {
-            let moments = parcel.items.iter();
-            told.extend(moments.map(|notice| (since(notice.starts_at), since(notice.ends_at))));
-        }
-        told
+        accept_all(&self.notices)
     }
 
     /// Returns the time of each sample that was queued since the last call, and whether it is a staleness marker.
     fn written(&mut self) -> Vec<(u64, bool)> {
         let mut written = Vec::new();
         while let Ok(parcel) = self.points.try_recv() {
-            let points = parcel.items.iter();
+            let points = parcel.samples.iter();
             written.extend(
                 points.map(|point| (since(point.at), point.value.to_bits() == STALE.to_bits())),
             );
@@ -227,6 +239,14 @@ impl World {
             .map(|(_, standing)| standing.health.error.clone())
             .collect()
     }
+}
+
+/// Empties `outbox`, and returns the start and end time of each notification.
+fn accept_all(outbox: &Outbox) -> Vec<(u64, u64)> {
+    let accepted = outbox.accept_all().into_iter();
+    accepted
+        .map(|(_, it)| (since(it.starts_at), since(it.ends_at)))
+        .collect()
 }
 
 fn view(tenants: &[(&str, &str, TenantState)]) -> View {
@@ -381,9 +401,10 @@ async fn a_firing_alert_is_resent_while_its_rule_fails_panics_or_hangs() {
 async fn a_slow_evaluation_resolves_an_alert_that_was_resent_meanwhile() {
     let mut world = World::start(ALERT, present(0..55));
     world.pass_to(51).await;
+    assert_eq!(world.told(), [(10, 250)]);
     world.told.0.lock().takes = Duration::from_secs(15);
     world.pass_to(76).await;
-    assert_eq!(world.told(), [(10, 250), (10, 310), (10, 60)]);
+    assert_eq!(world.told(), [(10, 310), (10, 60)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -556,17 +577,14 @@ async fn tenants_have_rules_of_their_own_unless_they_are_being_deleted() {
         ("b", ALERT, TenantState::Suspended),
         ("c", ALERT, TenantState::Deleting),
     ]);
-    let mut world = World::with(tenants, present(0..1000), settings);
+    let world = World::with(tenants, present(0..1000), settings);
     world.pass_to(11).await;
     let mut asked: Vec<_> = world.told.0.lock().asked.clone();
     asked.sort();
     let asked: Vec<_> = asked.iter().map(|(tenant, _, _)| tenant.as_str()).collect();
     assert_eq!(asked, ["a", "b"]);
-    let mut told = Vec::new();
-    while let Ok(parcel) = world.notices.try_recv() {
-        told.push(parcel.tenant.to_string());
-    }
-    told.sort();
+    let accepted = world.notices.accept_all();
+    let told: Vec<_> = accepted.iter().map(|(tenant, _)| tenant.as_str()).collect();
     assert_eq!(told, ["a", "b"]);
     assert_eq!(
         world

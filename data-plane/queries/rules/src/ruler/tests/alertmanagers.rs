@@ -8,9 +8,10 @@ use takt_kit::ManualClock;
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::alert::AlertNotification;
 use crate::group::RemovedRuleOutput;
 use crate::labels::Labels;
-use crate::settings::Endpoint;
+use crate::settings::{Endpoint, Webhook};
 
 /// Returns a listener on loopback, and an endpoint for it whose token is `name`.
 async fn listen(name: &'static str) -> (TcpListener, Endpoint) {
@@ -47,6 +48,7 @@ async fn every_alertmanager_gets_an_alert_while_another_one_hangs() {
         view: ViewHandle::new(View::default()),
         clock: Arc::new(ManualClock::new(BEGIN)),
         metrics: Metrics::default(),
+        problems: Problems::default(),
         board: RuleStateStore::default(),
     };
     let evaluation_context = EvaluationContext::new(settings, parts, &tasks).unwrap();
@@ -76,27 +78,42 @@ async fn every_alertmanager_gets_an_alert_while_another_one_hangs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_queue_delays_alerts_only_for_its_own_alertmanager() {
-    let mut settings = Settings::default();
+async fn a_full_queue_delays_alerts_only_for_its_own_receiver() {
+    let rules = r#"[{"name":"g","interval":"10s","rules":[{"alert":"A","expr":"x"},{"alert":"B","expr":"x"}]}]"#;
+    let mut settings = Settings {
+        queue_capacity: 1,
+        ..Settings::default()
+    };
     let endpoint = Endpoint {
-        url: settings.external_url.clone(),
+        url: settings.external_url.clone().into(),
         authorization: None,
     };
-    settings.alertmanagers.insert("slow".into(), endpoint);
-    let tenants = view(&[("single-tenant", ALERT, TenantState::Active)]);
+    let webhook = Webhook {
+        endpoint,
+        tenant: None,
+    };
+    settings.webhooks.insert("slow".into(), webhook);
+    let tenants = view(&[("single-tenant", rules, TenantState::Active)]);
     let mut world = World::with(tenants, present(0..15), settings);
     world.pass_to(11).await;
-    assert_eq!(world.told(), [(10, 250)]);
-
-    // The alert resolves while its first notification still fills the other queue.
-    world.pass_to(21).await;
-    assert_eq!(world.told(), [(10, 20)]);
+    assert_eq!(world.told(), [(10, 250); 2]);
     let full = Some("the delivery queue for `slow` is full".to_owned());
-    assert_eq!(world.errors(), [full]);
+    assert_eq!(world.errors(), [None, full.clone()]);
 
-    world.other_notices[0].try_recv().unwrap();
-    world.pass_to(31).await;
-    let late = world.other_notices[0].try_recv().unwrap();
-    assert_eq!(since(late.items[0].ends_at), 20);
-    assert_eq!(world.errors(), [None]);
+    // Both alerts resolve while the first one still fills the other outbox.
+    world.pass_to(21).await;
+    assert_eq!(world.told(), [(10, 20); 2]);
+    assert_eq!(world.errors(), [None, full]);
+    world.pass_to(79).await;
+    assert_eq!(world.told(), [], "the full outbox causes no duplicates");
+    assert_eq!(accept_all(&world.other_notices[0]), [(10, 250), (10, 20)]);
+
+    world.pass_to(81).await;
+    let accepted = world.other_notices[0].accept_all();
+    let [(_, late)] = &accepted[..] else {
+        panic!("expected only the resolution that did not fit");
+    };
+    assert_eq!(late.labels.get("alertname"), Some("B"));
+    assert_eq!(since(late.ends_at), 20);
+    assert_eq!(world.errors(), [None, None]);
 }

@@ -5,7 +5,7 @@ use crate::snapshot::RuleStateVersion;
 
 impl World {
     /// Sends the changes of this ruler's state to `copy`, serialized as between processes.
-    fn copy_to(&self, copy: &RuleStateStore) {
+    pub(super) fn copy_to(&self, copy: &RuleStateStore) {
         let snapshot = self.board.snapshot(copy.version(), self.clock.now());
         let text = serde_json::to_string(&snapshot).unwrap();
         assert!(copy.apply_snapshot(serde_json::from_str(&text).unwrap()));
@@ -13,12 +13,16 @@ impl World {
 
     /// Stops this ruler, and starts another with a copy of its state at `seconds`.
     async fn hand_over(&self, seconds: u64) -> Self {
+        self.hand_over_with(Settings::default(), seconds).await
+    }
+
+    pub(super) async fn hand_over_with(&self, settings: Settings, seconds: u64) -> Self {
         let copy = RuleStateStore::default();
         self.copy_to(&copy);
         self.tasks.stop();
         self.pass_to(seconds).await;
         let (view, told) = (self.view.clone(), self.told.clone());
-        Self::over(view, told, Settings::default(), self.clock.clone(), copy)
+        Self::over(view, told, settings, self.clock.clone(), copy)
     }
 }
 
