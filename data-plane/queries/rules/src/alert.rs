@@ -158,7 +158,7 @@ impl Alert {
     fn new(rule: &AlertRule, at: UnixNano, series: &AlertSeries) -> Self {
         let mut annotations = series.annotations.clone();
         for (name, template) in &rule.annotations {
-            let text = template.expand(series.value, |label| series.labels.get(label));
+            let text = template.expand(series.value, series.labels.as_map());
             annotations.insert(name.clone(), text);
         }
         Self {
@@ -263,7 +263,7 @@ fn alert_labels(rule: &AlertRule, series: &Labels, value: f64) -> Labels {
         .labels
         .iter()
         .fold(series.clone(), |labels, (name, template)| {
-            labels.with(name, template.expand(value, |label| series.get(label)))
+            labels.with(name, template.expand(value, series.as_map()))
         });
     own.with("alertname", &rule.name)
 }

@@ -147,6 +147,7 @@ struct RuleFilter<'a> {
     recording: bool,
     rule_names: Vec<&'a str>,
     group_names: Vec<&'a str>,
+    files: Vec<&'a str>,
     with_alerts: bool,
 }
 
@@ -167,6 +168,7 @@ impl<'a> RuleFilter<'a> {
             recording,
             rule_names: named("rule_name[]"),
             group_names: named("rule_group[]"),
+            files: named("file[]"),
             with_alerts: named("exclude_alerts").first() != Some(&"true"),
         })
     }
@@ -175,8 +177,9 @@ impl<'a> RuleFilter<'a> {
     /// rules.
     fn group_json(&self, group_entry: &RuleGroupEntry) -> Option<Value> {
         let spec = group_entry.group.spec();
+        let file = spec.namespace.as_deref().unwrap_or("overrides");
         let among = |names: &[&str], name: &str| names.is_empty() || names.contains(&name);
-        if !among(&self.group_names, &spec.name) {
+        if !among(&self.group_names, &spec.name) || !among(&self.files, file) {
             return None;
         }
         let named = group_entry.group.rules();
@@ -197,8 +200,8 @@ impl<'a> RuleFilter<'a> {
         let took: Duration = healths().map(|health| health.duration).sum();
         Some(json!({
             "name": spec.name,
-            // Prometheus reports the rule file here. Takt's groups come from overrides.
-            "file": "overrides",
+            // Prometheus reports the rule file here, and Mimir the namespace.
+            "file": file,
             "interval": group_entry.interval.as_secs_f64(),
             "limit": spec.max_series(),
             "rules": rules,

@@ -128,6 +128,8 @@ async fn rules_are_chosen_by_type_name_and_group() {
         ("rule_name[]=Slow&rule_name[]=r:rate", &["Slow", "r:rate"]),
         ("rule_group[]=second", &["Never"]),
         ("rule_name[]=none", &[]),
+        ("file[]=overrides&type=record", &["r:rate"]),
+        ("file[]=other", &[]),
     ] {
         let data = single(&format!("/prometheus/api/v1/rules?{query}")).await;
         let groups = data["groups"].as_array().unwrap().iter();
