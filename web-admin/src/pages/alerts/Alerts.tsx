@@ -8,6 +8,7 @@ import { useUpdateSearch } from "../traces/ScopedPage";
 import { NO_TENANT, TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
 import { AlertDetails } from "./AlertDetails";
 import { AlertList } from "./AlertList";
+import { FailingRules } from "./FailingRules";
 import type { FiringAlert } from "./firing";
 import { useFiringAlerts } from "./useAlerts";
 
@@ -29,6 +30,7 @@ export function AlertsPage() {
         <TenantSwitcher tenant={tenant} onSwitchTenant={() => update(NO_TENANT)} />
       </header>
       <QueryError error={failureReason} />
+      <FailingRules rules={data?.failing ?? []} />
       {!data ? (
         !failureReason && <p className={page.remark}>Loading…</p>
       ) : data.unavailable === "disabled" ? (

@@ -6,7 +6,7 @@ type Texts = Record<string, string>;
 type RuleAlert = { state: string; activeAt: string; labels: Texts; annotations?: Texts };
 /** The `data` of `/prometheus/api/v1/rules`. */
 export type RuleGroups = {
-  groups: { name: string; rules: { name: string; query?: string; alerts?: RuleAlert[] }[] }[];
+  groups: { name: string; rules: { name: string; query?: string; lastError?: string; alerts?: RuleAlert[] }[] }[];
 };
 
 /** `activeAt` is in Unix seconds. `query` is absent if the rule has no metrics query that can be charted. */
@@ -18,6 +18,9 @@ export type FiringAlert = {
   labels: Texts;
   summary: string;
 };
+
+/** A rule whose query has failed, or whose alerts a receiver does not accept. */
+export type FailingRule = { group: string; rule: string; error: string };
 
 /** The seconds that a chart shows on each side of the time when an alert became active. */
 const CHART_MARGIN = 1800;
@@ -48,6 +51,11 @@ export const firingAlerts = ({ groups }: RuleGroups): FiringAlert[] =>
       ),
     )
     .sort((a, b) => b.activeAt - a.activeAt);
+
+export const failingRules = ({ groups }: RuleGroups): FailingRule[] =>
+  groups.flatMap(({ name: group, rules }) =>
+    rules.flatMap(({ name: rule, lastError }) => (lastError ? [{ group, rule, error: lastError }] : [])),
+  );
 
 /** Returns the search that charts an alert's rule. Rules cover all environments. */
 export function chartSearch({ query, activeAt }: FiringAlert, tenant: string | undefined) {

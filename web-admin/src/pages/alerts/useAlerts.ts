@@ -3,12 +3,19 @@ import { authHeaders, QueryApiError, UnreachableError } from "../../api/queryApi
 import { escapeBidi } from "../../format/text";
 import type { IncidentReport } from "../incidents/report";
 import { useReport } from "../traces/useReport";
-import { type FiringAlert, firingAlerts, incidentScope, overlappingIncident } from "./firing";
+import {
+  type FailingRule,
+  type FiringAlert,
+  failingRules,
+  firingAlerts,
+  incidentScope,
+  overlappingIncident,
+} from "./firing";
 
 const REFRESH_MS = 30_000;
 
 /** `unavailable` says why the list is empty: no ruler runs, the token may not read alerts, or no tenant is chosen. */
-type AlertsResult = { alerts: FiringAlert[]; unavailable?: "disabled" | "forbidden" | "tenant" };
+type AlertsResult = { alerts: FiringAlert[]; failing?: FailingRule[]; unavailable?: "disabled" | "forbidden" | "tenant" };
 
 /** Unlike `queryApi`, this leaves the session unchanged if it is rejected, because alerts need a scope of their own. */
 async function fetchAlerts(tenant: string | undefined, signal: AbortSignal): Promise<AlertsResult> {
@@ -17,7 +24,10 @@ async function fetchAlerts(tenant: string | undefined, signal: AbortSignal): Pro
     throw error instanceof TypeError ? new UnreachableError() : error;
   });
   const text = escapeBidi(await response.text()).trim();
-  if (response.ok) return { alerts: firingAlerts(JSON.parse(text).data) };
+  if (response.ok) {
+    const { data } = JSON.parse(text);
+    return { alerts: firingAlerts(data), failing: failingRules(data) };
+  }
   // The ruler responds with JSON, and the gateway with plain text.
   const error = new QueryApiError(response.status, text.startsWith("{") ? JSON.parse(text).error : text);
   if (error.needsTenant) return { alerts: [], unavailable: "tenant" };
