@@ -47,6 +47,23 @@ tests:
               summary: "a reports a problem of the kind `disk_full`."
               runbook: docs/runbooks.md#taktproblemreported
 
+  # The failure continues while another process takes over the ruler.
+  - interval: 1m
+    input_series:
+      - { series: 'takt_problems{job="takt", instance="a", kind="rule_delivery"}', values: 0x9 1x2 0x17 }
+      - { series: 'takt_problems{job="takt", instance="b", kind="rule_delivery"}', values: 0x12 1x7 0x9 }
+    alert_rule_test:
+      - { alertname: TaktRuleDeliveryFailing, eval_time: 14m, exp_alerts: [] }
+      - alertname: TaktRuleDeliveryFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: takt }
+            exp_annotations:
+              summary: "A receiver does not accept the alerts or recorded samples of Takt's rules."
+              runbook: docs/runbooks.md#taktruledeliveryfailing
+      - { alertname: TaktProblemReported, eval_time: 19m, exp_alerts: [] }
+      - { alertname: TaktRuleDeliveryFailing, eval_time: 22m, exp_alerts: [] }
+
   - interval: 1m
     input_series:
       - { series: 'takt_canary_failures_total{job="takt", instance="a", kind="kept", check="search"}', values: 0x9 1+1x20 }

@@ -1,5 +1,5 @@
 # Alerts for Takt itself. They match Prometheus jobs named `takt…` or `NAMESPACE/takt…`. Use one job per installation.
-# `critical`: spans are lost or rejected, or queries fail. `warning`: investigate within the day.
+# `critical`: spans or alerts are lost or rejected, or queries fail. `warning`: investigate within the day.
 groups:
   - name: takt-processes
     rules:
@@ -20,12 +20,20 @@ groups:
           runbook: docs/runbooks.md#taktprocessdown
 
       - alert: TaktProblemReported
-        expr: takt_problems{job=~"takt.*|.*/takt.*"} == 1
+        expr: takt_problems{job=~"takt.*|.*/takt.*", kind!="rule_delivery"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} reports a problem of the kind `{{ $labels.kind }}`."
           runbook: docs/runbooks.md#taktproblemreported
+
+      - alert: TaktRuleDeliveryFailing
+        expr: max by (job) (takt_problems{job=~"takt.*|.*/takt.*", kind="rule_delivery"}) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "A receiver does not accept the alerts or recorded samples of Takt's rules."
+          runbook: docs/runbooks.md#taktruledeliveryfailing
 
       - alert: TaktCanaryFailing
         expr: sum by (job, check) (increase(takt_canary_failures_total{job=~"takt.*|.*/takt.*"}[5m])) > 0
