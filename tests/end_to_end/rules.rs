@@ -1,5 +1,7 @@
 //! Tests the ruler of a running server, with mock servers in place of Alertmanager and Prometheus.
 
+mod alertmanager;
+
 use std::sync::Arc;
 
 use anyhow::ensure;
@@ -43,7 +45,11 @@ impl MockReceiver {
     pub(super) async fn start() -> Self {
         let bodies = Arc::<Mutex<Vec<Bytes>>>::default();
         let recorded = Arc::clone(&bodies);
-        let record = post(move |body: Bytes| async move { recorded.lock().push(body) });
+        let record = post(move |body: Bytes| async move {
+            recorded.lock().push(body);
+            // Alertmanager expects this body from Slack.
+            "ok"
+        });
         let router = Router::new()
             .route("/api/v2/alerts", record.clone())
             .route("/api/v1/write", record.clone())

@@ -30,7 +30,7 @@ FAKETIME := /usr/bin/faketime
 INSTALL := tests/services/install
 
 .PHONY: tools native test-tools verify-tools ci-tools application-tools debian-packages deploy-tools \
-	memcached prometheus
+	memcached prometheus prometheus-alertmanager
 
 tools: ci-tools debian-packages $(VERSITYGW) $(SEAWEEDFS) $(COLLECTOR) application-tools ## Install everything that the tests need
 
@@ -53,13 +53,13 @@ application-tools: $(PYTHON) $(APPLICATIONS_PYTHON) $(APPLICATIONS_NODE) $(APPLI
 	java --list-modules | grep --quiet jdk.compiler || $(INSTALL) default-jdk-headless
 	$(INSTALL) postgresql
 
-debian-packages: deploy-tools memcached prometheus
+debian-packages: deploy-tools memcached prometheus prometheus-alertmanager
 	$(INSTALL) iproute2 nftables
 
 deploy-tools:
 	$(INSTALL) binutils buildah ca-certificates curl dpkg-dev jq openssh-client podman runc systemd zip zstd
 
-memcached prometheus:
+memcached prometheus prometheus-alertmanager:
 	$(INSTALL) $@
 
 $(CHROMIUM) $(HAPROXY) $(SHELLCHECK) $(FAKETIME):
