@@ -126,6 +126,34 @@ impl Alerts {
         due.for_each(|alert| alert.sent_at = Some(at));
     }
 
+    /// Returns a resolution at `at` for each alert that fired in `before`, and is now pending or
+    /// gone. An evaluation that replays several results can resolve an alert and then replace it,
+    /// before the resolution has been queued.
+    pub(crate) fn skipped_resolutions(
+        &self,
+        before: &Self,
+        group: &str,
+        at: UnixNano,
+    ) -> Vec<AlertNotification> {
+        let mut resolutions = Vec::new();
+        for (labels, alert) in &before.0 {
+            let phase_now = self.0.get(labels).map(|now| now.phase);
+            if let AlertPhase::Firing { since, .. } = alert.phase
+                && matches!(phase_now, None | Some(AlertPhase::Pending))
+            {
+                resolutions.push(AlertNotification {
+                    labels: labels.clone(),
+                    annotations: alert.annotations.clone(),
+                    starts_at: since,
+                    ends_at: at,
+                    is_resolved: true,
+                    group: group.to_owned(),
+                });
+            }
+        }
+        resolutions
+    }
+
     /// Resolves the firing alerts and removes the pending ones, because the rule is being removed.
     pub fn resolve_all(&mut self, at: UnixNano) {
         self.0.retain(|_, alert| match alert.phase {

@@ -5,7 +5,7 @@ use takt_model::rules::{Rule, RuleKind};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use tokio::time::{Instant, timeout};
 
-use crate::alert::ResendPolicy;
+use crate::alert::{AlertNotification, ResendPolicy};
 use crate::deliver::{Deliveries, QueueFull};
 use crate::evaluator::{InstantSample, QueryEvaluator};
 use crate::group::{
@@ -77,6 +77,9 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
                 .evaluate_rule(key, (index, rule), standing, timing, at)
                 .await;
             self.deps.board.update(key, |group| {
+                let skipped = group.skipped_resolutions(index, &standing.state, at);
+                self.queue_once(&key.0, &skipped);
+
                 // Notify even after a failure, because Alertmanager resolves an alert that is not resent.
                 let sent = self.queue_due_alerts(&key.0, group, index, timing);
                 let failure = outcome.and(sent).err();
@@ -121,7 +124,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         timing: GroupSchedule,
     ) -> Result<(), RuleEvaluationError> {
         let outboxes = &self.deliveries.outboxes;
-        if outboxes.is_empty() {
+        if outboxes.is_empty() || group.status_mut(index).is_outdated {
             return Ok(());
         }
         let (at, pace) = (timing.round_down(self.now()), self.resend_policy(timing));
@@ -207,11 +210,16 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
     /// Queues the final notifications and samples of removed rules. They are offered only once, so they are lost if a
     /// queue is full.
     pub(crate) fn queue_removed_rule_output(&self, tenant: &TenantId, output: RemovedRuleOutput) {
-        for outbox in &self.deliveries.outboxes {
-            let _counted_as_lost = outbox.push(tenant, &output.notifications);
-        }
+        self.queue_once(tenant, &output.notifications);
         if let Some(queue) = &self.deliveries.samples {
             let _counted_as_lost = queue.try_push(tenant, output.points);
+        }
+    }
+
+    /// Queues resolutions that no rule will resend.
+    fn queue_once(&self, tenant: &TenantId, resolutions: &[AlertNotification]) {
+        for outbox in &self.deliveries.outboxes {
+            let _counted_as_lost = outbox.push(tenant, resolutions);
         }
     }
 }

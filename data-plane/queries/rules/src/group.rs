@@ -29,6 +29,9 @@ pub struct RuleStatus {
     pub replayed: bool,
     /// The scheduled time of the latest evaluation whose result was applied to `state`.
     pub applied_until: Option<UnixNano>,
+    /// Whether `state` is from before a long time without a ruler. Its alerts are not sent until a
+    /// query result has confirmed or resolved them.
+    pub is_outdated: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -146,6 +149,7 @@ impl RuleGroupState {
             }
         };
         standing.applied_until = Some(tick.at);
+        standing.is_outdated = false;
         Ok(points)
     }
 
@@ -153,6 +157,29 @@ impl RuleGroupState {
     pub(crate) fn mark_rules_for_replay(&mut self) {
         for standing in &mut self.statuses {
             standing.replayed = false;
+        }
+    }
+
+    /// Holds back the notifications of each rule until its next query result.
+    pub(crate) fn mark_rules_outdated(&mut self) {
+        for status in &mut self.statuses {
+            status.is_outdated = true;
+        }
+    }
+
+    /// Returns the [skipped resolutions](Alerts::skipped_resolutions) of the rule at `index`, whose
+    /// state was `before` at the start of the evaluation at `at`.
+    pub(crate) fn skipped_resolutions(
+        &self,
+        index: usize,
+        before: &RuleState,
+        at: UnixNano,
+    ) -> Vec<AlertNotification> {
+        match (&self.statuses[index].state, before) {
+            (RuleState::Alerts(alerts), RuleState::Alerts(before)) => {
+                alerts.skipped_resolutions(before, &self.spec.name, at)
+            }
+            _ => Vec::new(),
         }
     }
 
@@ -234,6 +261,7 @@ impl RuleStatus {
             health: RuleHealth::default(),
             replayed: false,
             applied_until: None,
+            is_outdated: false,
         }
     }
 }

@@ -133,24 +133,30 @@ impl<E: QueryEvaluator> Ruler<E> {
 
 impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
     /// Makes this process the active ruler, which evaluates the rules. The previous ruler's state of a group is kept
-    /// only if the group still exists, its alerts have not expired in Alertmanager, and its times are not far in the
-    /// future.
+    /// only if the group still exists and its times are not far in the future.
     fn begin(evaluation_context: &'a EvaluationContext<E>) -> Self {
         let (now, last_view) = (
             evaluation_context.now(),
             evaluation_context.deps.view.load(),
         );
         let desired = desired_groups(&last_view, evaluation_context.settings.multitenancy);
-        // Continue from a group's saved state only while its alerts are valid in Alertmanager, by
-        // default for four minutes. Older state is rebuilt from the spans of the recent past.
         let board = &evaluation_context.deps.board;
+        let mut outdated = Vec::new();
         let discarded = board.activate_local_ruler(now, |key, shown, age| {
             let timing = GroupSchedule::new(shown.group.spec(), &evaluation_context.settings);
+            if age > evaluation_context.resend_policy(timing).valid_for {
+                outdated.push(key.clone());
+            }
             let mut rules = shown.group.rules();
             desired.contains_key(key)
-                && age <= evaluation_context.resend_policy(timing).valid_for
                 && rules.all(|(_, rule)| rule.applied_until <= Some(now.plus(MAX_CLOCK_SKEW)))
         });
+        // These alerts have expired in Alertmanager, but are still open at the webhooks. Resending
+        // them could be a false alarm, and resolving them a false all-clear, so a query decides.
+        for key in &outdated {
+            board.update(key, RuleGroupState::mark_rules_outdated);
+        }
+
         board.attach_outboxes(&evaluation_context.deliveries.outboxes);
         for ((tenant, _), entry) in discarded {
             resolve_discarded_alerts(evaluation_context, &tenant, entry.group.clone(), now);

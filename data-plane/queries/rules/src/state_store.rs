@@ -180,7 +180,7 @@ impl RuleStateStore {
     pub(crate) fn activate_local_ruler(
         &self,
         now: UnixNano,
-        keep: impl Fn(&RuleGroupKey, &RuleGroupEntry, Duration) -> bool,
+        mut keep: impl FnMut(&RuleGroupKey, &RuleGroupEntry, Duration) -> bool,
     ) -> Vec<(RuleGroupKey, Arc<RuleGroupEntry>)> {
         let mut all = self.0.write();
         let age = now.since(all.current_at);

@@ -87,6 +87,52 @@ async fn an_alert_whose_saved_state_has_expired_is_resolved() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_alert_that_outlasts_a_long_time_without_a_ruler_is_not_resolved() {
+    let first = start_firing(2 * HOUR).await;
+    first.told.0.lock().fails = true;
+    let second = first.hand_over_with(settings(), HOUR).await;
+    second.pass_to(HOUR + 1).await;
+    assert_eq!(accept_all(&second.other_notices[0]), []);
+
+    second.told.0.lock().fails = false;
+    second.pass_to(HOUR + 11).await;
+    assert_eq!(accept_all(&second.other_notices[0]), [(10, HOUR + 250)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_that_ended_without_a_ruler_is_resolved_although_it_is_pending_again() {
+    let told = present(20..45);
+    told.0.lock().present.push(HOUR - 5..2 * HOUR);
+    let tenants = view(&[("single-tenant", HELD, TenantState::Active)]);
+    let first = World::with(tenants, told, settings());
+    first.pass_to(41).await;
+    assert_eq!(accept_all(&first.other_notices[0]), [(40, 280)]);
+
+    let second = first.hand_over_with(settings(), HOUR).await;
+    second.pass_to(HOUR + 1).await;
+    assert_eq!(accept_all(&second.other_notices[0]), [(40, HOUR)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_of_the_same_name_in_two_namespaces_keep_their_own_alerts() {
+    let shop =
+        r#"{"name":"g","namespace":"shop","interval":"10s","rules":[{"alert":"A","expr":"x"}]}"#;
+    let bank =
+        r#"{"name":"g","namespace":"bank","interval":"15s","rules":[{"alert":"B","expr":"x"}]}"#;
+    let tenants = |rules: String| view(&[("single-tenant", rules.as_str(), TenantState::Active)]);
+    let both = tenants(format!("[{shop},{bank}]"));
+    let first = World::with(both, present(0..1000), settings());
+    first.pass_to(16).await;
+    assert_eq!(accept_all(&first.other_notices[0]), [(10, 250), (15, 255)]);
+
+    first.tasks.stop();
+    first.view.publish(tenants(format!("[{bank}]")));
+    let second = first.hand_over_with(settings(), 20).await;
+    second.pass_to(31).await;
+    assert_eq!(accept_all(&second.other_notices[0]), [(10, 20), (15, 255)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_alert_is_resolved_if_its_rule_was_deleted_while_no_ruler_ran() {
     let first = start_firing(1000).await;
     first.tasks.stop();
