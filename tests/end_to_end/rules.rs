@@ -2,7 +2,9 @@
 
 mod alertmanager;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::ensure;
 use axum::Router;
@@ -10,7 +12,8 @@ use axum::body::Bytes;
 use axum::routing::post;
 use parking_lot::Mutex;
 use serde_json::Value;
-use takt_kit::Tasks;
+use takt_kit::{Clock as _, SystemClock, Tasks};
+use takt_testkit::spans::prelude::*;
 use takt_testkit::{Server, TIMEOUT, eventually};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -147,4 +150,58 @@ async fn an_alerting_rule_fires_and_a_recording_rule_writes_its_series() {
         Ok(())
     });
     listed.await.unwrap();
+}
+
+/// The same group in two namespaces. Only the first counts spans when they end.
+const JOB_RULES: &str = "
+namespace: ended
+groups:
+  - name: jobs
+    interval: 1s
+    query_window: 5m
+    labels: { counted: end }
+    rules:
+      - alert: Errors
+        expr: '{ status = error } | count_over_time() by (name) > 0 with (span_time=end)'
+        for: 2s
+---
+namespace: started
+groups:
+  - name: jobs
+    interval: 1s
+    query_window: 5m
+    labels: { counted: start }
+    rules:
+      - alert: Errors
+        expr: '{ status = error } | count_over_time() by (name) > 0'
+";
+
+#[tokio::test]
+async fn a_job_that_is_longer_than_the_window_fires_a_rule_that_counts_spans_at_their_end() {
+    let dir = directory();
+    let receivers = RulerReceivers::start().await;
+    let server = start(&dir, &receivers.config("")).await;
+
+    let end = SystemClock.now().minus(Duration::from_secs(30));
+    let job = |trace: u64, name: &str, seconds: u64| {
+        let began = end.minus(Duration::from_secs(seconds));
+        let job = span(trace, 1).named(name).failed("timeout");
+        job.between(began.0, end.0)
+    };
+    let jobs = [job(1, "short", 1), job(2, "long", 360)];
+    server.send(encode([service("app", jobs)])).await.unwrap();
+    server.settle().await.unwrap();
+    set_rules(&server, &dir, JOB_RULES);
+
+    let notified = eventually(TIMEOUT, || async {
+        let alerts = receivers.alertmanager.wait_for_alerts(1).await;
+        let found: BTreeSet<_> = alerts
+            .iter()
+            .map(|alert| ["counted", "name"].map(|label| alert["labels"][label].as_str().unwrap()))
+            .collect();
+        let expected = BTreeSet::from([["end", "long"], ["end", "short"], ["start", "short"]]);
+        ensure!(found == expected, "{found:?}");
+        Ok(())
+    });
+    notified.await.unwrap();
 }
