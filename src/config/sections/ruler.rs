@@ -40,8 +40,8 @@ pub(super) fn read_section(
             webhooks: BTreeMap::new(),
             remote_write: read_endpoint(fields, "remote_write_url", "remote_write_authorization", "none: recording rules fail with an error", "Prometheus remote write URL for recorded series, such as `http://prometheus:9090/api/v1/write`. The tenant is sent in `X-Scope-OrgID`."),
             request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to an Alertmanager, a webhook or the remote write endpoint."),
-            retry_for: fields.value("retry_for", "1m", "How long a failed request is retried. After that, its alerts or samples are counted as lost."),
-            queue_capacity: fields.value("queue_capacity", "20000", "Size of each delivery queue. There is one queue for each Alertmanager and webhook, and one for recorded samples. Samples that do not fit are dropped. Alerts that do not fit are sent at the next evaluation."),
+            retry_for: fields.value("retry_for", "1m", "How long recorded samples are retried, and a notification whose content the receiver rejects. Other notifications are retried until they are delivered."),
+            queue_capacity: fields.value("queue_capacity", "20000", "Size of each delivery queue. There is one queue for each Alertmanager and webhook, and one for recorded samples. Samples that do not fit are dropped. Alerts that do not fit are offered again with their next resend."),
         };
         settings.alertmanagers.extend(read_alertmanagers(fields));
         settings.webhooks = read_webhooks(fields);
