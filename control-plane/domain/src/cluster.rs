@@ -1,4 +1,4 @@
-//! The cluster's ID, and its event format level: the version of the log format that all Raft voters support.
+//! The cluster's ID, and its event format level: the version of the log format that all Raft members support.
 
 use derive_more::Display;
 use takt_model::{Revision, UnixNano};
@@ -22,7 +22,7 @@ pub struct Cluster {
     /// The cluster's ID, or `None` until a `Bootstrap` command has recorded it.
     pub id: Option<ClusterId>,
     pub founded_at: UnixNano,
-    /// Highest version of the event format that the leader may write. Some voters may not understand newer events.
+    /// Highest version of the event format that the leader may write. Some members may not understand newer events.
     pub level: u32,
     pub version: Revision,
 }

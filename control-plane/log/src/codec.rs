@@ -37,7 +37,7 @@ pub(crate) use snapshot::{read_snapshot, state_digest, write_snapshot};
 
 /// Newest version (*level*) of the event format that this build can decode. A release that adds event types must
 /// increment it.
-pub(crate) const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 8;
 
 /// Error from decoding stored data. A replica must not skip an event that it cannot decode, because its state would
 /// then differ from that of the other replicas.

@@ -1,4 +1,4 @@
-//! Raw access to a node's Raft log, for comparing the logs of different nodes.
+//! Raw access to a node's Raft log and snapshot, which the simulation checks.
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -19,6 +19,22 @@ pub struct EncodedRaftEntry {
 }
 
 impl LogHandle {
+    /// Returns the index of the last Raft entry in the snapshot that this node would load at a
+    /// restart, or `None` if it has no snapshot.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub fn stored_snapshot_index(&self) -> BoxFuture<'_, Result<Option<u64>, ReadError>> {
+        async move {
+            let store = self.store.clone();
+            let read = move || store.current_snapshot();
+            let snapshot = self.store.disk().run_blocking(read).await?;
+            let last = snapshot.and_then(|snapshot| snapshot.applied.last);
+            Ok(last.map(|id| id.index))
+        }
+        .boxed()
+    }
+
     /// Returns all Raft log entries in this node's file, applied or not, in order.
     ///
     /// # Errors

@@ -49,7 +49,7 @@ pub use archive::{ArchiveError, AuditArchive};
 pub use backup::{BackupSummary, RestoreError, replay_backup, restore};
 pub use calls::{MemberStatus, PeerCallError};
 pub use checkpoints::PastStateError;
-pub use codec::{DecodeError, Row, Stored, events_from_wire, events_to_wire, stored_field};
+pub use codec::{DecodeError, LEVEL, Row, Stored, events_from_wire, events_to_wire, stored_field};
 pub use dial::{ClientTls, DialError, Dialer, TcpDialer, TlsCredentials, peer_endpoint};
 pub use entries::EncodedRaftEntry;
 pub use handle::{AuditError, AuditPage, HistoryPage, Leader, LogHandle, LogStatus, ReadError};

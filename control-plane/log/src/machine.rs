@@ -240,6 +240,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuildTask {
         );
         let sealing = move || store.write_snapshot(&state, &applied);
         let snapshot = self.store.disk().run_blocking(sealing).await?;
+        self.store.disk().simulate_snapshot_delay().await;
+
         let sealed = snapshot.clone();
         let (state, keep) = (Arc::clone(&self.state), self.retention.clone());
         let is_current = self

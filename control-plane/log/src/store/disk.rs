@@ -29,6 +29,11 @@ pub enum Disk {
 pub trait DiskSimulator: StorageBackend {
     /// Returns how long the next sync takes. The store sleeps for this long before an asynchronous, synced commit.
     fn sync_duration(&self) -> Duration;
+
+    /// Returns how long the next snapshot takes to build. The node keeps working meanwhile.
+    fn snapshot_duration(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 impl Disk {
@@ -83,6 +88,16 @@ impl Disk {
     pub(super) async fn simulate_sync_delay(&self) {
         if let Self::Simulated(medium) = self {
             tokio::time::sleep(medium.sync_duration()).await;
+        }
+    }
+
+    pub(crate) async fn simulate_snapshot_delay(&self) {
+        let Self::Simulated(medium) = self else {
+            return;
+        };
+        let duration = medium.snapshot_duration();
+        if !duration.is_zero() {
+            tokio::time::sleep(duration).await;
         }
     }
 }

@@ -17,6 +17,8 @@ use takt_log::DiskSimulator;
 const SECTOR_BYTES: usize = 512;
 /// A disk that stalls does so for at most this long.
 const STALL_MAX_MILLIS: u64 = 400;
+/// A slow snapshot can outlast a network fault, after which the leader sends its own.
+const SLOW_SNAPSHOT_MAX_MILLIS: u64 = 6_000;
 
 /// Optional misbehavior of a disk. By default, it only loses or tears unsynced writes on power loss.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -25,6 +27,8 @@ pub(crate) struct DiskBehavior {
     pub sync_max: Duration,
     /// One in this many syncs stalls. 0 means never.
     pub stall_one_in: u32,
+    /// One in this many snapshots takes seconds to build. 0 means none.
+    pub slow_snapshot_one_in: u32,
     /// Whether syncs succeed without making writes durable, which simulates acknowledging before syncing.
     pub sync_lies: bool,
 }
@@ -299,6 +303,15 @@ impl DiskSimulator for AttachedDisk {
             return Duration::from_millis(inner.rng.random_range(0..=STALL_MAX_MILLIS));
         }
         sync_max.mul_f64(inner.rng.random())
+    }
+
+    fn snapshot_duration(&self) -> Duration {
+        let mut inner = self.disk.0.lock();
+        let one_in = inner.temper.slow_snapshot_one_in;
+        if one_in > 0 && inner.rng.random_ratio(1, one_in) {
+            return Duration::from_millis(inner.rng.random_range(0..=SLOW_SNAPSHOT_MAX_MILLIS));
+        }
+        Duration::ZERO
     }
 }
 

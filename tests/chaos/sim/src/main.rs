@@ -2,7 +2,7 @@
 //!
 //! Three or five instances of the shipped control log run on one thread, with turmoil as the network, in-memory disks
 //! and clocks that can jump. Clients send commands of every kind and read the state. An operator removes and adds
-//! members and moves the leadership. The seed determines the faults.
+//! members, moves the leadership and upgrades an older node. The seed determines the faults.
 //!
 //! After each step, every node and every reply is compared with the batches that were applied first.
 //! [`violation::Invariant`] lists the cluster's invariants, and [`takt_domain::invariants`] those of a single state.

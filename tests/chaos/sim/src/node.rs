@@ -69,6 +69,7 @@ async fn start(world: &World, id: u64, starts: u64, tasks: &Tasks) -> Result<Log
         disk: Disk::Simulated(node.disk.power_on()),
         dial: Arc::new(SimDial),
         seed: plan.seed ^ (id << 32) ^ starts,
+        level: node.level(),
         ..LogDependencies::new(Arc::new(node.clock.clone()))
     };
     let handle = open(settings, parts, tasks, &mut Registry::default()).await?;

@@ -1,5 +1,5 @@
 //! The simulated operator, which bootstraps the cluster, removes and adds members, and transfers the leadership. At the
-//! end, it makes every node a voter.
+//! end, it upgrades the old node and makes every node a voter.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::history::{AdminOperation, Call};
 use crate::node::FOUNDER;
 use crate::rpc::call_node;
-use crate::world::{World, host};
+use crate::world::{Node, World, host};
 
 /// How long the operator waits for an answer; a change of members takes two rounds.
 const TIMEOUT: Duration = Duration::from_secs(6);
@@ -34,6 +34,7 @@ pub(crate) async fn run(world: World) -> turmoil::Result {
             }
             Some(_) | None => tokio::time::sleep(PAUSE).await,
         }
+        upgrade_old_node_if_due(&world);
         // Keeps running until removed members are back, even after the clients have stopped.
         if add_missing_voter(&world).await && world.are_clients_stopped() {
             return Ok(());
@@ -46,13 +47,28 @@ async fn change_membership(world: &World, rng: &mut SmallRng) {
         return;
     };
     let node = rng.random_range(1..=world.plan.nodes);
+    // Once the old node is removed, the level may rise, and the node may learn of it and stop.
+    let is_old = world.old_node().is_some_and(|old| old.id == node);
     // Fewer than three voters would only make faults count for more.
-    let operation = if rng.random_bool(0.5) && voters.len() > 2 {
+    let operation = if rng.random_bool(0.5) && voters.len() > 2 && !is_old {
         AdminOperation::Remove(node)
     } else {
         AdminOperation::Transfer(node)
     };
     send_operation(world, leader, operation).await;
+}
+
+/// Upgrades the old node when the faults end, or earlier if the level rose before it could join.
+fn upgrade_old_node_if_due(world: &World) {
+    let Some(old) = world.old_node() else {
+        return;
+    };
+    let mut running = world.nodes.iter().filter_map(Node::handle);
+    let has_level_risen = running.any(|(_, log)| log.local_state().cluster.level > old.level());
+    if has_level_risen || world.have_faults_ended() {
+        tracing::info!(id = old.id, "the node is upgraded");
+        old.upgrade();
+    }
 }
 
 /// Tries to add and promote one node that is not a voter. Returns true if all nodes were already voters.

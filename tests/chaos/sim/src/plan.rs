@@ -50,6 +50,8 @@ pub(crate) struct SimulationPlan {
     pub lease_reads: bool,
     /// The mean time between two changes of members or leader; none if `None`.
     pub operate_every: Option<Duration>,
+    /// A node that starts with an older feature level than the others, until it is upgraded.
+    pub old_node: Option<u64>,
 }
 
 impl SimulationPlan {
@@ -85,6 +87,7 @@ impl SimulationPlan {
             disk: DiskBehavior {
                 sync_max: millis(rng.random_range(0..=10)),
                 stall_one_in: *pick(&mut rng, &[0, 0, 200]),
+                slow_snapshot_one_in: 0,
                 sync_lies: false,
             },
             snapshot_every: *pick(&mut rng, &[10, 30, 100, 1_000]),
@@ -94,12 +97,19 @@ impl SimulationPlan {
             operate_every: rng
                 .random_bool(0.6)
                 .then(|| millis(rng.random_range(150..4_000))),
+            old_node: None,
         };
-        if rng.random_bool(0.25) {
+        let mut plan = if rng.random_bool(0.25) {
             plan.with_high_load()
         } else {
             plan
+        };
+
+        plan.disk.slow_snapshot_one_in = *pick(&mut rng, &[0, 0, 10, 3]);
+        if rng.random_bool(0.3) {
+            plan.old_node = Some(rng.random_range(1..=plan.nodes));
         }
+        plan
     }
 
     /// Adds load and frequent leader faults, so that many commands are in flight and are retried at once on a new

@@ -27,6 +27,10 @@ pub(crate) enum Invariant {
     TermsRise,
     /// The revision of a node never falls while it runs.
     RevisionsRise,
+    /// While a node runs, its stored snapshot is never replaced by an older one.
+    SnapshotsRise,
+    /// The feature level never rises above what a member supports, which would stop that member.
+    LevelSupported,
     /// Without faults the cluster heals: one leader, everybody at the same revision, every node answers.
     Heals,
     /// Nothing panics and no task fails.

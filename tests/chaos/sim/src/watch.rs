@@ -10,12 +10,14 @@ use crate::history::{Call, CallRecord, LogicalTime};
 use crate::logs::LogMatchChecker;
 use crate::oracle::Oracle;
 use crate::violation::{Invariant, Violation};
-use crate::world::World;
+use crate::world::{Node, World};
 
 /// How many batches are asked for at once.
 const BATCHES: usize = 1_000;
 /// Number of steps between comparisons of the Raft logs. Unapplied entries stay long enough for this interval.
 const LOGS_EVERY: u64 = 500;
+/// Number of steps between checks of the stored snapshots. The next snapshot can follow soon.
+const SNAPSHOTS_EVERY: u64 = 10;
 /// Minimum number of commands that must be answered after the faults end.
 const CHANGES_MIN: u64 = 10;
 
@@ -27,6 +29,8 @@ pub(crate) struct ClusterChecker {
     steps: u64,
     leaders: BTreeMap<Term, NodeId>,
     seen: BTreeMap<u64, NodeObservation>,
+    /// The last index of the stored snapshot, by node and start.
+    snapshots: BTreeMap<(u64, u64), Option<u64>>,
     /// How often something was compared.
     pub(crate) checks: u64,
     /// Only the replies to calls from this time on are counted.
@@ -57,6 +61,10 @@ impl ClusterChecker {
         for node in &world.nodes {
             if let Some((start, handle)) = node.handle() {
                 self.check_node(node.id, start, now, &handle)?;
+                check_level(node, &handle)?;
+                if self.steps.is_multiple_of(SNAPSHOTS_EVERY) {
+                    self.check_snapshot(node.id, start, &handle)?;
+                }
                 if self.steps.is_multiple_of(LOGS_EVERY) {
                     self.check_log(node.id, &handle)?;
                 }
@@ -183,6 +191,27 @@ impl ClusterChecker {
         Ok(())
     }
 
+    fn check_snapshot(
+        &mut self,
+        node: u64,
+        start: u64,
+        handle: &LogHandle,
+    ) -> Result<(), Violation> {
+        let stored = handle.stored_snapshot_index().now_or_never();
+        let Ok(index) = stored.expect("a disk in memory does not wait") else {
+            // The disk has lost power, so the node is about to crash.
+            return Ok(());
+        };
+
+        let before = self.snapshots.insert((node, start), index).flatten();
+        if index < before {
+            return Err(Invariant::SnapshotsRise.violation(format!(
+                "node {node} had a snapshot at {before:?} and has one at {index:?}"
+            )));
+        }
+        Ok(())
+    }
+
     /// Compares the whole log that a node keeps.
     fn check_log(&mut self, node: u64, handle: &LogHandle) -> Result<(), Violation> {
         let log = handle.encoded_raft_entries().now_or_never();
@@ -213,4 +242,16 @@ impl ClusterChecker {
         }
         self.oracle.check_state(node, &handle.local_state())
     }
+}
+
+fn check_level(node: &Node, handle: &LogHandle) -> Result<(), Violation> {
+    let supported = node.level();
+    let applied = handle.local_state().cluster.level;
+    if applied > supported {
+        return Err(Invariant::LevelSupported.violation(format!(
+            "node {} supports level {supported} and has applied level {applied}",
+            node.id
+        )));
+    }
+    Ok(())
 }

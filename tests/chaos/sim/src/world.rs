@@ -2,17 +2,20 @@
 //! locks exist only because tasks must be `Send`.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use parking_lot::Mutex;
 use takt_kit::Tasks;
-use takt_log::LogHandle;
+use takt_log::{LEVEL, LogHandle};
 
 use crate::clock::SimClock;
 use crate::disk::SimDisk;
 use crate::history::History;
 use crate::plan::SimulationPlan;
 use crate::rpc::ReplyStore;
+
+/// The feature level of the next release, which the simulation pretends to have.
+const NEXT_LEVEL: u32 = LEVEL + 1;
 
 /// Clones are the same world.
 #[derive(Debug, Clone)]
@@ -34,6 +37,8 @@ pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) disk: SimDisk,
     pub(crate) clock: SimClock,
+    /// The newest feature level that the installed version supports.
+    level: AtomicU32,
     machine: Mutex<Machine>,
 }
 
@@ -54,6 +59,10 @@ impl World {
                 plan.disk.clone(),
             ),
             clock: SimClock::new(history.clone()),
+            level: AtomicU32::new(match plan.old_node {
+                Some(old) if old != id => NEXT_LEVEL,
+                Some(_) | None => LEVEL,
+            }),
             machine: Mutex::default(),
         });
         let nodes: Vec<Node> = nodes.collect();
@@ -70,6 +79,12 @@ impl World {
     pub(crate) fn node(&self, id: u64) -> &Node {
         let index = usize::try_from(id - 1).expect("there are few nodes");
         &self.0.nodes[index]
+    }
+
+    /// Returns the node that is still waiting for its upgrade, if any.
+    pub(crate) fn old_node(&self) -> Option<&Node> {
+        let node = self.node(self.plan.old_node?);
+        (node.level() < NEXT_LEVEL).then_some(node)
     }
 
     pub(crate) fn end_faults(&self) {
@@ -121,6 +136,16 @@ impl std::ops::Deref for World {
 impl Node {
     pub(crate) fn host(&self) -> String {
         host(self.id)
+    }
+
+    pub(crate) fn level(&self) -> u32 {
+        self.level.load(Ordering::Relaxed)
+    }
+
+    /// Installs the next release, and makes the machine restart.
+    pub(crate) fn upgrade(&self) {
+        self.level.store(NEXT_LEVEL, Ordering::Relaxed);
+        self.disk.power_off();
     }
 
     /// Records a start of the node, and returns the number of earlier starts.

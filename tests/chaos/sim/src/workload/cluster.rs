@@ -1,4 +1,4 @@
-//! Cluster commands that must have no effect, because only the voters name the cluster and raise its format level.
+//! Cluster commands that must have no effect, because only the leader names the cluster and raises its format level.
 
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
