@@ -15,7 +15,7 @@ use chrono::DateTime;
 use takt_http::{Acceptor, CertificateValidity, ClientCertPolicy, ServerTls, parse_validities};
 use takt_kit::{Clock, Problem};
 
-use crate::config::Config;
+use crate::config::{Config, ProcessRole, TargetRoles};
 
 /// Maximum time before its expiry at which a certificate causes a warning.
 const WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
@@ -38,6 +38,13 @@ const FIELDS: [(&str, CertificateUsage, Option<&str>); 4] = [
     ("ca_path", CertificateUsage::Authority, None),
     ("cert_file", CertificateUsage::Listener, Some("key_file")),
     ("cert_path", CertificateUsage::KafkaClient, Some("key_path")),
+];
+
+/// The sections whose files only one role loads. Other processes may not have those files.
+const SECTIONS_OF_ONE_ROLE: [(&str, ProcessRole); 3] = [
+    ("receivers.kafka.", ProcessRole::Distributor),
+    ("metrics_generator.", ProcessRole::MetricsGenerator),
+    ("canary.", ProcessRole::Canary),
 ];
 
 /// A file, and the configuration field that names it.
@@ -63,10 +70,11 @@ pub(crate) struct CertificateReport {
     pub(crate) problems: Vec<Problem>,
 }
 
-/// Returns all certificate files of the configuration.
+/// Returns the certificate files of the configuration that this process's roles use.
 pub(crate) fn configured_files(config: &Config) -> Vec<CertificateFile> {
     let values: BTreeMap<String, &str> = config
         .fields()
+        .filter(|(setting, _)| is_used_by(setting, &config.settings.target))
         .filter_map(|(setting, value)| Some((setting, value?)))
         .collect();
     let file = |setting: String| {
@@ -88,6 +96,12 @@ pub(crate) fn configured_files(config: &Config) -> Vec<CertificateFile> {
     // Kafka's CA setting can also name a directory, which OpenSSL searches during a handshake.
     files.retain(|it| it.usage != CertificateUsage::Authority || !it.certificates.path.is_dir());
     files
+}
+
+fn is_used_by(setting: &str, target: &TargetRoles) -> bool {
+    SECTIONS_OF_ONE_ROLE
+        .into_iter()
+        .all(|(section, role)| !setting.starts_with(section) || target.has(role))
 }
 
 /// Checks that each certificate file can be read and parsed, matches its key, and is valid now.

@@ -39,3 +39,37 @@ pub(crate) fn run(path: Option<&Path>, target: Option<TargetRoles>) -> Result<()
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+
+    use super::run;
+
+    #[test]
+    fn an_expired_certificate_fails_the_check_but_a_missing_one_does_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = dir.path().join("takt.yaml");
+        let cert_file = dir.path().join("server.pem");
+        let key_file = dir.path().join("server.key");
+        let tls = serde_json::json!({ "cert_file": cert_file, "key_file": key_file });
+        fs::write(&config, format!("server: {{ tls: {tls} }}")).unwrap();
+        run(Some(&config), None).unwrap();
+
+        let key = KeyPair::generate().unwrap();
+        fs::write(&key_file, key.serialize_pem()).unwrap();
+        let check_with_expiry_in = |year| {
+            let mut params = CertificateParams::default();
+            params.not_after = date_time_ymd(year, 1, 1);
+            fs::write(&cert_file, params.self_signed(&key).unwrap().pem()).unwrap();
+            run(Some(&config), None)
+        };
+        check_with_expiry_in(4000).unwrap();
+
+        let error = check_with_expiry_in(2021).unwrap_err().to_string();
+        let expected = "`server.tls.cert_file` expired on 2021-01-01";
+        assert!(error.contains(expected), "{error}");
+    }
+}

@@ -4,8 +4,8 @@ use rcgen::{CertificateParams, DnType, Issuer, KeyPair, date_time_ymd};
 use takt_kit::ManualClock;
 use takt_model::UnixNano;
 
-use super::{CertificateReport, FIELDS, check_files};
-use crate::config;
+use super::{CertificateReport, FIELDS, check_files, is_used_by};
+use crate::config::{self, TargetRoles};
 
 /// 2023-11-14, the time of all checks.
 const NOW: UnixNano = UnixNano(1_700_000_000_000_000_000);
@@ -129,6 +129,23 @@ fn missing_files_are_reported_separately() {
     let report = check(&SERVER.replace("/a.", "/missing."), "", &key);
     assert_eq!(report.unreadable.len(), 2);
     assert!(report.problems.is_empty(), "{report:?}");
+}
+
+#[test]
+fn the_files_of_other_roles_are_not_checked() {
+    let querier: TargetRoles = "querier".parse().unwrap();
+    assert!(is_used_by("server.tls.cert_file", &querier));
+    for (setting, role) in [
+        ("receivers.kafka.tls_ca_path", "distributor"),
+        (
+            "metrics_generator.storage.remote_write.a.ca_file",
+            "metrics-generator",
+        ),
+        ("canary.ca_file", "canary"),
+    ] {
+        assert!(!is_used_by(setting, &querier), "{setting}");
+        assert!(is_used_by(setting, &role.parse().unwrap()), "{setting}");
+    }
 }
 
 #[test]
