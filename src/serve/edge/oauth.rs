@@ -123,17 +123,21 @@ impl OAuthDiscovery {
 
 /// Returns the scopes that clients should request, from those that the console requests.
 fn published_scopes(console: Option<&str>) -> Vec<String> {
-    let Some(console) = console else {
-        return DEFAULT_SCOPES.map(str::to_owned).into();
-    };
     // RFC 6749 allows no other characters in a scope, and they would break the challenge.
     let is_legal = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
-    console
+    let scopes: Vec<String> = console
+        .unwrap_or_default()
         .split_whitespace()
         // Takt needs no refresh token. A client that wants one adds this scope itself.
         .filter(|scope| *scope != "offline_access" && scope.chars().all(is_legal))
         .map(str::to_owned)
-        .collect()
+        .collect();
+
+    // An empty `scope` parameter is invalid.
+    if scopes.is_empty() {
+        return DEFAULT_SCOPES.map(str::to_owned).into();
+    }
+    scopes
 }
 
 async fn serve_metadata(State(discovery): State<OAuthDiscovery>, request: Request) -> Response {
@@ -183,6 +187,10 @@ mod tests {
     #[test]
     fn clients_get_the_scopes_of_the_console_without_offline_access() {
         assert_eq!(published_scopes(None), ["openid", "profile", "email"]);
+        assert_eq!(
+            published_scopes(Some("offline_access")),
+            published_scopes(None)
+        );
         let console = r#"openid  offline_access api://takt/read a"b"#;
         assert_eq!(
             published_scopes(Some(console)),
