@@ -9,6 +9,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use http::Uri;
 use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
 use takt_kit::Clock;
@@ -85,23 +86,13 @@ async fn merge_cluster_usage(
     request: Request,
     next: Next,
 ) -> Response {
-    let query = request.uri().query().unwrap_or_default();
-    let is_wanted = request.uri().path() == "/usage_metrics"
-        && Params::parse(query).get("scope") == Some("cluster");
-    if !is_wanted {
+    if !requests_cluster_usage(request.uri()) {
         return next.run(request).await;
     }
     let others = peer_http::get_from_all(&usage.peers, NODE_PATH, RESPONSE_TIMEOUT).await;
     let mut all = vec![usage.local_usage()];
     all.extend(others.into_iter().map(|(_, usage)| usage));
-    let comments = all[0].page.lines().filter(|line| line.starts_with('#'));
-    let mut text: String = comments.flat_map(|line| [line, "\n"]).collect();
-    for NodeUsage { node, page } in &all {
-        let series = page.lines().filter(|line| !line.starts_with('#'));
-        for (name, rest) in series.filter_map(|line| line.split_once('{')) {
-            let _infallible = writeln!(text, "{name}{{takt_node=\"{node}\",{rest}");
-        }
-    }
+
     let view = usage.view.load();
     let nodes = view.nodes.iter().map(|member| member.node.as_str());
     let missing: Vec<&str> = nodes
@@ -111,5 +102,61 @@ async fn merge_cluster_usage(
         let reason = format!("no usage received from {}", missing.join(", "));
         [(PARTIAL_HEADER, reason)]
     });
-    (partial, text).into_response()
+    (partial, merge_pages(&all)).into_response()
+}
+
+fn requests_cluster_usage(uri: &Uri) -> bool {
+    let query = uri.query().unwrap_or_default();
+    uri.path() == "/usage_metrics" && Params::parse(query).get("scope") == Some("cluster")
+}
+
+/// Returns the comments of the first page, then all series, each with the label of its process.
+fn merge_pages(all: &[NodeUsage]) -> String {
+    let first = all.first().map_or("", |usage| usage.page.as_str());
+    let comments = first.lines().filter(|line| line.starts_with('#'));
+    let mut text: String = comments.flat_map(|line| [line, "\n"]).collect();
+    for NodeUsage { node, page } in all {
+        let series = page.lines().filter(|line| !line.starts_with('#'));
+        for (name, rest) in series.filter_map(|line| line.split_once('{')) {
+            let _infallible = writeln!(text, "{name}{{takt_node=\"{node}\",{rest}");
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scope_parameter_may_be_percent_encoded() {
+        for (uri, expected) in [
+            ("/usage_metrics?scope=cluster", true),
+            ("/usage_metrics?a=b&%73cope=%63luster", true),
+            ("/usage_metrics?a=b%26scope=cluster", false),
+            ("/usage_metrics?scope=node", false),
+            ("/usage_metrics", false),
+            ("/metrics?scope=cluster", false),
+        ] {
+            assert_eq!(
+                requests_cluster_usage(&Uri::from_static(uri)),
+                expected,
+                "{uri}"
+            );
+        }
+    }
+
+    #[test]
+    fn each_series_gets_the_label_of_its_process() {
+        let pages = [("a", 1), ("b", 2)].map(|(node, bytes)| NodeUsage {
+            node: node.to_owned(),
+            page: format!("# TYPE bytes counter\nbytes{{tenant=\"shop\"}} {bytes}\n"),
+        });
+        let expected = [
+            "# TYPE bytes counter",
+            r#"bytes{takt_node="a",tenant="shop"} 1"#,
+            r#"bytes{takt_node="b",tenant="shop"} 2"#,
+        ];
+        assert_eq!(Vec::from_iter(merge_pages(&pages).lines()), expected);
+    }
 }
