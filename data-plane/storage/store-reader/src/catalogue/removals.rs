@@ -21,8 +21,8 @@ use crate::Error;
 
 /// How long a process that does not own the store uses a list of blocks without confirming it.
 const MAX_UNCONFIRMED_AGE: Duration = Duration::from_secs(10);
-/// Maximum time that a query waits to learn whether a tenant's catalogue has changed.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time that a query waits for a known list to be confirmed or reloaded.
+const MAX_WAIT: Duration = Duration::from_secs(5);
 
 impl CatalogueReader {
     /// Ensures that `entry` includes the removals that a query which begins now must see.
@@ -35,8 +35,25 @@ impl CatalogueReader {
         if self.is_confirmed(entry, began) {
             return Ok(());
         }
-        let confirmed = timeout(CHECK_TIMEOUT, self.confirm(tenant, entry, began)).await;
-        if confirmed.map_err(|_| Error::Timeout)?? {
+
+        let update = self.confirm_or_poll(tenant, entry, began);
+        // As for any other process, the first poll may take as long as the query allows.
+        let is_first_poll = entry.polls.lock().listed_at.is_none();
+        if is_first_poll {
+            return update.await;
+        }
+        let updated = timeout(MAX_WAIT, update).await;
+        updated.map_err(|_| Error::Timeout)?
+    }
+
+    /// Confirms the list of blocks, or else reloads it. A poll continues if this future is dropped.
+    async fn confirm_or_poll(
+        &self,
+        tenant: &TenantId,
+        entry: &Arc<TenantCatalogue>,
+        began: Instant,
+    ) -> Result<(), Error> {
+        if self.confirm(tenant, entry, began).await? {
             return Ok(());
         }
 

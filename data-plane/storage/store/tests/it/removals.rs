@@ -10,7 +10,7 @@ use takt_kit::{StoreAccess, StoreAccessLevel, SystemClock};
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::{BlockDisposal, Catalogue, Error, Metrics, Store, catalogue};
 use takt_testkit::StoreProxy;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::fixture;
 
@@ -32,6 +32,10 @@ impl World {
     }
 
     async fn new(reader_access: StoreAccessLevel) -> Self {
+        Self::with_latency(reader_access, Duration::from_millis(30)).await
+    }
+
+    async fn with_latency(reader_access: StoreAccessLevel, latency: Duration) -> Self {
         let open = |objects: Arc<dyn ObjectStore>, access| {
             let store = Store::from_client(objects, Path::default(), 0, Metrics::default());
             let store = store.with_access(StoreAccess::new(access));
@@ -39,7 +43,7 @@ impl World {
             Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default())
         };
         let bucket = Arc::new(InMemory::new());
-        let link = StoreProxy::new(bucket.clone(), Duration::from_millis(30));
+        let link = StoreProxy::new(bucket.clone(), latency);
         let world = Self {
             tenant: TenantId::new("shop").unwrap(),
             owner: open(bucket.clone(), StoreAccessLevel::Owner),
@@ -138,6 +142,16 @@ async fn a_read_only_process_uses_no_old_list_while_the_store_is_unavailable() {
 
     world.link.set_unavailable(false);
     assert_eq!(world.query().await.unwrap(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_does_not_wait_for_a_hanging_store_to_confirm_a_list() {
+    let latency = Duration::from_secs(20);
+    let world = World::with_latency(StoreAccessLevel::ReadOnly(String::new()), latency).await;
+    sleep(PROMISED).await;
+
+    let result = timeout(latency / 2, world.query()).await.unwrap();
+    assert!(result.unwrap_err().is_failed_request());
 }
 
 #[tokio::test(start_paused = true)]
