@@ -1,10 +1,12 @@
 //! Retries the writes that a bucket throttles.
 //!
 //! GCS and R2 accept one write per second to an object name, and reject the others with HTTP 429.
-//! The retries of `object_store` are too quick for that: all of them can fall into one second.
+//! Other stores respond with HTTP 503 and the code `SlowDown`. The retries of `object_store` are
+//! too quick for such a limit: all of them can fall into one second.
 //!
 //! A throttled write has no effect, so it is safe to repeat even if it is conditional.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,11 +16,16 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
 };
 use takt_kit::Backoff;
+use takt_kit::rate::Throttle;
 use tokio::time::Instant;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// How long a throttled write is retried. About one writer of the same name succeeds per second.
 const RETRY_FOR: Duration = Duration::from_secs(30);
+/// A write that is still throttled after this time is logged, because its caller sees no error yet.
+const WARN_AFTER: Duration = Duration::from_secs(10);
+
+static WARNINGS: LazyLock<Throttle> = LazyLock::new(|| Throttle::once_per(Duration::from_mins(1)));
 
 /// Wraps a connector, so that its clients retry throttled writes.
 #[derive(Debug, Clone)]
@@ -40,15 +47,33 @@ impl HttpService for RetryingClient {
             return self.0.execute(request).await;
         }
 
-        let deadline = Instant::now() + RETRY_FOR;
+        let began = Instant::now();
         let mut backoff = BACKOFF;
         loop {
             let response = self.0.execute(request.clone()).await?;
-            if response.status() != StatusCode::TOO_MANY_REQUESTS || Instant::now() >= deadline {
+            let (response, is_throttled) = check_throttled(response).await?;
+            if !is_throttled || began.elapsed() >= RETRY_FOR {
                 return Ok(response);
             }
             drop(response);
+
+            if began.elapsed() >= WARN_AFTER && WARNINGS.allow() {
+                tracing::warn!("the bucket keeps throttling writes; retrying");
+            }
             backoff.wait().await;
         }
     }
+}
+
+/// Returns `response`, and whether it says that the request was throttled.
+async fn check_throttled(response: HttpResponse) -> Result<(HttpResponse, bool), HttpError> {
+    let status = response.status();
+    if status != StatusCode::SERVICE_UNAVAILABLE {
+        return Ok((response, status == StatusCode::TOO_MANY_REQUESTS));
+    }
+
+    let (head, body) = response.into_parts();
+    let body = body.bytes().await?;
+    let is_throttled = String::from_utf8_lossy(&body).contains("<Code>SlowDown</Code>");
+    Ok((HttpResponse::from_parts(head, body.into()), is_throttled))
 }

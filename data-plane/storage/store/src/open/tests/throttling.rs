@@ -30,6 +30,8 @@ enum Behavior {
     Strict,
     /// A write that fails its condition is never throttled, and does not count.
     Lenient,
+    /// Like `Strict`, but throttles with HTTP 503 and the code `SlowDown`.
+    SlowsDown,
     IgnoresConditions,
     /// Stores a new object that was written with a condition, but responds with a server error.
     LosesResponses,
@@ -115,13 +117,17 @@ impl HttpConnector for ThrottlingBucket {
 impl HttpService for ThrottlingBucket {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         const DELETED: &str = "<DeleteResult><Deleted><Key>any</Key></Deleted></DeleteResult>";
+        const SLOW_DOWN: &str = "<Error><Code>SlowDown</Code></Error>";
         let (head, body) = request.into_parts();
         let body = to_bytes(Body::new(body), usize::MAX).await.unwrap();
         let name = head.uri.path();
 
         let (status, content) = if head.method == Method::PUT {
             let is_conditional = head.headers.contains_key(IF_NONE_MATCH);
-            (self.put(name, body, is_conditional), Bytes::new())
+            match self.put(name, body, is_conditional) {
+                429 if self.behavior == Behavior::SlowsDown => (503, Bytes::from(SLOW_DOWN)),
+                status => (status, Bytes::new()),
+            }
         } else if head.method.is_safe() {
             let objects = self.objects.lock();
             match objects.get(name) {
@@ -141,7 +147,7 @@ impl HttpService for ThrottlingBucket {
 
 #[tokio::test(start_paused = true)]
 async fn many_processes_that_start_together_pass_the_bucket_check() {
-    for behavior in [Behavior::Strict, Behavior::Lenient] {
+    for behavior in [Behavior::Strict, Behavior::Lenient, Behavior::SlowsDown] {
         let bucket = ThrottlingBucket::new(behavior);
         for checked in join_all((0..40).map(|_| bucket.check_as_cluster_member())).await {
             assert!(checked.is_ok(), "{behavior:?}: {checked:?}");
