@@ -19,13 +19,13 @@ use tokio::time::timeout;
 
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::recent::collect_ingest_report;
-use crate::work::join_in_order;
+use crate::work::{QueryHandle, join_in_order};
 
 const DISTORTED: &str = "some trace IDs in this time range are not random, so sampling has kept too many or too few traces, and the estimates may be wrong; make the senders generate random IDs, or count only the stored spans with the hint `extrapolate=false`";
 const UNCHECKED: &str = "Takt could not read all records of the samplers, so it has not checked that the trace IDs are suitable for estimates";
 
-/// Time limit for asking the samplers, and another for reading the store.
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time limit for the whole check. It equals a query's wait for a new list of blocks.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 const CONCURRENT_READS: usize = 32;
 const MAX_CACHE_ENTRIES: u64 = 10_000;
 /// How long after the start of its day an object can have minutes: the day itself, and an hour for
@@ -41,7 +41,7 @@ pub(crate) struct NonRandomIdCache {
     saved: Cache<(TenantId, u64, u64), MinuteSet>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct RunningSamplers {
     counts: Vec<SamplerCounts>,
     /// Whether every process has responded.
@@ -50,10 +50,23 @@ struct RunningSamplers {
 
 /// What the records say about a time range. Of several findings, the greatest applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Finding {
+pub(crate) enum Finding {
     Random,
     Unknown,
     NotRandom,
+}
+
+impl Finding {
+    /// Returns the warning for the result of `query`. That result does not become partial, because
+    /// this would also stop the rules on traces that are all kept.
+    pub(crate) fn warning(self, query: &QueryHandle) -> Option<String> {
+        match self {
+            Self::Random => None,
+            // A partial result already names the process or the store that has failed.
+            Self::Unknown => (!query.is_marked_partial()).then(|| UNCHECKED.to_owned()),
+            Self::NotRandom => Some(DISTORTED.to_owned()),
+        }
+    }
 }
 
 impl Default for NonRandomIdCache {
@@ -79,31 +92,28 @@ where
         .build()
 }
 
-/// Returns a warning for a query that estimates counts, if `window` has trace IDs that are not
-/// random or if that could not be checked.
-///
-/// The result is not partial, because that would also stop the rules on traces that are all kept.
+/// Finds out whether `tenants`, whose counts a query estimates, have trace IDs in `window` that are
+/// not random. Run this while the query lists its sources, so that the waits do not add up.
 pub(crate) async fn check_estimates(
     context: &RequestContext,
     tenants: &[TenantId],
     window: TimeRange,
-) -> Option<String> {
+) -> Finding {
     if context.kept_or_dropped() == KeptOrDropped::Dropped {
-        return None;
+        return Finding::Random;
     }
     let view = context.executor().view();
     let seconds = window.start.as_secs()..window.end.0.div_ceil(1_000_000_000);
     let mut checks = Vec::new();
     for tenant in tenants {
         if view.sampling.may_have_weighted_spans(tenant) {
-            checks.push(check_tenant(context, tenant, &seconds).boxed());
+            let check = check_tenant(context, tenant, &seconds).boxed();
+            checks.push(timeout(CHECK_TIMEOUT, check));
         }
     }
-    match join_all(checks).await.into_iter().max()? {
-        Finding::Random => None,
-        Finding::Unknown => Some(UNCHECKED.to_owned()),
-        Finding::NotRandom => Some(DISTORTED.to_owned()),
-    }
+    let results = join_all(checks).await.into_iter();
+    let findings = results.map(|result| result.unwrap_or(Finding::Unknown));
+    findings.max().unwrap_or(Finding::Random)
 }
 
 async fn check_tenant(
@@ -121,8 +131,7 @@ async fn check_tenant(
     }
 
     let saved = check_saved_counts(context, tenant, seconds, &running).boxed();
-    let saved = timeout(READ_TIMEOUT, saved).await;
-    let saved = saved.unwrap_or(Finding::Unknown);
+    let saved = saved.await;
     match running.is_complete {
         true => saved,
         false => saved.max(Finding::Unknown),
@@ -130,13 +139,10 @@ async fn check_tenant(
 }
 
 async fn ask_running_samplers(context: &RequestContext, tenant: &TenantId) -> Arc<RunningSamplers> {
-    let report = collect_ingest_report(context.executor(), tenant, None);
-    Arc::new(match timeout(READ_TIMEOUT, report).await {
-        Ok(report) => RunningSamplers {
-            counts: report.days,
-            is_complete: report.missing.is_empty(),
-        },
-        Err(_) => RunningSamplers::default(),
+    let report = collect_ingest_report(context.executor(), tenant, None).await;
+    Arc::new(RunningSamplers {
+        counts: report.days,
+        is_complete: report.missing.is_empty(),
     })
 }
 

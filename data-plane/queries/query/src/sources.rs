@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use takt_block::{BlockKey, BlockMeta};
 use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 use takt_peers::{JournalTracker, Peers};
@@ -110,20 +110,24 @@ pub(crate) async fn list_sources_for_plan(
         // A part of a trace matters even if it lies outside the window.
         _ => widen_by_one_hour(window),
     };
-    let mut each = Box::pin(sources_with_pending_restores(
+    let estimated: &[TenantId] = match plan {
+        QueryPlan::Metrics(metrics) if metrics.options.extrapolate => tenants,
+        _ => &[],
+    };
+    let listing = Box::pin(sources_with_pending_restores(
         context, tenants, window, within, &running,
-    ))
-    .await?;
+    ));
+    let check = Box::pin(check_estimates(context, estimated, window));
+    let (each, finding) = join(listing, check).await;
+
+    let mut each = each?;
     let max_bytes = context.settings().trace_index_bytes as u64;
     let has_omitted = omit_distant_tempo_blocks(&mut each, window, max_bytes);
     let mut all = visible_sources(context, tenants, each, window, None, &running).await?;
     if has_omitted && plan.split_scope() == SplitScope::All {
         all.warnings.push(DISTANT_TEMPO_BLOCKS.to_owned());
     }
-    if matches!(plan, QueryPlan::Metrics(metrics) if metrics.options.extrapolate) {
-        let check = check_estimates(context, tenants, window);
-        all.warnings.extend(Box::pin(check).await);
-    }
+    all.warnings.extend(finding.warning(running.handle()));
     Ok((all, running))
 }
 

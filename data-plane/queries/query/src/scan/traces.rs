@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use futures::future::join;
 use takt_block::{BlockMeta, TraceFilter};
 use takt_engine::{NEWEST_FIRST, SearchOptions};
 use takt_model::{RequestCategory, TenantId, TimeRange, TraceId, UnixNano};
@@ -66,16 +67,18 @@ impl<'a> TraceReader<'a> {
             missing.push("traces in other cells (Takt installations) were not compared".to_owned());
         }
         let whole = compile_search(&query, &(range.start.0..range.end.0), 1)?;
-        let (mut sources, running) = list_sources_for_plan(&context, &places.local, &whole).await?;
-        warnings.append(&mut sources.warnings);
         let mut weighted = query.clone();
         let estimates = prepare_extrapolation(&context, tenants, &mut weighted, &places)?;
-        warnings.extend(estimates);
         let is_weighted = weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
-        if is_weighted {
-            let check = check_estimates(&context, &places.local, range);
-            warnings.extend(Box::pin(check).await);
-        }
+
+        let estimated: &[TenantId] = if is_weighted { &places.local } else { &[] };
+        let listing = Box::pin(list_sources_for_plan(&context, &places.local, &whole));
+        let check = Box::pin(check_estimates(&context, estimated, range));
+        let (listed, finding) = join(listing, check).await;
+        let (mut sources, running) = listed?;
+        warnings.append(&mut sources.warnings);
+        warnings.extend(estimates);
+        warnings.extend(finding.warning(running.handle()));
         Ok(Self {
             is_weighted,
             context,
