@@ -228,8 +228,17 @@ async fn a_moved_tenant_is_queried_in_both_cells_and_a_failed_cell_affects_only_
         assert_eq!(combined, expected, "{id}");
     }
 
+    // A limit that another cell has reached is not missing data.
+    let strict = first.client().with_tenant("moving");
+    let strict = strict.with_failure_on_missing_data();
+    let limited = strict.get("/api/search?q=%7B%7D&limit=1").await.unwrap();
+    assert_eq!(limited.status, 200, "{}", limited.text());
+    let notice = limited.partial.expect("the result has reached its limit");
+    assert!(notice.contains("cell `second`: the limit"), "{notice}");
+
     second.kill().unwrap();
     let search = "/api/search?q=%7B%7D&limit=9999";
+    assert_eq!(strict.get(search).await.unwrap().status, 503);
     let response = moving.get(search).await.unwrap();
     let reason = response.partial.expect("the result is partial");
     assert!(reason.contains("cell `second` is unavailable"), "{reason}");

@@ -17,6 +17,7 @@ pub struct Client {
     http: reqwest::Client,
     tenant: Option<String>,
     token: Option<String>,
+    fails_on_missing_data: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -58,6 +59,7 @@ impl Client {
             http,
             tenant: None,
             token: None,
+            fails_on_missing_data: false,
         }
     }
 
@@ -72,6 +74,13 @@ impl Client {
     #[must_use]
     pub fn with_tenant(mut self, tenant: &str) -> Self {
         self.tenant = Some(tenant.to_owned());
+        self
+    }
+
+    /// Asks for an error instead of a result that lacks data.
+    #[must_use]
+    pub fn with_failure_on_missing_data(mut self) -> Self {
+        self.fails_on_missing_data = true;
         self
     }
 
@@ -99,6 +108,9 @@ impl Client {
         }
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
+        }
+        if self.fails_on_missing_data {
+            request = request.header("x-takt-fail-on-missing-data", "true");
         }
         let response = request.send().await?;
         let partial = response.headers().get("x-takt-partial");
