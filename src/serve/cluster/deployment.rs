@@ -23,7 +23,9 @@ use crate::config::Settings;
 /// An empty file in `journal.dir`, which exists if the last start was configured for Kafka.
 const KAFKA_MARKER: &str = "uses-kafka";
 
-const FLUSH_BUCKET_CLUSTER: &str = "start the cluster once without `ingest.kafka`, wait until it is ready, and stop its processes one at a time with SIGTERM";
+/// The last process to stop has no quorum to report usage to, so it can close its journal only if
+/// that journal has none.
+const FLUSH_BUCKET_CLUSTER: &str = "stop all senders, queries and the canary, start the cluster once without `ingest.kafka`, wait until it is ready, and stop its processes one at a time with SIGTERM";
 const FLUSH_KAFKA: &str = "start the cluster with `ingest.kafka`, stop all senders, wait until no partition lags, and stop it with SIGTERM; see \"Switch to or from Kafka\" in docs/kafka.md";
 
 /// Fails if this process's disk has spans that the configured deployment would not read.
