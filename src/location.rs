@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result};
 use object_store::local::LocalFileSystem;
 use object_store::{ObjectStore, ObjectStoreScheme, parse_url_opts};
+use takt_model::without_credentials;
 
 /// A file or a directory, on this machine or in an object store. Credentials for a bucket come from the environment.
 pub(crate) struct StorageLocation {
@@ -30,8 +31,10 @@ impl StorageLocation {
     }
 
     fn from_url(text: &str, variables: &BTreeMap<String, String>) -> Result<Self> {
+        // The client ignores credentials in the URL, and its errors would quote them.
+        let text = without_credentials(text);
         let url =
-            reqwest::Url::parse(text).with_context(|| format!("`{text}` is not a valid URL"))?;
+            reqwest::Url::parse(&text).with_context(|| format!("`{text}` is not a valid URL"))?;
         let (scheme, path) = ObjectStoreScheme::parse(&url)
             .with_context(|| format!("cannot use `{text}` as a storage location; expected a local path or an `s3://`, `gs://` or `az://` URL"))?;
         let unusable = || format!("cannot use `{text}` as a storage location");
@@ -61,11 +64,34 @@ impl StorageLocation {
     }
 }
 
+/// Returns a path as it is, and a URL without its credentials.
+pub(crate) fn printable_location(text: &str) -> String {
+    if text.contains("://") {
+        without_credentials(text)
+    } else {
+        text.to_owned()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use object_store::ObjectStoreExt as _;
 
     use super::*;
+
+    #[test]
+    fn an_error_does_not_quote_the_credentials_in_a_url() {
+        for url in [
+            "ftp://id:hunter2@bucket/blocks",
+            "ftp://bucket/blocks?sig=hunter2",
+            "ftp://id:a/hunter2@bucket:port",
+        ] {
+            let location = StorageLocation::from_url(url, &BTreeMap::new());
+            let error = format!("{:#}", location.err().unwrap());
+            assert!(error.contains("ftp://bucket"), "{error}");
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
 
     #[tokio::test]
     async fn a_bucket_url_needs_a_complete_identity() {

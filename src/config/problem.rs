@@ -108,6 +108,7 @@ fn may_have_secret(text: &str) -> bool {
         "key\":",
         "@",
         "://",
+        "?",
         "url",
         "hook",
     ];

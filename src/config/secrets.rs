@@ -1,13 +1,13 @@
 //! The types of the fields that can hold a secret.
 //!
 //! A URL to which Takt sends requests is a [`SecretUrl`], because many services put a key into the
-//! path or the query. Where a library prints the address in its errors, the field is plain text
-//! instead, and [`reject_credentials`] keeps secrets out of it.
+//! path or the query. Where a library prints the address in its errors, the field is a
+//! [`PublicAddress`] instead, which drops the parts that could be secret.
 
-use takt_model::{MASK, Secret, SecretUrl};
+use takt_model::{MASK, Secret, SecretUrl, without_credentials};
 
-use super::fields::SectionReader;
 use super::value::{Value, has_user_info, parse_http_url};
+use crate::location::printable_location;
 
 impl Value for Secret {
     const UNIT: &'static str = "secret";
@@ -63,23 +63,51 @@ impl Value for UrlWithUserInfo {
     }
 }
 
-/// Rejects the field `name` if one of its `addresses` has a password or a query.
-pub(super) fn reject_credentials<'a>(
-    fields: &mut SectionReader<'_>,
-    name: &'static str,
-    addresses: impl IntoIterator<Item = &'a String>,
-) {
-    if addresses.into_iter().any(|it| has_credentials(it)) {
-        fields.reject_field(
-            name,
-            "must not contain a password or a query, because Takt prints this address",
-        );
+/// The address of a service whose client prints it, and takes its credentials from other fields.
+/// A user name, password or query is accepted and dropped.
+pub(super) struct PublicAddress(pub(super) String);
+
+impl Value for PublicAddress {
+    const UNIT: &'static str = <String as Value>::UNIT;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        String::parse(text).map(|address| Self(without_credentials(&address)))
+    }
+
+    fn print(&self) -> String {
+        self.0.print()
     }
 }
 
-/// A user name alone is no credential: Azure's URLs have the container in its place.
-fn has_credentials(address: &str) -> bool {
-    let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
-    let user_info = rest.rsplit_once('@').map(|(user_info, _)| user_info);
-    rest.contains('?') || user_info.is_some_and(|it| it.contains(':'))
+/// A list of addresses, each read as a [`PublicAddress`].
+pub(super) struct PublicAddresses(pub(super) Vec<String>);
+
+impl Value for PublicAddresses {
+    const UNIT: &'static str = <Vec<String> as Value>::UNIT;
+    const IS_LIST: bool = true;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let addresses = <Vec<String> as Value>::parse(text)?;
+        let addresses = addresses.iter().map(String::as_str);
+        Ok(Self(addresses.map(without_credentials).collect()))
+    }
+
+    fn print(&self) -> String {
+        self.0.print()
+    }
+}
+
+/// A local path, which is kept as it is, or a URL, which is read as a [`PublicAddress`].
+pub(super) struct PathOrUrl(pub(super) String);
+
+impl Value for PathOrUrl {
+    const UNIT: &'static str = <String as Value>::UNIT;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        String::parse(text).map(|location| Self(printable_location(&location)))
+    }
+
+    fn print(&self) -> String {
+        self.0.print()
+    }
 }

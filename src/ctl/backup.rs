@@ -17,7 +17,7 @@ use super::call::AdminClient;
 use super::schema::MethodCommand;
 use super::{flags, string_arg};
 use crate::config::{self, Backend, Settings};
-use crate::location::StorageLocation;
+use crate::location::{StorageLocation, printable_location};
 use crate::serve::wiring;
 use crate::store::open_ownership_checker;
 
@@ -71,6 +71,7 @@ pub(super) async fn backup(
 ) -> Result<String> {
     let to = string_arg(matches, "to");
     let location = StorageLocation::parse(to)?;
+    let to = printable_location(to);
     match location.store.head(&location.path).await {
         Err(object_store::Error::NotFound { .. }) => {}
         Ok(_) => bail!("`{to}` already exists; nothing was written"),
@@ -116,6 +117,7 @@ pub(super) async fn restore(
 ) -> Result<()> {
     let from = string_arg(matches, "from");
     let location = StorageLocation::parse(from)?;
+    let from = printable_location(from);
     let file = matches.get_one::<PathBuf>("config");
     let settings = Box::new(config::load(file.map(PathBuf::as_path), None)?.settings);
     let mut bucket = cluster_bucket(&settings)?;

@@ -12,6 +12,8 @@ pub const MASK: &str = "<secret>";
 const MIN_MASKED_BYTES: usize = 4;
 /// A path segment or query value of at least this length counts as a secret on its own.
 const MIN_KEY_BYTES: usize = 8;
+/// URLs with these schemes name a container in the place of the user.
+const AZURE_SCHEMES: [&str; 5] = ["abfs://", "abfss://", "adl://", "az://", "azure://"];
 
 /// A password, key or token. Only [`Secret::reveal`] exposes it.
 #[derive(Clone, PartialEq, Eq)]
@@ -97,6 +99,32 @@ pub fn mask_secrets(text: &str, mut secrets: Vec<&str>) -> String {
         .fold(text.to_owned(), |text, secret| text.replace(secret, MASK))
 }
 
+/// Removes the user name, password and query from `address`, which need not be a valid URL. Use it
+/// before an address goes to a library that prints it and takes its credentials from elsewhere.
+#[must_use]
+pub fn without_credentials(address: &str) -> String {
+    let scheme_length = address.find("://").map_or(0, |at| at + "://".len());
+    let (scheme, rest) = address.split_at(scheme_length);
+    let rest = match rest.rsplit_once('@') {
+        Some((before, after)) if is_user_info(scheme, before) => after,
+        _ => rest,
+    };
+    let rest = rest.split_once('?').map_or(rest, |(before, _)| before);
+    format!("{scheme}{rest}")
+}
+
+/// Whether `text`, which stands between the scheme and an `@`, is a user name with an optional
+/// password. Otherwise, it is an Azure container, or the `@` is part of the path or the query.
+fn is_user_info(scheme: &str, text: &str) -> bool {
+    let Some((user, password)) = text.split_once(':') else {
+        return !text.contains(['/', '?']) && !AZURE_SCHEMES.contains(&scheme);
+    };
+    // A password may contain a slash, so only a number marks `host:port/path`.
+    let port = password.split_once(['/', '?']).map(|(port, _)| port);
+    let has_port = port.is_some_and(|port| port.parse::<u16>().is_ok());
+    !user.contains(['/', '?', '[']) && !has_port
+}
+
 impl From<Url> for SecretUrl {
     fn from(url: Url) -> Self {
         Self(url)
@@ -170,6 +198,27 @@ mod tests {
             assert_eq!(url.to_string(), shown);
             assert_eq!(format!("{url:?}"), shown);
             assert_eq!(url.reveal().as_str(), text);
+        }
+    }
+
+    #[test]
+    fn an_address_loses_its_credentials_and_nothing_else() {
+        for (address, expected) in [
+            ("https://user:key@host:9000/a", "https://host:9000/a"),
+            ("https://key@host", "https://host"),
+            ("s3://id:k/e@y@bucket/a", "s3://bucket/a"),
+            ("https://host/account?sig=a:b@c", "https://host/account"),
+            ("user:key@host:9092", "host:9092"),
+        ] {
+            assert_eq!(without_credentials(address), expected);
+        }
+        for address in [
+            "abfss://audit@takt.dfs.core.windows.net/events",
+            "s3://bucket/a:b@c",
+            "http://host:9000/a@b",
+            "http://[::1]:9000/a@b",
+        ] {
+            assert_eq!(without_credentials(address), address);
         }
     }
 

@@ -20,7 +20,7 @@ use takt_server::auth::{OAuthClientConfig, Role};
 use super::{DeploymentMode, sign_in};
 use crate::config::fields::SectionReader;
 use crate::config::name_rules::{NameValueRules, RuleValue};
-use crate::config::secrets::{UrlWithUserInfo, reject_credentials};
+use crate::config::secrets::{PathOrUrl, UrlWithUserInfo};
 use crate::config::value::{Value as _, words};
 
 /// A public key that verifies licences, as bytes and as its Base64 text.
@@ -178,8 +178,8 @@ impl ControlConfig {
                     Some(_) => StartMode::Wait { join },
                 },
             };
-            let audit_archive: Option<String> = fields.optional_value("audit_archive", "none: old audit events are deleted", "Where audit events are archived before they are removed from disk: an `s3://`, `gs://` or `az://` URL such as `s3://bucket/takt-audit`, or a directory shared by all voters. Credentials come from the environment. `takt ctl audit list-entries` also reads the archive. While the archive is unavailable, events stay on disk, up to twice `audit_bytes`. Use the same value on all voters.");
-            reject_credentials(fields, "audit_archive", &audit_archive);
+            let audit_archive: Option<PathOrUrl> = fields.optional_value("audit_archive", "none: old audit events are deleted", "Where audit events are archived before they are removed from disk: an `s3://`, `gs://` or `az://` URL such as `s3://bucket/takt-audit`, or a directory shared by all voters. Credentials come from the environment. `takt ctl audit list-entries` also reads the archive. While the archive is unavailable, events stay on disk, up to twice `audit_bytes`. Use the same value on all voters.");
+            let audit_archive = audit_archive.map(|location| location.0);
             let trust = read_licence_trust_anchors(fields);
             if log.node.0 == 0 {
                 fields.reject_field("node_id", "must be greater than zero");

@@ -136,7 +136,7 @@ fn read_kafka_receiver(
     fields: &mut SectionReader<'_>,
     requirements: SenderAuthRequirements,
 ) -> Option<KafkaReceiverConfig> {
-    let brokers: Option<Vec<String>> = fields.optional_value(
+    let brokers = fields.optional_value(
         "brokers",
         "off",
         "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.",

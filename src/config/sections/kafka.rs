@@ -10,7 +10,7 @@ use takt_model::{ByteSize, Secret, SecretUrl};
 
 use super::ServerConfig;
 use crate::config::fields::SectionReader;
-use crate::config::secrets::reject_credentials;
+use crate::config::secrets::PublicAddresses;
 use crate::config::value::{JsonText, Value as _, words};
 
 /// Maximum length of the topic name. Kafka allows 249 bytes, and the second topic adds a suffix to the name.
@@ -45,7 +45,7 @@ pub(super) fn read_kafka(
     server: &ServerConfig,
 ) -> Option<Settings> {
     fields.section("kafka", "Uses Kafka as the cluster's journal, which lets roles run in separate processes. See docs/kafka.md.", |fields| {
-        let brokers: Option<Vec<String>> = fields.optional_value("address", "none: the journal is on disk or in the bucket", "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.");
+        let brokers = fields.optional_value("address", "none: the journal is on disk or in the bucket", "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.");
         let topic: String = fields.value("topic", "takt-ingest", "Topic for the spans of all tenants. It can be Tempo's topic. Spans waiting for a sampling decision use a second topic, with the suffix `-arrivals`.");
         let client_id = read_client_id(fields);
         let consumer_group = fields.value("consumer_group", "takt", "Consumer group in which Takt commits the offsets of spans stored in blocks. If Takt has no saved position for a partition, it starts reading at this group's offset. To continue where Tempo's block builders ended, stop them first and then set this to `block-builder`.");
@@ -94,13 +94,13 @@ pub(super) fn read_client_id(fields: &mut SectionReader<'_>) -> String {
 /// Reads the SASL and TLS settings of a connection. Returns `None` if `brokers`, the value of `field`, is not set.
 pub(super) fn read_connection(
     fields: &mut SectionReader<'_>,
-    (field, brokers): (&'static str, Option<Vec<String>>),
+    (field, brokers): (&'static str, Option<PublicAddresses>),
     client_id: String,
 ) -> Option<Connection> {
+    let brokers = brokers.map(|addresses| addresses.0);
     if brokers.as_ref().is_some_and(Vec::is_empty) {
         fields.reject_field(field, "must list at least one broker as `host:port`");
     }
-    reject_credentials(fields, field, brokers.iter().flatten());
     let sasl = read_sasl(fields, brokers.as_deref().unwrap_or_default());
     let (tls, rack) = (read_tls(fields), String::new());
     if matches!(sasl, Some(Sasl::MskIam { .. })) && tls.is_none() {

@@ -6,7 +6,7 @@ use takt_server::auth::TokenSecret;
 
 use super::{MultitenancyConfig, ServerConfig};
 use crate::config::fields::SectionReader;
-use crate::config::secrets::reject_credentials;
+use crate::config::secrets::PublicAddresses;
 
 pub(super) fn read_section(
     fields: &mut SectionReader<'_>,
@@ -109,9 +109,8 @@ fn read_querier_token(fields: &mut SectionReader<'_>) -> Option<TokenSecret> {
 }
 
 fn read_queriers(fields: &mut SectionReader<'_>) -> Vec<String> {
-    let given: Option<Vec<String>> = fields.optional_value("queriers", "none", "Other processes that run query jobs on stored blocks, such as `http://querier-1:9095,http://querier-2:9095`. If the list is empty, this process runs the jobs.");
-    let given = given.unwrap_or_default();
-    reject_credentials(fields, "queriers", &given);
+    let given: Option<PublicAddresses> = fields.optional_value("queriers", "none", "Other processes that run query jobs on stored blocks, such as `http://querier-1:9095,http://querier-2:9095`. If the list is empty, this process runs the jobs.");
+    let given = given.map(|addresses| addresses.0).unwrap_or_default();
     let is_url = |address: &&String| {
         ["http://", "https://"]
             .iter()

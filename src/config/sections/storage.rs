@@ -9,7 +9,7 @@ use takt_store::{Azure, Backend, DiskCacheSettings, Environment, Gcs, S3, S3Encr
 
 use super::ServerConfig;
 use crate::config::fields::SectionReader;
-use crate::config::secrets::reject_credentials;
+use crate::config::secrets::PublicAddress;
 use crate::config::value::words;
 
 #[derive(Debug, Clone)]
@@ -318,9 +318,8 @@ fn read_endpoint(
     absent: &'static str,
     doc: &'static str,
 ) -> Option<String> {
-    let endpoint: Option<String> = fields.optional_value("endpoint", absent, doc);
-    reject_credentials(fields, "endpoint", &endpoint);
-    endpoint
+    let endpoint: Option<PublicAddress> = fields.optional_value("endpoint", absent, doc);
+    endpoint.map(|address| address.0)
 }
 
 fn read_prefix(fields: &mut SectionReader<'_>) -> Option<String> {

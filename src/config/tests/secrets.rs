@@ -147,13 +147,9 @@ fn errors_do_not_quote_secrets() {
         "ruler: { external_url: 'a:hunter2@b' }",
         "forward_auth: { url: 'a:hunter2@b' }",
         "control: { budgets: { webhook: 'chat.example/hunter2' } }",
-        "control: { audit_archive: 's3://a:b/hunter2@bucket' }",
         "routing: { cells: { a: { otlp_endpoint: 'a:hunter2@b' } } }",
         "telemetry: { self_tracing: { endpoint: 'a:hunter2@b' } }",
         "query: { queriers: 'a:hunter2@b' }",
-        "ingest: { kafka: { address: 'a:hunter2@b:9092' } }",
-        "storage: { s3: { endpoint: 'https://a:hunter2@b' } }",
-        "storage: { azure: { endpoint: 'https://b/account?sig=hunter2' } }",
         "canary: { token: 'a${hunter2' }",
         "canary: { token: 'a${hunter2!}' }",
         "canary: { token: a,hunter2 }",
@@ -169,7 +165,39 @@ fn errors_do_not_quote_secrets() {
 }
 
 #[test]
-fn a_container_name_in_an_azure_url_is_no_credential() {
-    let url = "abfss://audit@takt.dfs.core.windows.net/events";
-    read(&format!("control: {{ audit_archive: '{url}' }}")).unwrap();
+fn an_address_with_credentials_is_accepted_and_used_without_them() {
+    for (text, address) in [
+        (
+            "control: { audit_archive: 's3://a:b/hunter2@audit/events' }",
+            "s3://audit/events",
+        ),
+        (
+            "query: { queriers: ['http://a:hunter2@querier:9095'] }",
+            "http://querier:9095",
+        ),
+        (
+            "receivers: { kafka: { brokers: 'a:hunter2@broker:9092' } }",
+            "broker:9092",
+        ),
+        (
+            "storage: { backend: s3, s3: { bucket: b, endpoint: 'https://a:hunter2@minio' } }",
+            "https://minio",
+        ),
+        (
+            "storage: { azure: { endpoint: 'https://azurite/account?sig=hunter2' } }",
+            "https://azurite/account",
+        ),
+    ] {
+        let config = read(text).unwrap();
+        let printed = format!("{}{:?}", config.to_yaml(), config.settings);
+        assert!(printed.contains(address), "{printed}");
+        assert!(!printed.contains("hunter2"), "{printed}");
+    }
+}
+
+#[test]
+fn the_path_of_a_local_audit_archive_is_kept_whole() {
+    let config = read("control: { audit_archive: 'a:b@c?d' }").unwrap();
+    let archive = config.settings.control.audit_archive;
+    assert_eq!(archive.as_deref(), Some("a:b@c?d"));
 }
