@@ -79,6 +79,7 @@ pub(crate) struct ServerArgs {
         long,
         global = true,
         env = "TAKT_ENDPOINT",
+        hide_env_values = true,
         default_value = "http://127.0.0.1:3200"
     )]
     pub(crate) endpoint: String,

@@ -18,6 +18,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 #[group(skip)]
 pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, env = "TAKT_ENDPOINT", value_name = "URL")]
+    #[arg(hide_env_values = true)]
     #[arg(help = format!("Server address; defaults to {ENDPOINT}"))]
     pub(crate) endpoint: Option<String>,
     /// File that contains the access token. By default, admin API calls use the admin token of a server started in this directory

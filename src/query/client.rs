@@ -102,7 +102,7 @@ impl QueryClient {
         let mut remarks = header_warnings(response.headers());
         let next_page = response.headers().get(takt_query::NEXT_PAGE_HEADER);
         let next_page = next_page.and_then(|page| Some(page.to_str().ok()?.to_owned()));
-        let body = response.text().await?;
+        let body = response.text().await.map_err(reqwest::Error::without_url)?;
         if !status.is_success() {
             bail!("{status}: {}", body.trim());
         }

@@ -137,10 +137,7 @@ impl IssuerSpec {
 /// Checks that a URL uses HTTPS, or HTTP to localhost. Keys fetched over a network in plain text could be forged.
 fn check_url(field: &'static str, text: &str) -> Result<(), AccessError> {
     check_field_size(field, text.len(), MAX_URL_BYTES)?;
-    let invalid = || AccessError::UrlInvalid {
-        field,
-        url: text.to_owned(),
-    };
+    let invalid = || AccessError::UrlInvalid(field);
     let (scheme, rest) = text.split_once("://").ok_or_else(invalid)?;
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     let host = match authority.strip_prefix('[') {

@@ -53,8 +53,8 @@ rejections! {
     StampPlaced(String) => Invalid.into_field_details("spec.stamps", "STAMP_PLACED"),
     #[error("`{0}` must be in the future")]
     ExpiryPast(&'static str) as Self::ExpiryPast(field) => Invalid.into_field_details(field, "EXPIRY_PAST"),
-    #[error("`{url}` in `{field}` must be an https URL (http is allowed only for localhost)")]
-    UrlInvalid { field: &'static str, url: String } as Self::UrlInvalid { field, .. } => Invalid.into_field_details(field, "URL_INVALID"),
+    #[error("`{0}` must be an https URL without a user name or password (http is allowed only for localhost)")]
+    UrlInvalid(&'static str) as Self::UrlInvalid(field) => Invalid.into_field_details(field, "URL_INVALID"),
     #[error("an issuer needs at least one audience (the `aud` value that its tokens must have)")]
     AudienceMissing => Invalid.into_field_details("spec.audiences", "AUDIENCE_MISSING"),
     #[error("an issuer needs at least one allowed signature algorithm, such as RS256")]
