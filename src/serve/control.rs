@@ -55,7 +55,7 @@ impl ServerBuilder<'_> {
         if let Some(budgets) = settings.control.budgets.clone() {
             let base = settings.overrides.clone();
             let budgets = BudgetNotifier::new(budgets, log.clone(), clock(), base)?;
-            tasks.spawn("budgets", budgets.run(tasks.clone()));
+            tasks.spawn("budgets", budgets.run(settings.report_every, tasks.clone()));
         }
         let tls = settings.server.tls.as_ref();
         let requests_client_certs = tls.is_some_and(|tls| tls.client_authority.is_some());

@@ -116,7 +116,6 @@ async fn a_webhook_is_called_when_a_budget_is_used_up() {
     admin.set_default_overrides(&budget).await.unwrap();
     send_traces(&server, &test_traces(0..10)).await;
 
-    // The server checks budgets every ten seconds.
     let bodies = webhook.wait_for_requests(1).await;
 
     let notification: Value = serde_json::from_slice(&bodies[0]).unwrap();

@@ -17,7 +17,8 @@ use takt_kit::{Clock, Tasks};
 use takt_log::{Leader, LogHandle};
 use takt_model::{Limits, SecretUrl, TenantId, UnixNano};
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Destination and thresholds of budget notifications.
@@ -83,12 +84,14 @@ impl BudgetNotifier {
         })
     }
 
-    /// Checks the budgets periodically until `tasks` stops.
+    /// Checks the budgets periodically until `tasks` stops. `report_every` is the interval between
+    /// usage reports: frequent reports get frequent checks.
     ///
     /// # Errors
     /// Never fails. A failed notification is retried at the next check.
-    pub async fn run(mut self, tasks: Tasks) -> Result<(), Infallible> {
-        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
+    pub async fn run(mut self, report_every: Duration, tasks: Tasks) -> Result<(), Infallible> {
+        let interval = report_every.clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL);
+        let mut ticks = tokio::time::interval(interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let check = async {
