@@ -33,6 +33,7 @@ mod routing;
 mod rules;
 mod sampling;
 mod sdk;
+mod secrets;
 mod self_tracing;
 mod settle;
 mod singletons;

@@ -28,6 +28,13 @@ use super::{binary, directory};
 /// The start of every marker. Six digits follow, which makes it valid base64, as Azure requires.
 const MARKER: &str = "LeakMarker";
 
+/// Debug output of Takt, and of the libraries that are given its secrets.
+const LOG_LEVEL: &str = "info,takt=debug,reqwest=trace,hyper_util=debug,tonic=debug,\
+    object_store=trace,rdkafka=debug,librdkafka=debug";
+
+/// How long to wait for a page from a server that never becomes ready.
+const STARTUP_PATIENCE: Duration = Duration::from_millis(500);
+
 const PAGES: [&str; 8] = [
     "/",
     "/ready",
@@ -110,34 +117,15 @@ async fn check_scenario(scenario: &Scenario, failure: Failure) {
     let client = run.start().await;
     run.wait_for_failures(&client).await;
 
-    for page in PAGES {
-        // A server without its bucket or its brokers may have exited, or may not respond yet.
-        let patience = match scenario.activity {
-            Activity::Startup => Duration::from_millis(250),
-            _ => TIMEOUT,
-        };
-        match tokio::time::timeout(patience, client.get(page)).await {
-            Ok(Ok(response)) => {
-                let text = response.text();
-                run.assert_no_marker(page, &text);
-                if page == "/status/config" && scenario.activity != Activity::Startup {
-                    assert!(text.contains("<secret>"), "{text}");
-                }
-            }
-            _ => assert_eq!(scenario.activity, Activity::Startup, "{page} failed"),
-        }
-    }
-
-    for (command, expected) in [
-        ("print-config", "<secret>"),
-        ("check-config", "is valid"),
-        ("doctor", "problems: "),
-    ] {
-        let output = run.command_output(command).await;
-        assert!(output.contains(expected), "{command}: {output}");
-        run.assert_no_marker(command, &output);
-    }
+    join_all(PAGES.map(|page| run.check_page(&client, page))).await;
+    run.check_command("doctor", "problems: ").await;
     run.assert_no_marker("the log", &run.server.log());
+
+    // These commands make no connection, so one kind of failure is enough.
+    if failure == Failure::Echo {
+        run.check_command("print-config", "<secret>").await;
+        run.check_command("check-config", "is valid").await;
+    }
 }
 
 /// A server with the configuration of a scenario, and the mock to which it connects.
@@ -156,7 +144,7 @@ impl<'a> Run<'a> {
     async fn configure(scenario: &'a Scenario, failure: Failure) -> Self {
         let mock = FailingServer::start(failure).await;
         let [port] = free_ports().unwrap();
-        let mut config = json!({ "telemetry": { "log": { "level": "info,takt=debug" } } });
+        let mut config = json!({ "telemetry": { "log": { "level": LOG_LEVEL } } });
         let mut proofs = Vec::new();
         for (number, (path, template)) in scenario.fields.iter().enumerate() {
             let marker = format!("{MARKER}{number:06}");
@@ -181,6 +169,10 @@ impl<'a> Run<'a> {
             server.receivers = format!(", {}", yaml_fields(&receivers).join(", "));
         }
         server.configure(&yaml_fields(&config).join("\n")).unwrap();
+        // By default, self-tracing waits five seconds before it exports spans.
+        let export_delay = ("OTEL_BSP_SCHEDULE_DELAY".to_owned(), "500".to_owned());
+        server.env.push(export_delay);
+
         Self {
             scenario,
             server,
@@ -285,13 +277,33 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Runs a command with the server's configuration file, and returns all that it prints.
-    async fn command_output(&self, name: &str) -> String {
+    async fn check_page(&self, client: &Client, page: &str) {
+        // A server without its bucket or its brokers may have exited, or may not respond yet.
+        let is_ready = self.scenario.activity != Activity::Startup;
+        let patience = if is_ready { TIMEOUT } else { STARTUP_PATIENCE };
+        let Ok(Ok(response)) = tokio::time::timeout(patience, client.get(page)).await else {
+            assert!(!is_ready, "{}: {page} failed", self.scenario.name);
+            return;
+        };
+
+        let text = response.text();
+        self.assert_no_marker(page, &text);
+        if is_ready && page == "/status/config" {
+            assert!(text.contains("<secret>"), "{text}");
+        }
+    }
+
+    /// Runs a command with the server's configuration file. It must print `expected`, and no marker.
+    async fn check_command(&self, name: &str, expected: &str) {
         let mut command = Command::from(self.server.command());
         command.args([name, "--config"]);
         command.arg(self.server.config_file());
         let output = command.current_dir(self.dir.path()).output().await.unwrap();
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+
+        let printed = [output.stdout, output.stderr].concat();
+        let printed = String::from_utf8_lossy(&printed);
+        assert!(printed.contains(expected), "{name}: {printed}");
+        self.assert_no_marker(name, &printed);
     }
 
     fn assert_no_marker(&self, place: &str, text: &str) {
