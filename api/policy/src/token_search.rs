@@ -11,10 +11,10 @@ const MAX_ENCODINGS: usize = 2;
 const TOKEN_CHARS: usize = 49;
 /// Minimum number of characters after the prefix for any text to count as a token.
 const MIN_CHARS: usize = 40;
-/// The minimum for text in mixed case. The first seven characters of a token are not secret.
-const MIN_MIXED_CHARS: usize = 8;
-/// The minimum for text in mixed case that may be the name of a user, a cookie or a group, as `takt_ReadOnly` is.
-const MIN_MIXED_NAME_CHARS: usize = 24;
+/// The minimum for text in mixed case. Shorter text may be a name, and leaves too much of a token to guess.
+const MIN_MIXED_CHARS: usize = 32;
+/// The minimum for text in mixed case that stands where a password does. The first seven characters are not secret.
+const MIN_PASSWORD_CHARS: usize = 8;
 
 /// Whether `text` contains a Takt token or a secret part of one, in plain text or in Base64.
 #[must_use]
@@ -39,15 +39,22 @@ fn has_prefixed_token(text: &[u8]) -> bool {
     let windows = text.windows(prefix.len()).enumerate();
     let mut prefixes = windows.filter(|(_, window)| window.eq_ignore_ascii_case(prefix));
     prefixes.any(|(at, _)| {
-        let rest = &text[at + prefix.len()..];
+        let (before, candidate) = text.split_at(at);
+        let rest = &candidate[prefix.len()..];
         let length = rest.iter().take_while(|it| is_token_byte(**it)).count();
-        let body = &rest[..length];
+        let (body, after) = rest.split_at(length);
+
         let is_mixed =
             body.iter().any(u8::is_ascii_uppercase) && body.iter().any(u8::is_ascii_lowercase);
-        let min_length = match rest.get(length) {
-            _ if !is_mixed => MIN_CHARS,
-            Some(b':' | b'=' | b'"') => MIN_MIXED_NAME_CHARS,
-            _ => MIN_MIXED_CHARS,
+        let continues_other_text = before
+            .last()
+            .is_some_and(|it| is_token_byte(*it) || *it == b'=');
+        let is_password =
+            candidate.starts_with(prefix) && !continues_other_text && after.trim_ascii().is_empty();
+        let min_length = match (is_mixed, is_password) {
+            (false, _) => MIN_CHARS,
+            (true, false) => MIN_MIXED_CHARS,
+            (true, true) => MIN_PASSWORD_CHARS,
         };
         length >= min_length
     })
@@ -138,7 +145,11 @@ mod tests {
         for credentials in [
             "ada:a long password",
             "takt_administrator:password",
+            "ada:kontakt_Formular",
             "takt_SessionId=abc",
+            "team=takt_ReadOnly",
+            "_takt_oauth2_proxy_csrf_AbCdEfGh=abc",
+            r#"{"scope":"takt_ReadOnly openid","dn":"CN=Takt_Operators,OU=IT"}"#,
             r#"{"groups":["takt_ReadOnlyUsers"]}"#,
         ] {
             for header in headers(credentials) {
