@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use takt_model::{BlockFormat, IdError, Limits, OverridesPatch, Revision, TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as admin;
 use takt_wire::takt::admin::v1::row::Row;
@@ -64,6 +66,9 @@ impl ViewState {
     }
 
     /// Applies an update. After an error, the state may be partly updated and must be discarded.
+    ///
+    /// A row that cannot be decoded is not an error. Rejecting the update would keep the previous
+    /// permissions, and block all later revocations.
     pub(crate) fn apply(&mut self, update: wire::SubscribeResponse) -> Result<(), UpdateError> {
         let position = update.position.ok_or(UpdateError::Incomplete)?;
         if update.reset {
@@ -81,6 +86,13 @@ impl ViewState {
         let (mut touched, mut moved, mut seated) = (BTreeSet::new(), false, false);
         for change in update.changes {
             let key = RowKey::from(change.subject.ok_or(UpdateError::Incomplete)?);
+            if change.row.as_ref().is_some_and(|row| must_skip(&key, row)) {
+                if key.resource == i32::from(Resource::Job) {
+                    // The job may be a redaction that has just finished.
+                    self.view.redacted_at = self.view.redacted_at.max(self.view.decided_at);
+                }
+                continue;
+            }
             if matches!(
                 Resource::try_from(key.resource),
                 Ok(Resource::Tenant | Resource::Overrides)
@@ -91,7 +103,6 @@ impl ViewState {
             seated |= key.resource == i32::from(Resource::Partition);
             // These two indexes can ignore `change.all`, because their rows are never deleted in bulk by tenant.
             let view = &mut self.view;
-            // Rejecting the update would keep the previous permissions, and block all later revocations.
             if let Err(error) = view.access.apply_row(&view.rows, &key, change.row.as_ref()) {
                 tracing::warn!(
                     name = key.name,
@@ -122,7 +133,7 @@ impl ViewState {
         }
         // Overrides with an empty tenant ID are the defaults, which affect every tenant.
         if touched.remove("") {
-            let defaults = self.merged_overrides("")?.unwrap_or_default();
+            let defaults = self.merged_overrides("").unwrap_or_default();
             self.view.defaults = Arc::new(defaults.apply_to(&self.base));
             let everybody = self.view.tenants.keys();
             touched.extend(everybody.map(TenantId::to_string));
@@ -169,7 +180,7 @@ impl ViewState {
             Ok(Some(Row::Tenant(proto))) => proto,
             _ => admin::Tenant::default(),
         };
-        let limits = match self.merged_overrides(tenant)? {
+        let limits = match self.merged_overrides(tenant) {
             Some(own) => Arc::new(own.apply_to(&self.view.defaults)),
             None => Arc::clone(&self.view.defaults),
         };
@@ -185,17 +196,30 @@ impl ViewState {
 
     /// Merges a tenant's named sets (layers) of limit overrides, if it has any. If several layers set one limit, the
     /// layer whose name sorts last wins.
-    fn merged_overrides(&self, tenant: &str) -> Result<Option<OverridesPatch>, UpdateError> {
+    fn merged_overrides(&self, tenant: &str) -> Option<OverridesPatch> {
         let mut values = BTreeMap::new();
+        let mut is_complete = true;
         let from = RowKey::new(Resource::Overrides, tenant, "");
         let number = from.resource;
         let rows = self.view.rows.0.range(from..);
         for (_, row) in rows.take_while(|(key, _)| key.resource == number && key.tenant == tenant) {
-            if let Some(Row::Overrides(layer)) = decode_row(row)? {
-                values.extend(layer.values);
+            match decode_row(row) {
+                Ok(Some(Row::Overrides(layer))) => values.extend(layer.values),
+                _ => is_complete = false,
             }
         }
-        Ok((!values.is_empty()).then(|| parse_overrides(tenant, &values)))
+        if is_complete {
+            return (!values.is_empty()).then(|| parse_overrides(tenant, &values));
+        }
+
+        // The missing layer may set a longer retention, and deleted blocks cannot be restored.
+        tracing::warn!(
+            tenant,
+            "ignoring overrides that cannot be decoded, and suspending retention; upgrade this process"
+        );
+        let mut patch = parse_overrides(tenant, &values);
+        patch.block_retention = Some(Duration::ZERO);
+        Some(patch)
     }
 
     fn rebuild_nodes(&mut self) -> Result<(), UpdateError> {
@@ -212,6 +236,27 @@ impl ViewState {
         self.view.nodes = nodes.into();
         Ok(())
     }
+}
+
+/// Whether `row` cannot be decoded, and its previous version should stay in effect. That is safe only
+/// for resources that grant no access and cannot cause data to be deleted. Logs the reason.
+fn must_skip(key: &RowKey, row: &Bytes) -> bool {
+    let Ok(resource @ (Resource::Node | Resource::Partition | Resource::Job | Resource::PolicySet)) =
+        Resource::try_from(key.resource)
+    else {
+        return false;
+    };
+    let Err(error) = decode_row(row) else {
+        return false;
+    };
+    tracing::warn!(
+        ?resource,
+        tenant = key.tenant,
+        name = key.name,
+        %error,
+        "ignoring a change that cannot be decoded; upgrade this process"
+    );
+    true
 }
 
 fn tenant_state(id: &TenantId, proto: &admin::Tenant) -> TenantState {

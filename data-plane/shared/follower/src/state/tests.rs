@@ -338,3 +338,34 @@ fn an_unreadable_access_row_revokes_its_previous_version() {
         }
     }
 }
+
+#[test]
+fn an_unreadable_row_does_not_hold_back_other_changes() {
+    for resource in [
+        Resource::Node,
+        Resource::Partition,
+        Resource::Job,
+        Resource::PolicySet,
+        Resource::Overrides,
+    ] {
+        let mut state = held();
+        let unreadable = change(resource, "a", Some(Bytes::from_static(b"\xff")));
+        let changes = vec![unreadable, tenant("a", Told::Deleting)];
+        state.apply(update(1, changes)).unwrap();
+
+        let read = state.view.ensure_tenant_may_read(&id("a"));
+        assert_eq!(read.unwrap_err().reason, "TENANT_DELETED", "{resource:?}");
+    }
+}
+
+#[test]
+fn unreadable_overrides_suspend_retention() {
+    let mut state = held();
+    let unreadable = change(Resource::Overrides, "a", Some(Bytes::from_static(b"\xff")));
+    let changes = vec![tenant("a", Told::Active), unreadable];
+    state.apply(update(1, changes)).unwrap();
+    assert!(state.view.limits(&id("a")).block_retention.is_zero());
+
+    state.apply(update(2, vec![overrides("a", &[])])).unwrap();
+    assert!(!state.view.limits(&id("a")).block_retention.is_zero());
+}
