@@ -57,6 +57,9 @@ const ASSIGNED_KEYS: [&str; 13] = [
 ];
 /// Minimum length of a word after `Bearer` for it to count as a token.
 const MIN_TOKEN_BYTES: usize = 8;
+/// Keys whose values programs generate, so that a plain word after them is the start of a cause.
+const GENERATED_KEYS: [&str; 3] = [" token", " cookie", " authorization"];
+const MAX_PLAIN_WORD_BYTES: usize = 12;
 
 /// Returns the first line of an error message, with `?` for each quoted string, each value of a key such as
 /// `password`, and each word with a digit, `@` or `/`.
@@ -201,13 +204,20 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
         return None;
     }
     let word = first_word()?;
+    // `invalid token: expired` and `invalid token: revoked` are different errors.
+    if assigned.is_none() && ends_with_any(key, &GENERATED_KEYS) && is_plain_word(word) {
+        return None;
+    }
 
     if ends_with_any(key, &["authorization", "cookie"]) {
         // These headers have several words.
         return Some(rest.len());
     }
     // In a connection string, a value can contain spaces, and ends at a semicolon.
-    if assigned.is_some() && key.contains(';') {
+    let follows_pair = key
+        .rsplit_once(';')
+        .is_some_and(|(earlier, _)| earlier.contains('='));
+    if assigned.is_some() && follows_pair {
         return Some(rest.find(';').unwrap_or(rest.len()));
     }
     // The next value may be quoted and contain spaces, as in `user=ada,password='a b'`.
@@ -215,6 +225,13 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
         .into_iter()
         .filter_map(|it| word.find(it));
     Some(next_quote.min().map_or(word.len(), |at| at + 1))
+}
+
+/// Whether `word` is short and in lower case, and is not a scheme of the `Authorization` header.
+fn is_plain_word(word: &str) -> bool {
+    word.len() <= MAX_PLAIN_WORD_BYTES
+        && word.bytes().all(|it| it.is_ascii_lowercase())
+        && !matches!(word, "basic" | "bearer" | "digest" | "token")
 }
 
 fn ends_with_any(text: &str, endings: &[&str]) -> bool {
@@ -310,6 +327,8 @@ mod tests {
                 "Server=db;User Id=?;Pwd=?;Pool=on",
             ),
             ("(user=ada,password='a b')", "(user=?)"),
+            ("failed; user=ada is locked", "failed; user=? is locked"),
+            ("invalid token: aBcDeFgH", "invalid token: ?"),
             (
                 "sent Authorization: Basic YWRhOmFi",
                 "sent Authorization: ?",
@@ -324,6 +343,8 @@ mod tests {
         for message in [
             "can't read the users' list, it's locked",
             "l'utilisateur n'existe pas",
+            "invalid token: expired",
+            "failed authorization: account is locked",
             "rpc error: code = Unavailable desc = closed",
             "cannot load user: connection refused, reason=Timeout",
         ] {
