@@ -82,11 +82,17 @@ fn build_report(timeline: &Timeline<'_>, selection: &ServiceSelection) -> ErrorR
     let mut groups = Vec::new();
     for of_service in Vec::from_iter(selected).chunk_by(|a, b| a.0.0 == b.0.0) {
         let requests = timeline.requests_of(of_service[0].0.0);
-        groups.extend(
-            of_service
-                .iter()
-                .filter_map(|(key, it)| build_group(timeline.steps, **key, it, &requests)),
-        );
+        for &(key, series) in of_service {
+            let Some(mut group) = build_group(timeline.steps, *key, series, &requests) else {
+                continue;
+            };
+            group.is_new = group.is_new
+                && !of_service.iter().any(|&(other, other_series)| {
+                    is_masked_further(other.1, key.1)
+                        && fails_by(timeline.steps, other_series, group.first_seen)
+                });
+            groups.push(group);
+        }
     }
     groups.sort_by(|a, b| b.is_new.cmp(&a.is_new).then(b.count.total_cmp(&a.count)));
     let omitted_groups = groups.len().checked_sub(MAX_GROUPS).filter(|it| *it > 0);
@@ -136,6 +142,26 @@ fn build_group(
     })
 }
 
+/// Whether `other` is `description` with whole words masked in place of their values. Earlier releases
+/// stored `user='ada7'` as `?`, and that error must not become new when it is stored as `user=?`.
+fn is_masked_further(other: &str, description: &str) -> bool {
+    let mut other_words = other.split([' ', '\n']);
+    let mut words = description.split([' ', '\n']);
+    let all_match = words.all(|word| {
+        other_words
+            .next()
+            .is_some_and(|it| it == word || (it == "?" && word.contains('?')))
+    });
+    all_match && other_words.next().is_none() && other != description
+}
+
+/// Whether a group has a failure in a step that starts at `time` or earlier.
+fn fails_by(steps: Steps, series: &FailureSeries<'_>, time: u64) -> bool {
+    let failures = series.all.by_step(steps);
+    let first = failures.iter().position(|it| it.total > 0.0);
+    first.is_some_and(|step| steps.start_of(step) <= time)
+}
+
 fn most_frequent(series: &BTreeMap<&str, Series<'_>>, steps: Steps) -> Vec<NamedCount> {
     let counts = series.iter().map(|(name, series)| NamedCount {
         name: (*name).to_owned(),
@@ -149,4 +175,24 @@ fn most_frequent(series: &BTreeMap<&str, Series<'_>>, steps: Steps) -> Vec<Named
 
 fn total(steps: &[StepCounts]) -> f64 {
     steps.iter().map(|it| it.total).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_masked_further;
+
+    #[test]
+    fn an_error_is_recognised_in_the_form_that_earlier_releases_stored() {
+        let description = "Error\nno Account(user=?, role=?) here";
+        for (other, expected) in [
+            ("Error\nno ? ? here", true),
+            ("Error\nno ? role=?) here", true),
+            ("Error\nno ? ? ?", false),
+            ("Error\nno ? ?", false),
+            ("Timeout\nno ? ? here", false),
+            (description, false),
+        ] {
+            assert_eq!(is_masked_further(other, description), expected, "{other}");
+        }
+    }
 }
