@@ -54,3 +54,22 @@ impl<'a> CallTarget<'a> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use takt_test_spans::prelude::*;
+
+    use super::CallTarget;
+
+    #[test]
+    fn credentials_are_not_part_of_the_peer() {
+        for (key, value) in [
+            ("url.full", "https://deploy:made/up@pay.example/v1"),
+            ("server.address", "deploy:made/up@pay.example"),
+        ] {
+            let call = Span::default().with_attribute(key, value);
+            let peer = CallTarget::new(&call, None).peer;
+            assert_eq!(peer.map(|it| it.name), Some("pay.example"), "{key}");
+        }
+    }
+}

@@ -73,6 +73,22 @@ fn halves_meet_in_any_order_and_across_a_restart() {
 }
 
 #[test]
+fn credentials_do_not_name_a_node() {
+    let mut world = World::new(&["processors=service-graphs-request"]);
+    let peer = json!({ "peer.service": "https://deploy:made/up@pay.example" });
+    let database = json!({ "db.system": "pg", "server.address": "app:made/up@db.example" });
+    world.send(
+        json!("front"),
+        [half(Client, 1, peer), half(Client, 2, database)],
+    );
+    world.wait(10);
+
+    assert_eq!(world.sum("server=\"pay.example\""), 1.0);
+    assert_eq!(world.sum("server=\"db.example\""), 1.0);
+    assert_eq!(world.lines("made"), Vec::<String>::new());
+}
+
+#[test]
 fn each_consumer_of_a_message_is_a_call() {
     let mut world = World::new(&["processors=service-graphs-request"]);
     for service in ["a", "b", "producer", "c", "d"] {
