@@ -298,8 +298,13 @@ fn mask_description(labels: &mut Dict, code: u32) -> u32 {
     let Some((kind, pattern)) = labels.text(code).split_once('\n') else {
         return code;
     };
-    let masked = format!("{kind}\n{}", mask_pattern(pattern));
-    labels.intern(masked.as_bytes())
+    let masked = mask_pattern(pattern);
+    // Interning builds the dictionary's hash table, which most queries do not need.
+    if masked == pattern {
+        return code;
+    }
+    let description = format!("{kind}\n{masked}");
+    labels.intern(description.as_bytes())
 }
 
 fn call_failure_counts(call: &ServiceCall) -> [u64; TALLIES] {
