@@ -92,12 +92,14 @@ fn parse(
 ) -> Result<Config, ConfigProblems> {
     let root = yaml::parse_configuration(text)
         .map_err(|error| ConfigProblems::from_yaml_error(name, text, error))?;
-    let (settings, report) = SectionReader::read_root(&root, surroundings, Settings::read);
+    let (mut settings, report) = SectionReader::read_root(&root, surroundings, Settings::read);
     let ConfigReadReport {
         entries,
         problems,
         secret_lines,
+        ignored_credentials,
     } = report;
+    settings.ignored_credentials = ignored_credentials;
     if problems.is_empty() {
         Ok(Config { settings, entries })
     } else {

@@ -39,8 +39,6 @@ pub(crate) use connection::{ConnectionArgs, StatusPageClient, ensure_no_credenti
 pub(crate) use policies::{policy_set_as_yaml, read_policy_set};
 pub(crate) use table::escape_csv_cell;
 
-pub(crate) use crate::terminal::escape_for_terminal;
-
 use schema::{AdminSchema, MethodCommand, ServiceCommand};
 use show::CtlOutputFormat;
 

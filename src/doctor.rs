@@ -14,7 +14,8 @@ use takt_kit::{Clock as _, Problem, SystemClock};
 
 use crate::ConfigArgs;
 use crate::config::{self, Config, connectable_address};
-use crate::ctl::{ConnectionArgs, escape_for_terminal};
+use crate::ctl::ConnectionArgs;
+use crate::terminal::escape_for_terminal;
 
 /// Maximum difference between two clocks that passes the check. A larger one makes tokens expire early and shifts the
 /// times of spans. The limit cannot be much lower, because the remote time has a resolution of one second.

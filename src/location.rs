@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result};
 use object_store::local::LocalFileSystem;
 use object_store::{ObjectStore, ObjectStoreScheme, parse_url_opts};
-use takt_model::without_credentials;
+use takt_model::public_address;
 
 /// A file or a directory, on this machine or in an object store. Credentials for a bucket come from the environment.
 pub(crate) struct StorageLocation {
@@ -32,7 +32,7 @@ impl StorageLocation {
 
     fn from_url(text: &str, variables: &BTreeMap<String, String>) -> Result<Self> {
         // The client ignores credentials in the URL, and its errors would quote them.
-        let text = without_credentials(text);
+        let text = public_address(text);
         let url =
             reqwest::Url::parse(&text).with_context(|| format!("`{text}` is not a valid URL"))?;
         let (scheme, path) = ObjectStoreScheme::parse(&url)
@@ -67,7 +67,7 @@ impl StorageLocation {
 /// Returns a path as it is, and a URL without its credentials.
 pub(crate) fn printable_location(text: &str) -> String {
     if text.contains("://") {
-        without_credentials(text)
+        public_address(text)
     } else {
         text.to_owned()
     }

@@ -21,6 +21,8 @@ pub(super) struct ConfigReadReport {
     pub(super) problems: Vec<ConfigProblem>,
     /// Numbers of the lines on which a value starts that is, or may be meant as, a secret.
     pub(super) secret_lines: BTreeSet<usize>,
+    /// Paths of the fields whose addresses were read without their credentials.
+    pub(super) ignored_credentials: Vec<String>,
 }
 
 /// A section or field of the configuration. Entries are recorded in the order of their definition.
@@ -314,8 +316,12 @@ impl<'a> SectionReader<'a> {
             self.report_problem(pair.value.position, self.path_of(name).join("."), message);
             return None;
         };
-        let read = expand_variables(&text, self.context.variable).and_then(|text| T::parse(&text));
-        match read {
+        let text = expand_variables(&text, self.context.variable);
+        if text.as_deref().is_ok_and(T::drops_credentials) {
+            let path = self.path_of(name).join(".");
+            self.records.ignored_credentials.push(path);
+        }
+        match text.and_then(|text| T::parse(&text)) {
             Ok(value) => Some(value),
             Err(message) => {
                 self.report_problem(pair.value.position, self.path_of(name).join("."), message);

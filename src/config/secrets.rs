@@ -4,7 +4,7 @@
 //! path or the query. Where a library prints the address in its errors, the field is a
 //! [`PublicAddress`] instead, which drops the parts that could be secret.
 
-use takt_model::{MASK, Secret, SecretUrl, without_credentials};
+use takt_model::{MASK, Secret, SecretUrl, public_address};
 
 use super::value::{Value, has_user_info, parse_http_url};
 use crate::location::printable_location;
@@ -64,18 +64,22 @@ impl Value for UrlWithUserInfo {
 }
 
 /// The address of a service whose client prints it, and takes its credentials from other fields.
-/// A user name, password or query is accepted and dropped.
+/// A user name, password or query is dropped with a warning.
 pub(super) struct PublicAddress(pub(super) String);
 
 impl Value for PublicAddress {
     const UNIT: &'static str = <String as Value>::UNIT;
 
     fn parse(text: &str) -> Result<Self, String> {
-        String::parse(text).map(|address| Self(without_credentials(&address)))
+        String::parse(text).map(|address| Self(public_address(&address)))
     }
 
     fn print(&self) -> String {
         self.0.print()
+    }
+
+    fn drops_credentials(text: &str) -> bool {
+        public_address(text) != text
     }
 }
 
@@ -89,11 +93,15 @@ impl Value for PublicAddresses {
     fn parse(text: &str) -> Result<Self, String> {
         let addresses = <Vec<String> as Value>::parse(text)?;
         let addresses = addresses.iter().map(String::as_str);
-        Ok(Self(addresses.map(without_credentials).collect()))
+        Ok(Self(addresses.map(public_address).collect()))
     }
 
     fn print(&self) -> String {
         self.0.print()
+    }
+
+    fn drops_credentials(text: &str) -> bool {
+        text.split(',').any(PublicAddress::drops_credentials)
     }
 }
 
@@ -109,5 +117,9 @@ impl Value for PathOrUrl {
 
     fn print(&self) -> String {
         self.0.print()
+    }
+
+    fn drops_credentials(text: &str) -> bool {
+        printable_location(text) != text
     }
 }

@@ -79,6 +79,8 @@ pub(crate) struct Settings {
     pub(crate) overrides: takt_model::Limits,
     pub(crate) default_block_format: takt_model::BlockFormat,
     pub(crate) telemetry: TelemetryConfig,
+    /// Paths of the fields whose addresses are used without their credentials.
+    pub(super) ignored_credentials: Vec<String>,
 }
 
 impl Settings {
@@ -159,6 +161,7 @@ impl Settings {
             canary,
             control,
             overrides,
+            ignored_credentials: Vec::new(),
             default_block_format,
             console: console::ConsoleConfig::read(fields),
             telemetry: TelemetryConfig::read(fields),

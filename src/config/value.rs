@@ -24,6 +24,11 @@ pub(super) trait Value: Sized {
     /// Fails if the text is invalid, with a message that says what was expected.
     fn parse(text: &str) -> Result<Self, String>;
     fn print(&self) -> String;
+
+    /// Whether [`parse`](Self::parse) drops credentials from `text`.
+    fn drops_credentials(_text: &str) -> bool {
+        false
+    }
 }
 
 impl Value for String {

@@ -112,7 +112,8 @@ impl StatusPageClient {
     pub(crate) async fn get_text(&self, endpoint: &str, path: &str) -> Result<String> {
         let response = self.get(endpoint, path).await?;
         let (status, text) = (response.status(), response.text().await?);
-        let reason = super::escape_for_terminal(text.lines().next().unwrap_or_default(), "");
+        let reason =
+            crate::terminal::escape_for_terminal(text.lines().next().unwrap_or_default(), "");
         let advice = match status.as_u16() {
             401 | 403 => {
                 "\nPass `--token-file` with a token that has `control:read` (docs/access.md); the admin token cannot access this endpoint"

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::reasons::{self, SettingExplanation};
 use super::source::TempoConfigNode;
-use crate::ctl::escape_for_terminal;
+use crate::terminal::escape_for_terminal;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RemarkKind {

@@ -26,7 +26,7 @@ pub use limits::{
     is_user_configurable, is_valid_cell_name, sanitise_label_name, suggest_similar_names,
 };
 pub use rules::RuleGroups;
-pub use secret::{MASK, Secret, SecretUrl, mask_secrets, without_credentials};
+pub use secret::{MASK, Secret, SecretUrl, mask_secrets, public_address};
 pub use spans::{KINDS, STATUSES};
 pub use time::{TimeRange, UnixNano};
 pub use units::{

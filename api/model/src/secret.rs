@@ -102,7 +102,7 @@ pub fn mask_secrets(text: &str, mut secrets: Vec<&str>) -> String {
 /// Removes the user name, password and query from `address`, which need not be a valid URL. Use it
 /// before an address goes to a library that prints it and takes its credentials from elsewhere.
 #[must_use]
-pub fn without_credentials(address: &str) -> String {
+pub fn public_address(address: &str) -> String {
     let scheme_length = address.find("://").map_or(0, |at| at + "://".len());
     let (scheme, rest) = address.split_at(scheme_length);
     let rest = match rest.rsplit_once('@') {
@@ -210,7 +210,7 @@ mod tests {
             ("https://host/account?sig=a:b@c", "https://host/account"),
             ("user:key@host:9092", "host:9092"),
         ] {
-            assert_eq!(without_credentials(address), expected);
+            assert_eq!(public_address(address), expected);
         }
         for address in [
             "abfss://audit@takt.dfs.core.windows.net/events",
@@ -218,7 +218,7 @@ mod tests {
             "http://host:9000/a@b",
             "http://[::1]:9000/a@b",
         ] {
-            assert_eq!(without_credentials(address), address);
+            assert_eq!(public_address(address), address);
         }
     }
 

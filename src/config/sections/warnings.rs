@@ -15,6 +15,12 @@ impl Settings {
                 warnings.push(Problem::warning(summary, detail));
             }
         }
+        for field in &self.ignored_credentials {
+            warnings.push(Problem::warning(
+                format!("Takt ignores the user name, password or query in `{field}`"),
+                "use the service's own setting or environment variable for credentials, such as `AZURE_STORAGE_SAS_TOKEN`",
+            ));
+        }
         warnings
     }
 }

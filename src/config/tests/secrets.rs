@@ -165,7 +165,7 @@ fn errors_do_not_quote_secrets() {
 }
 
 #[test]
-fn an_address_with_credentials_is_accepted_and_used_without_them() {
+fn an_address_with_credentials_is_used_without_them_and_causes_a_warning() {
     for (text, address) in [
         (
             "control: { audit_archive: 's3://a:b/hunter2@audit/events' }",
@@ -190,6 +190,11 @@ fn an_address_with_credentials_is_accepted_and_used_without_them() {
     ] {
         let config = read(text).unwrap();
         let printed = format!("{}{:?}", config.to_yaml(), config.settings);
+        let warnings = format!("{:?}", config.settings.warnings());
+        assert!(
+            warnings.contains("Takt ignores the user name"),
+            "{warnings}"
+        );
         assert!(printed.contains(address), "{printed}");
         assert!(!printed.contains("hunter2"), "{printed}");
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::normalize::{NormalizedFields, NormalizedItems, NormalizedValue};
-use crate::ctl::escape_for_terminal;
+use crate::terminal::escape_for_terminal;
 
 /// Maximum number of differences shown per query.
 const EXAMPLES: usize = 3;

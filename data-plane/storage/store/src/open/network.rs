@@ -110,7 +110,7 @@ pub(super) fn check_url(url: &str, origin: &str) -> Result<(), Error> {
         Some("http" | "https") => Ok(()),
         _ => Err(Error::Setup(format!(
             "`{}` is not a valid HTTP or HTTPS URL; check {origin}",
-            takt_model::without_credentials(url).escape_debug()
+            takt_model::public_address(url).escape_debug()
         ))),
     }
 }
