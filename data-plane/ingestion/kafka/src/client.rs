@@ -67,11 +67,20 @@ impl ClientContext for CallbackContext {
 
 impl ConsumerContext for CallbackContext {}
 
+/// Initializes OpenSSL without its exit handler. Call this before any use of librdkafka.
+///
+/// The threads of a closing client can outlive `main`. They use OpenSSL even without TLS, and
+/// crash the process if that handler has freed its state.
+pub(crate) fn init_openssl() {
+    openssl_sys::init();
+}
+
 /// A shared librdkafka client whose SASL token is kept current by its [`CallbackContext`].
 pub(crate) struct Client<T: NativeClient>(Arc<DropOnThread<T>>);
 
 impl<T: FromClientConfigAndContext<CallbackContext> + NativeClient> Client<T> {
     pub(crate) fn new(config: &ClientConfig, context: &CallbackContext) -> KafkaResult<Self> {
+        init_openssl();
         let client: T = config.create_with_context(context.clone())?;
         let client = Arc::new(DropOnThread(Some(client)));
         let native: Arc<dyn NativeClient> = Arc::<DropOnThread<T>>::clone(&client);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use rdkafka::mocking::MockCluster;
+use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use takt_journal::{AppendError, NewRecord, Topic};
 use takt_kit::{ManualClock, Tasks};
@@ -12,6 +13,12 @@ use takt_model::{TenantId, UnixNano};
 use takt_test_spans::prelude::*;
 
 use crate::{Connection, Kafka, Metrics, Settings, TokenRefresher, client};
+
+/// Starts librdkafka's mock of a cluster with one broker.
+pub(crate) fn mock_cluster() -> MockCluster<'static, DefaultProducerContext> {
+    client::init_openssl();
+    MockCluster::new(1).unwrap()
+}
 
 /// Returns the settings for the topic `spans` on one broker.
 pub(crate) fn settings(broker: &str) -> Settings {
@@ -57,7 +64,7 @@ fn record_with_span(name_bytes: usize) -> NewRecord {
 
 #[tokio::test]
 async fn a_span_above_the_limit_of_the_topic_is_rejected_for_good_and_alone() {
-    let cluster = MockCluster::new(1).unwrap();
+    let cluster = mock_cluster();
     cluster.create_topic("spans", 2, 1).unwrap();
     let too_large = RDKafkaRespErr::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE;
     cluster.request_errors(RDKafkaApiKey::Produce, &[too_large]);
@@ -87,7 +94,7 @@ async fn a_span_above_the_limit_of_the_topic_is_rejected_for_good_and_alone() {
 
 #[tokio::test]
 async fn a_full_producer_buffer_rejects_an_append_as_busy() {
-    let cluster = MockCluster::new(1).unwrap();
+    let cluster = mock_cluster();
     let settings = Settings {
         max_buffered_bytes: 10_000,
         ..settings(&cluster.bootstrap_servers())

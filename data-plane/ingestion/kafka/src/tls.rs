@@ -74,6 +74,8 @@ impl Tls {
     /// # Errors
     /// Fails, and changes nothing, if a file is invalid or the key does not match the certificate.
     pub fn activate(&self, files: &TlsFiles) -> Result<(), Error> {
+        crate::client::init_openssl();
+
         // A client without brokers checks the files, and connects to nothing.
         let mut config = ClientConfig::new();
         files.configure(config.set("security.protocol", "ssl"));

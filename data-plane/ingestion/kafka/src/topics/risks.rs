@@ -119,13 +119,12 @@ mod tests {
     use std::time::Duration;
 
     use anyhow::ensure;
-    use rdkafka::mocking::MockCluster;
     use takt_kit::{ManualClock, Tasks};
     use takt_testkit::eventually;
     use tempfile::NamedTempFile;
 
     use super::*;
-    use crate::tests::settings;
+    use crate::tests::{mock_cluster, settings};
     use crate::{Metrics, TokenRefresher};
 
     fn risks_of(name: &str, value: &str, replicas: usize) -> Vec<String> {
@@ -160,7 +159,7 @@ mod tests {
         let log = NamedTempFile::new().unwrap();
         let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
         let _guard = tracing::subscriber::set_default(subscriber.finish());
-        let cluster = MockCluster::new(1).unwrap();
+        let cluster = mock_cluster();
         cluster.create_topic("spans", 2, 1).unwrap();
         let tasks = Tasks::default();
         let kafka = Kafka::new(
