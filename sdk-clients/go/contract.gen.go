@@ -446,4 +446,5 @@ const (
 	ErrWatchAmbiguous              Reason = "WATCH_AMBIGUOUS"
 	ErrZoneInvalid                 Reason = "ZONE_INVALID"
 	ErrStoreReadOnly               Reason = "STORE_READ_ONLY"
+	ErrInternalError               Reason = "INTERNAL_ERROR"
 )

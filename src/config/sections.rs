@@ -106,11 +106,7 @@ impl Settings {
         let ingest = IngestConfig::read(fields, &server, cluster.is_some());
         let storage = StorageConfig::read(fields, &server, &data);
         if let Some(cluster) = &cluster {
-            cluster.check(fields, &storage.backend, &data);
-            if storage.read_only {
-                let reason = "cannot be used with `cluster.enabled`, because a cluster writes to its bucket; read the store with a single process";
-                fields.reject_field("storage.read_only", reason);
-            }
+            cluster.check(fields, &storage, &data);
         }
         let deployment = DeploymentMode::from_config(fields, &target, cluster.as_ref(), &ingest);
         let caches = cache::read_section(fields);

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     fn cors(origins: &[&str], headers: &[&'static str]) -> CorsConfig {
-        let headers = headers.iter().copied().map(http::HeaderName::from_static);
+        let headers = headers.iter().copied().map(HeaderName::from_static);
         CorsConfig {
             allowed_origins: origins.iter().copied().map(str::to_owned).collect(),
             allowed_headers: headers.collect(),

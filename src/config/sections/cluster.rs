@@ -6,6 +6,7 @@ use std::time::Duration;
 use takt_reconcile::generation::BEACON_INTERVAL;
 
 use super::{Backend, IngestConfig, ProcessRole, TargetRoles, storage_path};
+use super::StorageConfig;
 use crate::config::fields::SectionReader;
 use crate::config::value::words;
 
@@ -123,7 +124,8 @@ impl ClusterConfig {
     ///
     /// An overlap is dangerous if Tempo shares the block location. Tempo would treat the journals' directory as a
     /// tenant without blocks, and may delete the objects of such a tenant.
-    pub(super) fn check(&self, fields: &mut SectionReader<'_>, blocks: &Backend, data: &Path) {
+    pub(super) fn check(&self, fields: &mut SectionReader<'_>, storage: &StorageConfig, data: &Path) {
+        let blocks = &storage.backend;
         if matches!(blocks, Backend::Local { path } if *path == data.join("blocks")) {
             fields.reject_field("cluster", "requires storage that all its processes share, but blocks are in the local `data_dir`; configure a bucket in `storage`, or set `storage.local.path` to a shared directory");
         }
@@ -134,6 +136,10 @@ impl ClusterConfig {
         if journals.starts_with(&blocks) || blocks.starts_with(&journals) {
             let (journals, blocks) = (journals.display(), blocks.display());
             fields.reject_field("cluster", format!("the journal location `{journals}` and the block location `{blocks}` must not overlap; set a `prefix` for the blocks in `storage`, or set a separate `cluster.bucket`"));
+        }
+        if storage.read_only {
+            let reason = "cannot be used with `cluster.enabled`, because a cluster writes to its bucket; read the store with a single process";
+            fields.reject_field("storage.read_only", reason);
         }
     }
 }

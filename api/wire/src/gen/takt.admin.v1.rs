@@ -7604,8 +7604,8 @@ pub mod tenant_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.TenantService", "ResumeTenant"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
-        /// cannot be reused.
+        /// Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
+        /// are removed when the purge ends. Its ID cannot be reused.
         pub async fn delete_tenant(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteTenantRequest>,
@@ -7630,8 +7630,8 @@ pub mod tenant_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.TenantService", "DeleteTenant"));
             self.inner.unary(req, path, codec).await
         }
-        /// Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
-        /// and the tenant is active even if it was suspended before.
+        /// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
+        /// and is active even if it was suspended before.
         pub async fn undelete_tenant(
             &mut self,
             request: impl tonic::IntoRequest<super::UndeleteTenantRequest>,

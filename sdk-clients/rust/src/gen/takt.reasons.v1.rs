@@ -344,6 +344,7 @@ pub enum Reason {
     WatchAmbiguous = 332,
     ZoneInvalid = 333,
     StoreReadOnly = 336,
+    InternalError = 338,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -690,6 +691,7 @@ impl Reason {
             Self::WatchAmbiguous => "REASON_WATCH_AMBIGUOUS",
             Self::ZoneInvalid => "REASON_ZONE_INVALID",
             Self::StoreReadOnly => "REASON_STORE_READ_ONLY",
+            Self::InternalError => "REASON_INTERNAL_ERROR",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1039,6 +1041,7 @@ impl Reason {
             "REASON_WATCH_AMBIGUOUS" => Some(Self::WatchAmbiguous),
             "REASON_ZONE_INVALID" => Some(Self::ZoneInvalid),
             "REASON_STORE_READ_ONLY" => Some(Self::StoreReadOnly),
+            "REASON_INTERNAL_ERROR" => Some(Self::InternalError),
             _ => None,
         }
     }

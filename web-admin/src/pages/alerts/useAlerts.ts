@@ -15,7 +15,11 @@ import {
 const REFRESH_MS = 30_000;
 
 /** `unavailable` says why the list is empty: no ruler runs, the token may not read alerts, or no tenant is chosen. */
-type AlertsResult = { alerts: FiringAlert[]; failing?: FailingRule[]; unavailable?: "disabled" | "forbidden" | "tenant" };
+type AlertsResult = {
+  alerts: FiringAlert[];
+  failing?: FailingRule[];
+  unavailable?: "disabled" | "forbidden" | "tenant";
+};
 
 /** Unlike `queryApi`, this leaves the session unchanged if it is rejected, because alerts need a scope of their own. */
 async function fetchAlerts(tenant: string | undefined, signal: AbortSignal): Promise<AlertsResult> {

@@ -8,6 +8,7 @@ use axum::extract::State;
 use http::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use prost::Message as _;
+use reqwest::Url;
 use takt_follower::View;
 use takt_journal::{JournalEngine as _, LocalJournals, NewRecord, Topic};
 use takt_model::{Limits, OverridesPatch, UnixNano};

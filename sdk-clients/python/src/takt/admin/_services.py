@@ -418,11 +418,11 @@ class TenantService:
         self.resume_tenant = Unary(caller, "/takt.admin.v1.TenantService/ResumeTenant", takt.admin.v1.tenants_pb2.ResumeTenantRequest, takt.admin.v1.tenants_pb2.ResumeTenantResponse)
         """Resumes a suspended tenant, so that it can write again."""
         self.delete_tenant = Unary(caller, "/takt.admin.v1.TenantService/DeleteTenant", takt.admin.v1.tenants_pb2.DeleteTenantRequest, takt.admin.v1.tenants_pb2.DeleteTenantResponse)
-        """Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
-        cannot be reused."""
+        """Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
+        are removed when the purge ends. Its ID cannot be reused."""
         self.undelete_tenant = Unary(caller, "/takt.admin.v1.TenantService/UndeleteTenant", takt.admin.v1.tenants_pb2.UndeleteTenantRequest, takt.admin.v1.tenants_pb2.UndeleteTenantResponse)
-        """Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
-        and the tenant is active even if it was suspended before."""
+        """Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
+        and is active even if it was suspended before."""
 
 
 class Services:

@@ -49,11 +49,11 @@ type TenantServiceClient interface {
 	SuspendTenant(ctx context.Context, in *SuspendTenantRequest, opts ...grpc.CallOption) (*SuspendTenantResponse, error)
 	// Resumes a suspended tenant, so that it can write again.
 	ResumeTenant(ctx context.Context, in *ResumeTenantRequest, opts ...grpc.CallOption) (*ResumeTenantResponse, error)
-	// Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
-	// cannot be reused.
+	// Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
+	// are removed when the purge ends. Its ID cannot be reused.
 	DeleteTenant(ctx context.Context, in *DeleteTenantRequest, opts ...grpc.CallOption) (*DeleteTenantResponse, error)
-	// Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
-	// and the tenant is active even if it was suspended before.
+	// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
+	// and is active even if it was suspended before.
 	UndeleteTenant(ctx context.Context, in *UndeleteTenantRequest, opts ...grpc.CallOption) (*UndeleteTenantResponse, error)
 }
 
@@ -165,11 +165,11 @@ type TenantServiceServer interface {
 	SuspendTenant(context.Context, *SuspendTenantRequest) (*SuspendTenantResponse, error)
 	// Resumes a suspended tenant, so that it can write again.
 	ResumeTenant(context.Context, *ResumeTenantRequest) (*ResumeTenantResponse, error)
-	// Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
-	// cannot be reused.
+	// Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
+	// are removed when the purge ends. Its ID cannot be reused.
 	DeleteTenant(context.Context, *DeleteTenantRequest) (*DeleteTenantResponse, error)
-	// Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
-	// and the tenant is active even if it was suspended before.
+	// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
+	// and is active even if it was suspended before.
 	UndeleteTenant(context.Context, *UndeleteTenantRequest) (*UndeleteTenantResponse, error)
 	mustEmbedUnimplementedTenantServiceServer()
 }

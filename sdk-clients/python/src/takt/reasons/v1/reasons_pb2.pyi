@@ -344,6 +344,7 @@ class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REASON_WATCH_AMBIGUOUS: _ClassVar[Reason]
     REASON_ZONE_INVALID: _ClassVar[Reason]
     REASON_STORE_READ_ONLY: _ClassVar[Reason]
+    REASON_INTERNAL_ERROR: _ClassVar[Reason]
 REASON_UNSPECIFIED: Reason
 REASON_ACCESS_ENDED: Reason
 REASON_ACCESS_POLICIES_FULL: Reason
@@ -682,3 +683,4 @@ REASON_VERSION_MISMATCH: Reason
 REASON_WATCH_AMBIGUOUS: Reason
 REASON_ZONE_INVALID: Reason
 REASON_STORE_READ_ONLY: Reason
+REASON_INTERNAL_ERROR: Reason

@@ -803,8 +803,8 @@ export const TenantService: GenService<{
     output: typeof ResumeTenantResponseSchema;
   },
   /**
-   * Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
-   * cannot be reused.
+   * Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
+   * are removed when the purge ends. Its ID cannot be reused.
    *
    * @generated from rpc takt.admin.v1.TenantService.DeleteTenant
    */
@@ -814,8 +814,8 @@ export const TenantService: GenService<{
     output: typeof DeleteTenantResponseSchema;
   },
   /**
-   * Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
-   * and the tenant is active even if it was suspended before.
+   * Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
+   * and is active even if it was suspended before.
    *
    * @generated from rpc takt.admin.v1.TenantService.UndeleteTenant
    */
