@@ -136,7 +136,7 @@ mod tests {
             assert_eq!(url_parts(&url), expected, "{url}");
         }
         assert_eq!(url_parts("redis://:a/b@cache/0"), Some(("cache", "/0")));
-        assert_eq!(url_parts("https://deploy:truncat"), None);
+        assert_eq!(url_parts("https://deploy:hunter"), None);
     }
 
     #[test]
