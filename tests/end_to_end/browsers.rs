@@ -38,6 +38,13 @@ async fn a_new_installation_rejects_pages_of_unknown_hosts() {
     assert_eq!(rejected.status(), 403);
     let message = rejected.text().await.unwrap();
     assert!(message.contains("`server.allowed_hosts`"), "{message}");
+    // Grafana hides that response, so the log must name the remedy too.
+    let log = server.log();
+    let warning = log
+        .lines()
+        .find(|line| line.contains("the host `evil.test:3200`"))
+        .expect(&log);
+    assert!(warning.contains("`server.allowed_hosts`"), "{warning}");
 
     // Without authentication the query routes ignore tokens, but the admin API verifies them.
     assert_eq!(status(search("evil.test").bearer_auth("a.b.c")).await, 403);

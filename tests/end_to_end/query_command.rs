@@ -102,6 +102,32 @@ async fn each_kind_of_query_is_printed_in_its_own_layout() {
     let (counts, _) = query(&server, &[by_service, "--instant"]).await;
     assert!(counts.starts_with("VALUE  SERIES\n"), "{counts}");
     assert!(counts.contains("resource.service.name="), "{counts}");
+
+    assert_control_characters_are_escaped(&server).await;
+}
+
+/// Sends a failed span whose service name has terminal commands, and checks the output of a search,
+/// a trace and the service report.
+async fn assert_control_characters_are_escaped(server: &Server) {
+    let failed = span(5_u64, 1)
+        .named("charge")
+        .starting_at(1_700_000_300_000_000_000)
+        .lasting(Duration::from_millis(20))
+        .failed("declined");
+    let request = encode([service("pay\u{1b}[2J\u{9b}0m", [failed])]);
+    server.send(request).await.expect("the span is accepted");
+    server.settle().await.expect("the span is searchable");
+
+    for command in [&["{ status = error }"][..], &["trace", "5"], &["services"]] {
+        let (text, _) = query(server, command).await;
+        assert!(text.contains(r"pay\u{1b}[2J\u{9b}0m"), "{text:?}");
+        assert!(!text.contains(['\u{1b}', '\u{9b}']), "{text:?}");
+
+        // JSON's own escapes keep the value.
+        let (json, _) = query(server, &[command, &["-o", "json"]].concat()).await;
+        assert!(json.contains(r#""pay\u001b[2J\u009b0m""#), "{json:?}");
+        assert!(!json.contains(['\u{1b}', '\u{9b}']), "{json:?}");
+    }
 }
 
 #[tokio::test]
