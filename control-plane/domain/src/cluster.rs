@@ -1,4 +1,5 @@
-//! The cluster's ID, and its event format level: the version of the log format that all Raft members support.
+//! The cluster's ID, and its event format level: the version of the log format that all Raft
+//! members support.
 
 use derive_more::Display;
 use takt_model::{Revision, UnixNano};
@@ -22,7 +23,8 @@ pub struct Cluster {
     /// The cluster's ID, or `None` until a `Bootstrap` command has recorded it.
     pub id: Option<ClusterId>,
     pub founded_at: UnixNano,
-    /// Highest version of the event format that the leader may write. Some members may not understand newer events.
+    /// Highest version of the event format that the leader may write. Some members may not
+    /// understand newer events.
     pub level: u32,
     pub version: Revision,
 }
@@ -42,7 +44,8 @@ impl Default for Cluster {
 pub enum Command {
     /// Sets the cluster's ID, which cannot change afterwards.
     Bootstrap { id: ClusterId },
-    /// Records that every voter can read this version of the event format, so the leader may start to write it.
+    /// Records that every member can read this version of the event format, so the leader may start
+    /// to write it.
     RaiseLevel { level: u32 },
     /// Writes the leader's current time to the log, so that the state's time advances even without other commands.
     RecordTime,
@@ -52,7 +55,7 @@ pub enum Command {
 pub enum Event {
     #[display("Cluster {cluster} is bootstrapped")]
     Founded { cluster: ClusterId },
-    #[display("The event format is raised to level {level}, which all voters support")]
+    #[display("The event format is raised to level {level}, which all members support")]
     LevelRaised { level: u32 },
     /// Records only that time has passed. The timestamp is in the batch.
     #[display("The control plane has recorded the current time")]

@@ -205,7 +205,7 @@ async fn the_cluster_tells_who_is_in_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_level_rises_when_every_voter_understands_it_and_keeps_older_nodes_out() {
+async fn the_level_rises_when_every_member_understands_it_and_keeps_older_nodes_out() {
     let newer = |node| Place {
         level: Some(9),
         ..Place::new(node)
