@@ -1,6 +1,6 @@
 //! Delivers the output of rules. Each Alertmanager and webhook has an [`Outbox`], and recorded
 //! samples have a [`SampleQueue`]. Each of them has its own worker task, so a failing receiver
-//! delays no other.
+//! delays no other (ADR 138).
 
 mod alertmanager;
 mod failure;
