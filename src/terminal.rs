@@ -1,7 +1,8 @@
 //! Keeps text from senders, servers and files from controlling the user's terminal.
 //!
-//! Commands print such text through [`stdout`] and [`stderr`], and the log formats it with [`EscapedFields`]. Text that
-//! must stay on one line, such as a table cell, also needs [`escape_for_terminal`].
+//! Commands print such text through [`stdout`] and [`stderr`], and the log formats it with
+//! [`EscapedFields`]. Text that must stay on one line, such as a table cell, also needs
+//! [`escape_for_terminal`].
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
@@ -24,7 +25,8 @@ pub(crate) fn stderr() -> EscapingWriter<io::Stderr> {
     EscapingWriter(io::stderr())
 }
 
-/// Prints text that may be a YAML or CSV document. Escapes would change its values, so a file or a pipe gets none.
+/// Prints text that may be a YAML or CSV document. Escapes would change its values, so a file or a
+/// pipe gets none.
 pub(crate) fn print_document(text: &str) -> io::Result<()> {
     match io::stdout().is_terminal() {
         true => io::Write::write_all(&mut stdout(), text.replace("\r\n", "\n").as_bytes()),
@@ -32,8 +34,9 @@ pub(crate) fn print_document(text: &str) -> io::Result<()> {
     }
 }
 
-/// A writer that escapes the characters that a terminal may interpret, except [`LAYOUT_CHARACTERS`]. It uses JSON's
-/// escapes, so JSON keeps its value. Each write must consist of whole UTF-8 characters.
+/// A writer that escapes the characters that a terminal may interpret, except
+/// [`LAYOUT_CHARACTERS`]. It uses JSON's escapes, so JSON keeps its value. Each write must consist
+/// of whole UTF-8 characters.
 #[derive(Debug)]
 pub(crate) struct EscapingWriter<W>(W);
 
@@ -49,7 +52,8 @@ impl<W: io::Write> io::Write for EscapingWriter<W> {
     }
 }
 
-/// Formats the fields of the text log. It also escapes line breaks, so that a value cannot forge a log line.
+/// Formats the fields of the text log. It also escapes line breaks, so that a value cannot forge a
+/// log line.
 #[derive(Debug)]
 pub(crate) struct EscapedFields;
 

@@ -1,5 +1,6 @@
 # Alerts for Takt itself. They match Prometheus jobs named `takt…` or `NAMESPACE/takt…`. Use one job per installation.
-# `critical`: spans or alerts are lost or rejected, or queries fail. `warning`: investigate within the day.
+# `critical`: spans or alerts are lost or rejected, or queries fail. `warning`: investigate within
+# the day.
 groups:
   - name: takt-processes
     rules:

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::terminal::escape_for_terminal;
 
-/// Escapes control characters in all strings, because span data could otherwise control the terminal. That includes
-/// the keys of objects, some of which are service names.
+/// Escapes control characters in all strings, because span data could otherwise control the
+/// terminal. That includes the keys of objects, some of which are service names.
 pub(crate) fn without_control_characters(body: Value) -> Value {
     let escape = |text: &str| escape_for_terminal(text, "").into_owned();
     match body {

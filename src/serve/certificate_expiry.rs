@@ -49,7 +49,8 @@ impl FileReloader {
                 .spawn_until_stopped("certificate_expiry", async move {
                     loop {
                         let path = file.certificates.path.clone();
-                        // The component that loads the file reports why it cannot be read or parsed.
+                        // The component that loads the file reports why it cannot be read or
+                        // parsed.
                         let read = blocking(move || parse_validities(&fs::read(path).ok()?).ok());
                         if let Some(certificates) = read.await {
                             let setting = &file.certificates.setting;

@@ -1,4 +1,5 @@
-//! Starts the background work on stored blocks: compaction, retention, and restores of dropped traces.
+//! Starts the background work on stored blocks: compaction, retention, and restores of dropped
+//! traces.
 
 use std::sync::Arc;
 

@@ -144,7 +144,8 @@ impl ServerBuilder<'_> {
     /// Restores a standalone process's control log from the backup in the object store, if the local log is lost. This
     /// may wait until the store is reachable, or until the installation that owns the store stops sending heartbeats.
     ///
-    /// Also reports a loss of spans if the journal is gone after a crash, and fails if a cluster has left spans behind.
+    /// Also reports a loss of spans if the journal is gone after a crash, and fails if a cluster
+    /// has left spans behind.
     pub(super) async fn restore_control_log(&mut self) -> Result<()> {
         Box::pin(deployment::check_local_disk(self.settings)).await?;
         let control = &self.settings.control;

@@ -152,7 +152,7 @@ async fn an_alerting_rule_fires_and_a_recording_rule_writes_its_series() {
     listed.await.unwrap();
 }
 
-/// The same group in two namespaces. Only the first counts spans when they end.
+/// Rules that define one group in two namespaces. Only the first counts spans when they end.
 const JOB_RULES: &str = "
 namespace: ended
 groups:

@@ -1,5 +1,5 @@
-//! Basic types that both planes share: IDs, units, secrets, tenant limits, alerting rules, time ranges and RE2
-//! expressions.
+//! Basic types that both planes share: IDs, units, secrets, tenant limits, alerting rules, time
+//! ranges and RE2 expressions.
 //!
 //! Almost every crate uses this one. It does no I/O, reads no clock and depends on no other Takt crate. Start with
 //! [`TenantId`], which is validated on construction, and [`Limits`].

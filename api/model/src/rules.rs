@@ -34,7 +34,8 @@ pub const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum of every duration in a group or rule, such as `interval` or `for`.
 pub const MAX_DURATION: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// The validated rule groups of one tenant: group names are unique within a namespace, names are well formed, and templates are parsed.
+/// The validated rule groups of one tenant: group names are unique within a namespace, names are
+/// well formed, and templates are parsed.
 ///
 /// The text form is the `groups` list of a rule file, as JSON. Clones are cheap.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -1,19 +1,22 @@
 //! Detects a Takt token in a header that is about to be sent to another service.
 //!
-//! The header may be malformed in any way, so the search does not parse it. It also finds a token that is truncated,
-//! because the rest may be easy to guess.
+//! The header may be malformed in any way, so the search does not parse it. It also finds a token
+//! that is truncated, because the rest may be easy to guess.
 
 use crate::secret::{SECRET_PREFIX, TokenSecret};
 
-/// How many layers of Base64 are searched. A client may encode credentials that were encoded already.
+/// How many layers of Base64 are searched. A client may encode credentials that were encoded
+/// already.
 const MAX_ENCODINGS: usize = 2;
 /// Number of characters of a token after its prefix.
 const TOKEN_CHARS: usize = 49;
 /// Minimum number of characters after the prefix for any text to count as a token.
 const MIN_CHARS: usize = 40;
-/// The minimum for text in mixed case. Shorter text may be a name, and leaves too much of a token to guess.
+/// The minimum for text in mixed case. Shorter text may be a name, and leaves too much of a token
+/// to guess.
 const MIN_MIXED_CHARS: usize = 32;
-/// The minimum for text in mixed case that stands where a password does. The first seven characters are not secret.
+/// The minimum for text in mixed case that stands where a password does. The first seven characters
+/// are not secret.
 const MIN_PASSWORD_CHARS: usize = 8;
 
 /// Whether `text` contains a Takt token or a secret part of one, in plain text or in Base64.
@@ -60,7 +63,8 @@ fn has_prefixed_token(text: &[u8]) -> bool {
     })
 }
 
-/// Whether a word of `text` ends in a token whose prefix is missing or damaged. The checksum identifies it.
+/// Whether a word of `text` ends in a token whose prefix is missing or damaged. The checksum
+/// identifies it.
 fn has_token_without_prefix(text: &[u8]) -> bool {
     text.split(|it| !is_token_byte(*it)).any(|word| {
         word.last_chunk::<TOKEN_CHARS>().is_some_and(|body| {

@@ -1,5 +1,6 @@
 //! Background tasks that maintain the cluster and monitor Raft. The leader keeps three facts in the log up to date: the
-//! cluster ID, the leader's address, and the newest version of the event format that all members support.
+//! cluster ID, the leader's address, and the newest version of the event format that all members
+//! support.
 
 use std::convert::Infallible;
 use std::io;

@@ -142,8 +142,9 @@ fn build_group(
     })
 }
 
-/// Whether `other` is `description` with whole words masked in place of their values. Earlier releases
-/// stored `user='ada7'` as `?`, and that error must not become new when it is stored as `user=?`.
+/// Whether `other` is `description` with whole words masked in place of their values. Earlier
+/// releases stored `user='ada7'` as `?`, and that error must not become new when it is stored as
+/// `user=?`.
 fn is_masked_further(other: &str, description: &str) -> bool {
     let mut other_words = other.split([' ', '\n']);
     let mut words = description.split([' ', '\n']);

@@ -129,8 +129,8 @@ const MAX_PRECISE_STEPS: usize = 1 << 20;
 
 impl MetricsOptions {
     /// With what a query's hints ask for: `exemplars` as a number (not more than before) or a bool,
-    /// `sample` as a ratio or a bool, `extrapolate` and `precise` as bools, `bound` and `span_time` as strings.
-    /// Hints of other types mean nothing.
+    /// `sample` as a ratio or a bool, `extrapolate` and `precise` as bools, `bound` and `span_time`
+    /// as strings. Hints of other types mean nothing.
     #[must_use]
     pub fn with_hints(mut self, hints: &[Hint]) -> Self {
         for hint in hints {

@@ -92,7 +92,8 @@ impl RequestContext {
         Self { cell_scope, ..self }
     }
 
-    /// Sets whether [`check_missing_data`](Self::check_missing_data) rejects a result that lacks data.
+    /// Sets whether [`check_missing_data`](Self::check_missing_data) rejects a result that lacks
+    /// data.
     #[must_use]
     pub fn with_failure_on_missing_data(mut self, fails: bool) -> Self {
         self.fails_on_missing_data = fails;

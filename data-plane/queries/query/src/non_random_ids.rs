@@ -48,7 +48,7 @@ struct RunningSamplers {
     is_complete: bool,
 }
 
-/// What the records say about a time range. Of several findings, the greatest applies.
+/// The verdict on a time range's trace IDs. Of several findings, the greatest applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Finding {
     Random,
@@ -122,8 +122,8 @@ async fn check_tenant(
     seconds: &Range<u64>,
 ) -> Finding {
     let cache = &context.executor().state().non_random_ids;
-    let ask = ask_running_samplers(context, tenant).boxed();
-    let running = cache.running.get_with(tenant.clone(), ask).await;
+    let fetch = fetch_sampler_counts(context, tenant).boxed();
+    let running = cache.running.get_with(tenant.clone(), fetch).await;
     for counts in &running.counts {
         if counts.day.non_random_ids.overlaps(seconds) {
             return Finding::NotRandom;
@@ -138,7 +138,7 @@ async fn check_tenant(
     }
 }
 
-async fn ask_running_samplers(context: &RequestContext, tenant: &TenantId) -> Arc<RunningSamplers> {
+async fn fetch_sampler_counts(context: &RequestContext, tenant: &TenantId) -> Arc<RunningSamplers> {
     let report = collect_ingest_report(context.executor(), tenant, None).await;
     Arc::new(RunningSamplers {
         counts: report.days,

@@ -384,7 +384,8 @@ impl QueryPlan {
         !(is_within && matches!(self, Self::List(_)) && self.evaluates_spans_independently())
     }
 
-    /// Whether the time range selects whole traces. False for a metrics query, which selects spans by their start or end time.
+    /// Whether the time range selects whole traces. False for a metrics query, which selects spans
+    /// by their start or end time.
     pub(crate) fn selects_traces_by_time(&self) -> bool {
         !matches!(self, Self::Metrics(_))
     }

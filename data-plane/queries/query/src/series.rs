@@ -60,8 +60,8 @@ pub struct MetricsRun {
     request: request::MetricsRequest,
     warnings: Vec<String>,
     /// Whether the local samples of a complete step are final. They are not if another cell adds to them, or if the limit on
-    /// series may remove them. Nor are they if spans count at their end, because a very long span can end after
-    /// the time by which its block is sorted. A stream cannot withdraw a sample.
+    /// series may remove them. Nor are they if spans count at their end, because a very long span
+    /// can end after the time by which its block is sorted. A stream cannot withdraw a sample.
     can_stream_samples: bool,
     /// The samples at or after this time have already been streamed.
     sent_from: UnixNano,

@@ -25,7 +25,8 @@ const QUERY_MARGIN_SECONDS: u64 = 120;
 pub struct Client {
     /// An HTTP client that adds the tenant and authentication headers.
     pub http: reqwest::Client,
-    /// The `Authorization` header that `http` adds. It is masked where an error response repeats it.
+    /// The `Authorization` header that `http` adds. It is masked where an error response repeats
+    /// it.
     pub authorization: Option<Secret>,
     /// The base URL of the OTLP receiver. The client appends `/v1/traces`.
     pub otlp: SecretUrl,

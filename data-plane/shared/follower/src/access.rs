@@ -163,7 +163,8 @@ impl AccessIndex {
     /// resource was deleted. `rows` must still contain the previous version.
     ///
     /// # Errors
-    /// Fails if the new row cannot be decoded. The previous version is removed even so, because it may grant more.
+    /// Fails if the new row cannot be decoded. The previous version is removed even so, because it
+    /// may grant more.
     pub fn apply_row(
         &mut self,
         rows: &ResourceRows,
@@ -248,7 +249,8 @@ impl From<admin::AccessPolicySpec> for AccessPolicy {
         };
         let mut realms: Vec<Realm> = spec.realms.iter().filter_map(realm).collect();
         if realms.len() < spec.realms.len() {
-            // The unreadable realm may restrict tenants that the wildcard covers, so close the wildcard.
+            // The unreadable realm may restrict tenants that the wildcard covers, so close the
+            // wildcard.
             realms.retain(|realm| realm.tenant.is_some());
             realms.push(Realm {
                 tenant: None,

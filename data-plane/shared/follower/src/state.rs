@@ -175,7 +175,8 @@ impl ViewState {
             self.view.tenants.remove(&id);
             return Ok(());
         };
-        // A tenant that cannot be decoded has no state, which denies access. Without an entry, it might be accepted.
+        // A tenant that cannot be decoded has no state, which denies access. Without an entry, it
+        // might be accepted.
         let proto = match decode_row(row) {
             Ok(Some(Row::Tenant(proto))) => proto,
             _ => admin::Tenant::default(),
@@ -238,8 +239,8 @@ impl ViewState {
     }
 }
 
-/// Whether `row` cannot be decoded, and its previous version should stay in effect. That is safe only
-/// for resources that grant no access and cannot cause data to be deleted. Logs the reason.
+/// Whether `row` cannot be decoded, and its previous version should stay in effect. That is safe
+/// only for resources that grant no access and cannot cause data to be deleted. Logs the reason.
 fn must_skip(key: &RowKey, row: &Bytes) -> bool {
     let Ok(resource @ (Resource::Node | Resource::Partition | Resource::Job | Resource::PolicySet)) =
         Resource::try_from(key.resource)

@@ -20,7 +20,8 @@ pub enum TenantState {
     /// All of the tenant's data is being deleted.
     Deleting,
     Deleted,
-    /// A state that this version cannot interpret. The tenant can neither read nor write, and its data is kept.
+    /// A state that this version cannot interpret. The tenant can neither read nor write, and its
+    /// data is kept.
     Unsupported,
 }
 
@@ -134,8 +135,8 @@ impl View {
     /// Checks that the tenant may read. A suspended tenant may still read.
     ///
     /// # Errors
-    /// Fails if the tenant is deleted, being deleted or in an unsupported state, or is unknown while unknown tenants are
-    /// rejected.
+    /// Fails if the tenant is deleted, being deleted or in an unsupported state, or is unknown
+    /// while unknown tenants are rejected.
     pub fn ensure_tenant_may_read(&self, tenant: &TenantId) -> Result<(), ApiError> {
         if self.unknown == UnknownTenantPolicy::Reject && !self.tenants.contains_key(tenant) {
             return Err(ApiError::new(

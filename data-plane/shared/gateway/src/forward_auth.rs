@@ -81,8 +81,9 @@ impl ForwardAuthClient {
         })
     }
 
-    /// Identifies a caller. Returns `None` if the request has no credentials, or the service rejects them. A request
-    /// with a Takt token is rejected without asking the service, which could otherwise use or log the token.
+    /// Identifies a caller. Returns `None` if the request has no credentials, or the service
+    /// rejects them. A request with a Takt token is rejected without asking the service, which
+    /// could otherwise use or log the token.
     pub(crate) async fn identify(
         &self,
         headers: &HeaderMap,
@@ -187,7 +188,8 @@ impl ForwardAuthClient {
     }
 }
 
-/// Whether one of the headers that the service would receive contains a Takt token, even a damaged one.
+/// Whether one of the headers that the service would receive contains a Takt token, even a damaged
+/// one.
 fn has_takt_token(headers: &HeaderMap) -> bool {
     let values = |name: HeaderName| headers.get_all(name).into_iter().map(HeaderValue::as_bytes);
     let has_prefix = |value: &[u8]| String::from_utf8_lossy(value).contains(SECRET_PREFIX);

@@ -119,7 +119,8 @@ impl CatalogueReader {
     /// Returns the blocks of a tenant. Polls for the blocks of other processes if the last poll is too old.
     ///
     /// # Errors
-    /// When the store is unreachable, and there is no previous list or that list may predate a redaction.
+    /// When the store is unreachable, and there is no previous list or that list may predate a
+    /// redaction.
     pub async fn blocks(&self, tenant: &TenantId) -> Result<BlockListing, Error> {
         self.blocks_with_delta(tenant, &CatalogueDelta::default())
             .await

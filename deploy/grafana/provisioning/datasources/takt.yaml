@@ -5,7 +5,8 @@ datasources:
     uid: takt
     type: tempo
     access: proxy
-    # Without `auth: required`, a host name such as `takt.example.com` must be in `server.allowed_hosts`.
+    # Without `auth: required`, a host name such as `takt.example.com` must be in
+    # `server.allowed_hosts`.
     url: http://127.0.0.1:3200
     jsonData:
       # Takt answers gRPC on its HTTP port, so results appear while they are found.
@@ -13,7 +14,8 @@ datasources:
       nodeGraph: { enabled: true }
       # Where multi-tenancy is on, name the tenant here and its value under `secureJsonData`:
       # httpHeaderName1: X-Scope-OrgID
-      # To get an error when a result lacks data, name this header, with the value "true" under `secureJsonData`:
+      # To get an error when a result lacks data, name this header, with the value "true" under
+      # `secureJsonData`:
       # httpHeaderName1: X-Takt-Fail-On-Missing-Data
       # With `auth: required`, `basicAuth: true`, `basicAuthUser: TENANT`, and the token as `basicAuthPassword` under `secureJsonData`.
       # The service map reads Prometheus; without one, `serviceMap` stays away.

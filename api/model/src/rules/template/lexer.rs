@@ -59,7 +59,8 @@ impl<'a> Action<'a> {
 }
 
 impl<'a> Token<'a> {
-    /// Returns the first token of `text` and the text after it, or `None` if the token does not end.
+    /// Returns the first token of `text` and the text after it, or `None` if the token does not
+    /// end.
     fn read(text: &'a str) -> Option<(Self, &'a str)> {
         if let Some(rest) = text.strip_prefix('|') {
             return Some((Self::Pipe, rest));

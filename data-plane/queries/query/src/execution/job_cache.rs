@@ -280,7 +280,8 @@ fn start_times(meta: &BlockMeta) -> TimeRange {
     meta.takt.starts.unwrap_or(TimeRange::ALL)
 }
 
-/// Returns the key of a metrics query for spans that count within `times`, and the [skipped steps](JobCacheEntry::skipped_steps).
+/// Returns the key of a metrics query for spans that count within `times`, and the
+/// [skipped steps](JobCacheEntry::skipped_steps).
 fn metrics_key(metrics: &CompiledMetrics, times: TimeRange) -> (String, u32) {
     let (interval, options, text) = (metrics.interval, metrics.options, &metrics.text);
     if let Some(counter) = &metrics.services {

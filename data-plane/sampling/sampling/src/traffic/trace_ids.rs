@@ -75,7 +75,8 @@ impl TraceIdCheck {
         let distance = RANGE - trace.randomness;
         let minute = trace.start / NANOS_PER_MINUTE;
         if let Some(minutes) = self.group.add(distance, minute) {
-            // These traces would also cause a shortfall, which would mark the period's earlier minutes.
+            // These traces would also cause a shortfall, which would mark the period's earlier
+            // minutes.
             self.period = Period::default();
             return Some(minutes);
         }
@@ -107,7 +108,8 @@ impl Group {
         found
     }
 
-    /// Returns the minutes whose own fraction of repeats would make a whole group count as not random.
+    /// Returns the minutes whose own fraction of repeats would make a whole group count as not
+    /// random.
     fn minutes_with_many_repeats(&self) -> MinuteSet {
         let mut found = MinuteSet::default();
         for (minute, counts) in &self.minutes {

@@ -272,7 +272,8 @@ fn all_of_a_kind_and_tenant_is_forgotten_at_once() {
     assert_eq!(left.collect::<Vec<_>>(), [("a", "3"), ("b", "1")]);
 }
 
-/// A row that is not valid protobuf, and one whose only field is of a kind that this version does not know.
+/// A row that is not valid protobuf, and one whose only field is of a kind that this version does
+/// not know.
 const UNREADABLE_ROWS: [&[u8]; 2] = [b"\xff", b"\x7a\x00"];
 
 #[test]

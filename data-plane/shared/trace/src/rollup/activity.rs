@@ -242,8 +242,9 @@ impl ServiceActivity {
         }
     }
 
-    /// Masks the values and credentials that earlier releases left in error descriptions and in the names of nodes, and
-    /// merges the entries that become equal. The unmasked texts keep their codes, but no entry refers to them.
+    /// Masks the values and credentials that earlier releases left in error descriptions and in the
+    /// names of nodes, and merges the entries that become equal. The unmasked texts keep their
+    /// codes, but no entry refers to them.
     pub fn mask_stored_values(&mut self) {
         let mut node_codes = Vec::new();
         let mut has_changed = false;

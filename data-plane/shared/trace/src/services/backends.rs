@@ -120,7 +120,8 @@ impl<'a> Address<'a> {
     }
 }
 
-/// Returns the host and port of an address, which a sender may have set to a whole URL or connection string.
+/// Returns the host and port of an address, which a sender may have set to a whole URL or
+/// connection string.
 fn host_and_port(address: &str) -> &str {
     let target = address.split_once(":///").map_or(address, |(_, it)| it);
     let stripped = without_credentials(target);
@@ -142,8 +143,9 @@ fn name_without_credentials(kind: NodeKind, name: &str) -> &str {
 }
 
 impl Node {
-    /// Returns this node without the credentials that earlier releases stored in the names of backends, or `None` if it
-    /// has none. If they took `user:password` for the server, the real one is not known, and becomes `?`.
+    /// Returns this node without the credentials that earlier releases stored in the names of
+    /// backends, or `None` if it has none. If they took `user:password` for the server, the real
+    /// one is not known, and becomes `?`.
     pub(crate) fn without_stored_credentials(&self) -> Option<Self> {
         if self.kind == NodeKind::Service {
             return None;
@@ -170,7 +172,8 @@ impl Node {
     }
 }
 
-/// Whether a server's name is the start of a URL's credentials. An address such as `unix:/run/app` is not.
+/// Whether a server's name is the start of a URL's credentials. An address such as `unix:/run/app`
+/// is not.
 fn is_user_and_password(server: &str) -> bool {
     !server.contains('/') && server.matches(':').count() == 1 && !is_host_and_port(server)
 }

@@ -1,14 +1,17 @@
 //! Reduces an error message to its pattern, which has `?` for each value.
 //!
-//! Patterns group errors, and appear in titles and notifications. They must not contain names or secrets.
+//! Patterns group errors, and appear in titles and notifications. They must not contain names or
+//! secrets.
 
 const MAX_PATTERN_BYTES: usize = 200;
 /// Maximum length of the part of a message that is read.
 const MAX_LINE_BYTES: usize = 2048;
-/// Marks a value until it is replaced with `?`. A word that starts with a value is replaced as a whole.
+/// Marks a value until it is replaced with `?`. A word that starts with a value is replaced as a
+/// whole.
 const VALUE: char = '\0';
 
-/// Each opening quotation mark, with the marks that can close it. Ruby and GNU tools write `` `this' ``.
+/// Each opening quotation mark, with the marks that can close it. Ruby and GNU tools write
+/// `` `this' ``.
 const QUOTES: [(char, &str); 10] = [
     ('"', "\""),
     ('\'', "'"),
@@ -39,7 +42,8 @@ const SECRET_KEYS: [&str; 13] = [
     "cookie",
     "username",
 ];
-/// The endings of keys whose unquoted value is masked only after `=`. In prose, a colon after them introduces a cause.
+/// The endings of keys whose unquoted value is masked only after `=`. In prose, a colon after them
+/// introduces a cause.
 const ASSIGNED_KEYS: [&str; 13] = [
     "pass",
     "key",
@@ -61,8 +65,8 @@ const MIN_TOKEN_BYTES: usize = 8;
 const GENERATED_KEYS: [&str; 3] = [" token", " cookie", " authorization"];
 const MAX_PLAIN_WORD_BYTES: usize = 12;
 
-/// Returns the first line of an error message, with `?` for each quoted string, each value of a key such as
-/// `password`, and each word with a digit, `@` or `/`.
+/// Returns the first line of an error message, with `?` for each quoted string, each value of a key
+/// such as `password`, and each word with a digit, `@` or `/`.
 pub(super) fn message_pattern(message: &str) -> String {
     let line = message.trim_start().lines().next().unwrap_or_default();
     let line = &line[..line.floor_char_boundary(MAX_LINE_BYTES)];
@@ -94,8 +98,8 @@ pub(super) fn message_pattern(message: &str) -> String {
     mask_pattern(&pattern)
 }
 
-/// Masks the values that are left in a pattern. Earlier releases stored patterns in which only the quotes at the start
-/// of a word were masked.
+/// Masks the values that are left in a pattern. Earlier releases stored patterns in which only the
+/// quotes at the start of a word were masked.
 pub(crate) fn mask_pattern(pattern: &str) -> String {
     let marked = mark_values(pattern);
     let words = marked
@@ -111,7 +115,8 @@ fn mark_values(line: &str) -> String {
     while let Some(next) = line[position..].chars().next() {
         let (before, rest) = line.split_at(position);
         if let Some(length) = quoted_length(before, rest).or_else(|| secret_length(before, rest)) {
-            // The text after an East Asian quote continues the sentence, so it is not dropped with the value.
+            // The text after an East Asian quote continues the sentence, so it is not dropped with
+            // the value.
             let mark = if is_east_asian(next) { '?' } else { VALUE };
             if !marked.ends_with(VALUE) {
                 marked.push(mark);
@@ -132,8 +137,8 @@ fn mark_values(line: &str) -> String {
     marked
 }
 
-/// Returns the length of the quoted string at the start of `rest`, if one starts there. A string that is not closed
-/// extends to the end of the line.
+/// Returns the length of the quoted string at the start of `rest`, if one starts there. A string
+/// that is not closed extends to the end of the line.
 fn quoted_length(before: &str, rest: &str) -> Option<usize> {
     // JSON within a string has `\"` for its quotes.
     let unescaped = rest.strip_prefix('\\').unwrap_or(rest);
@@ -166,7 +171,8 @@ fn quoted_length(before: &str, rest: &str) -> Option<usize> {
     }
 }
 
-/// Whether `rest` starts with a quotation mark that ends a word, and is not the apostrophe of a plural.
+/// Whether `rest` starts with a quotation mark that ends a word, and is not the apostrophe of a
+/// plural.
 fn closes_quote(before: &str, rest: &str) -> bool {
     let Some(after) = rest.strip_prefix(['"', '\'']) else {
         return false;
@@ -175,7 +181,8 @@ fn closes_quote(before: &str, rest: &str) -> bool {
     !is_plural && !after.starts_with(is_word_character)
 }
 
-/// Returns the length of the unquoted value at the start of `rest`, if `before` ends with a sensitive key.
+/// Returns the length of the unquoted value at the start of `rest`, if `before` ends with a
+/// sensitive key.
 fn secret_length(before: &str, rest: &str) -> Option<usize> {
     let is_masked = rest
         .strip_prefix('?')

@@ -1,4 +1,5 @@
-//! Removes the parts of span names, URL paths and stack traces that differ from one request to the next.
+//! Removes the parts of span names, URL paths and stack traces that differ from one request to the
+//! next.
 
 use std::borrow::Cow;
 

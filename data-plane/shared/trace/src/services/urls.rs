@@ -1,8 +1,8 @@
 //! Finds the host in a URL or an address, so that credentials never become part of a name.
 //!
-//! Senders often leave `/`, `?`, `#` or `@` unescaped in a password. By RFC 3986, the user name of such a URL is its
-//! host. An `@` is also common in paths and queries, so it ends the credentials only if the text before it does not
-//! look like a host.
+//! Senders often leave `/`, `?`, `#` or `@` unescaped in a password. By RFC 3986, the user name of
+//! such a URL is its host. An `@` is also common in paths and queries, so it ends the credentials
+//! only if the text before it does not look like a host.
 
 const AUTHORITY_ENDS: [char; 3] = ['/', '?', '#'];
 /// The keys of a password in a connection string, in lower case.
@@ -17,8 +17,8 @@ pub fn url_parts(url: &str) -> Option<(&str, &str)> {
     (!host.is_empty()).then_some((host, path))
 }
 
-/// Removes the credentials from a name or an address that is a URL, a connection string or `user:password@host`.
-/// Returns any other text unchanged.
+/// Removes the credentials from a name or an address that is a URL, a connection string or
+/// `user:password@host`. Returns any other text unchanged.
 #[must_use]
 pub fn without_credentials(text: &str) -> &str {
     let text = without_password_parameter(text);
@@ -33,7 +33,8 @@ pub fn without_credentials(text: &str) -> &str {
     }
 }
 
-/// Truncates a connection string that has a password to its first part, which usually names the server.
+/// Truncates a connection string that has a password to its first part, which usually names the
+/// server.
 fn without_password_parameter(text: &str) -> &str {
     let has_password = |text: &str| {
         let text = text.to_ascii_lowercase();
@@ -55,8 +56,8 @@ fn authority(text: &str) -> &str {
     &text[..text.find(AUTHORITY_ENDS).unwrap_or(text.len())]
 }
 
-/// Returns the part of `rest`, a URL without its scheme, that starts with the host. Returns `None` if it has no valid
-/// host, as when it was truncated within the password.
+/// Returns the part of `rest`, a URL without its scheme, that starts with the host. Returns `None`
+/// if it has no valid host, as when it was truncated within the password.
 fn skip_credentials(rest: &str) -> Option<&str> {
     let first = authority(rest);
     let host_start = first.rfind('@').map_or(0, |at| at + 1);
@@ -81,7 +82,8 @@ fn skip_credentials(rest: &str) -> Option<&str> {
         return last;
     }
 
-    // `deploy:12/ab@pay.example/v1` and `deploy:a@b/c@pay.example` are valid URLs, but hardly meant as such.
+    // `deploy:12/ab@pay.example/v1` and `deploy:a@b/c@pay.example` are valid URLs, but hardly meant
+    // as such.
     let may_be_password =
         first.contains(':') && !host.contains(['.', '[']) && !host.starts_with("localhost");
     let segment = authority(tail.get(1..).unwrap_or_default());
@@ -97,7 +99,8 @@ fn skip_credentials(rest: &str) -> Option<&str> {
     Some(&rest[host_start..])
 }
 
-/// Whether `text` can be a host with an optional port, or a list of them. `user:password` usually cannot.
+/// Whether `text` can be a host with an optional port, or a list of them. `user:password` usually
+/// cannot.
 pub(super) fn is_host_and_port(text: &str) -> bool {
     text.split(',').all(|address| {
         let Some((host, port)) = address.rsplit_once(':') else {

@@ -1,4 +1,5 @@
-//! Cluster commands that must have no effect, because only the leader names the cluster and raises its format level.
+//! Cluster commands that must have no effect, because only the leader names the cluster and raises
+//! its format level.
 
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
