@@ -180,6 +180,12 @@ impl Alerts {
             .values()
             .any(|alert| matches!(alert.phase, AlertPhase::Firing { .. }))
     }
+
+    /// Whether the alert with `labels` is firing.
+    pub(crate) fn fires(&self, labels: &Labels) -> bool {
+        let phase = self.0.get(labels).map(|alert| alert.phase);
+        matches!(phase, Some(AlertPhase::Firing { .. }))
+    }
 }
 
 impl Alert {

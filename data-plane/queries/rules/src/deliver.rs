@@ -34,6 +34,8 @@ pub(crate) use samples::SampleQueue;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// Maximum number of items in one request.
 const REQUEST_ITEMS_MAX: usize = 500;
+/// Minimum time between two warnings that a queue has no room for an item.
+const LOSS_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The delivery queues of a ruler.
 #[derive(Debug)]

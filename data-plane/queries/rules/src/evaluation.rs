@@ -1,5 +1,7 @@
 //! Evaluates one rule group: runs its queries, applies the results to the rules, and queues alerts and samples.
 
+use std::sync::Arc;
+
 use takt_kit::Tasks;
 use takt_model::rules::{Rule, RuleKind};
 use takt_model::{TenantId, TimeRange, UnixNano};
@@ -15,7 +17,7 @@ use crate::record::RecordedSample;
 use crate::ruler::RulerDeps;
 use crate::schedule::GroupSchedule;
 use crate::settings::Settings;
-use crate::state_store::RuleGroupKey;
+use crate::state_store::{RuleGroupEntry, RuleGroupKey};
 
 /// An alert notification stays valid for at least this many times the period at which it is resent, so that the alert
 /// does not expire in Alertmanager when a resend is lost.
@@ -76,12 +78,14 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
             let outcome = self
                 .evaluate_rule(key, (index, rule), standing, timing, at)
                 .await;
+            let siblings = self.deps.board.sibling_groups(key);
             self.deps.board.update(key, |group| {
-                let skipped = group.skipped_resolutions(index, &standing.state, at);
+                let mut skipped = group.skipped_resolutions(index, &standing.state, at);
+                remove_early_resolutions(&mut skipped, group, &siblings);
                 self.queue_once(&key.0, &skipped);
 
                 // Notify even after a failure, because Alertmanager resolves an alert that is not resent.
-                let sent = self.queue_due_alerts(&key.0, group, index, timing);
+                let sent = self.queue_due_alerts(&key.0, group, &siblings, index, timing);
                 let failure = outcome.and(sent).err();
                 self.deps.metrics.record_evaluation(failure.is_none());
                 if let Some(failure) = &failure {
@@ -104,9 +108,10 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
 
     /// Queues the notifications that are due for a group's alerts, without evaluating the group.
     pub(crate) fn resend_due_alerts(&self, key: &RuleGroupKey, timing: GroupSchedule) {
+        let siblings = self.deps.board.sibling_groups(key);
         self.deps.board.update(key, |group| {
             for index in 0..group.spec().rules.len() {
-                let _stays_due = self.queue_due_alerts(&key.0, group, index, timing);
+                let _stays_due = self.queue_due_alerts(&key.0, group, &siblings, index, timing);
             }
         });
     }
@@ -120,6 +125,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         &self,
         tenant: &TenantId,
         group: &mut RuleGroupState,
+        siblings: &[Arc<RuleGroupEntry>],
         index: usize,
         timing: GroupSchedule,
     ) -> Result<(), RuleEvaluationError> {
@@ -128,7 +134,8 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
             return Ok(());
         }
         let (at, pace) = (timing.round_down(self.now()), self.resend_policy(timing));
-        let due = group.due_notifications(index, at, pace);
+        let mut due = group.due_notifications(index, at, pace);
+        remove_early_resolutions(&mut due, group, siblings);
         let mut full: Vec<_> = outboxes
             .iter()
             .filter_map(|outbox| outbox.push(tenant, &due).err())
@@ -209,8 +216,14 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
 
     /// Queues the final notifications and samples of removed rules. They are offered only once, so they are lost if a
     /// queue is full.
+    ///
+    /// The rules must already be gone from the store, or they would count as still firing.
     pub(crate) fn queue_removed_rule_output(&self, tenant: &TenantId, output: RemovedRuleOutput) {
-        self.queue_once(tenant, &output.notifications);
+        let board = &self.deps.board;
+        let mut resolutions = output.notifications;
+        board.remove_early_resolutions(tenant, &mut resolutions);
+        self.queue_once(tenant, &resolutions);
+
         if let Some(queue) = &self.deliveries.samples {
             let _counted_as_lost = queue.try_push(tenant, output.points);
         }
@@ -221,6 +234,22 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         for outbox in &self.deliveries.outboxes {
             let _counted_as_lost = outbox.push(tenant, resolutions);
         }
+    }
+}
+
+/// Removes the resolutions of alerts that `group` or another group of its tenant still fires. The
+/// caller passes the groups, because the store is locked while `group` is being updated.
+fn remove_early_resolutions(
+    notifications: &mut Vec<AlertNotification>,
+    group: &RuleGroupState,
+    siblings: &[Arc<RuleGroupEntry>],
+) {
+    if notifications.iter().all(|it| !it.is_resolved) {
+        return;
+    }
+    group.remove_early_resolutions(notifications);
+    for sibling in siblings {
+        sibling.group.remove_early_resolutions(notifications);
     }
 }
 

@@ -198,6 +198,16 @@ impl RuleGroupState {
         }
     }
 
+    /// Removes the resolutions of alerts that a rule of this group still fires. Receivers identify
+    /// an alert by its labels, so only the last rule that fires it may resolve it.
+    pub(crate) fn remove_early_resolutions(&self, notifications: &mut Vec<AlertNotification>) {
+        for status in &self.statuses {
+            if let RuleState::Alerts(alerts) = &status.state {
+                notifications.retain(|it| !it.is_resolved || !alerts.fires(&it.labels));
+            }
+        }
+    }
+
     pub fn mark_sent(&mut self, index: usize, at: UnixNano, pace: ResendPolicy) {
         if let RuleState::Alerts(alerts) = &mut self.statuses[index].state {
             alerts.mark_sent(at, pace);

@@ -234,12 +234,10 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
             (Some(RuleGroupDefinition { spec, list }), shown) => {
                 let new = || RuleGroupState::new(Arc::clone(spec));
                 let mut group = shown.map_or_else(new, |shown| shown.group.clone());
-                desk.queue_removed_rule_output(
-                    &key.0,
-                    group.replace_spec(Arc::clone(spec), now, pace),
-                );
+                let output = group.replace_spec(Arc::clone(spec), now, pace);
                 let timing = GroupSchedule::new(spec, &desk.settings);
                 board.put(key.clone(), group, list.clone(), timing.interval);
+                desk.queue_removed_rule_output(&key.0, output);
                 if timing != slot.timing {
                     (slot.timing, slot.due) = (timing, timing.next_after(now));
                 }
@@ -335,7 +333,10 @@ fn resolve_discarded_alerts<E>(
         resend_after: Duration::ZERO,
         valid_for: Duration::ZERO,
     };
-    let resolutions = group.close(now, at_once).notifications;
+    let board = &context.deps.board;
+    let mut resolutions = group.close(now, at_once).notifications;
+    board.remove_early_resolutions(tenant, &mut resolutions);
+
     let outboxes = context.deliveries.outboxes.iter();
     for outbox in outboxes.filter(|outbox| outbox.is_webhook()) {
         let _counted_as_lost = outbox.push(tenant, &resolutions);

@@ -33,21 +33,23 @@ pub struct RuleStateSnapshot {
     pub is_active: bool,
     pub(crate) current_at: u64,
     groups: Vec<SnapshotGroupEntry>,
-    /// The resolutions that wait for delivery. `None` if they have not changed since the version
-    /// that the snapshot's receiver has, or if the sender is of a release that does not save them.
-    pub(crate) resolutions: Option<Vec<StoredResolution>>,
+    /// The resolutions that wait for delivery, and the notifications that wait before them. `None`
+    /// if they have not changed since the version that the snapshot's receiver has, or if the
+    /// sender is of a release that does not save them.
+    pub(crate) resolutions: Option<Vec<StoredNotification>>,
 }
 
-/// A notification about a resolved alert, which `receiver` has not accepted yet.
+/// A notification that `receiver` has not accepted yet.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct StoredResolution {
+pub(crate) struct StoredNotification {
     pub(crate) receiver: String,
     pub(crate) tenant: TenantId,
     group: String,
     labels: Labels,
     annotations: BTreeMap<String, String>,
-    fired_at: u64,
-    resolved_at: u64,
+    starts_at: u64,
+    ends_at: u64,
+    is_resolved: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -153,7 +155,7 @@ impl RuleStateSnapshot {
     }
 }
 
-impl StoredResolution {
+impl StoredNotification {
     pub(crate) fn new(receiver: &str, tenant: TenantId, notification: AlertNotification) -> Self {
         Self {
             receiver: receiver.to_owned(),
@@ -161,8 +163,9 @@ impl StoredResolution {
             group: notification.group,
             labels: notification.labels,
             annotations: notification.annotations,
-            fired_at: notification.starts_at.0,
-            resolved_at: notification.ends_at.0,
+            starts_at: notification.starts_at.0,
+            ends_at: notification.ends_at.0,
+            is_resolved: notification.is_resolved,
         }
     }
 
@@ -170,9 +173,9 @@ impl StoredResolution {
         AlertNotification {
             labels: self.labels.clone(),
             annotations: self.annotations.clone(),
-            starts_at: UnixNano(self.fired_at),
-            ends_at: UnixNano(self.resolved_at),
-            is_resolved: true,
+            starts_at: UnixNano(self.starts_at),
+            ends_at: UnixNano(self.ends_at),
+            is_resolved: self.is_resolved,
             group: self.group.clone(),
         }
     }

@@ -9,9 +9,10 @@ use parking_lot::RwLock;
 use takt_model::{RuleGroups, TenantId, UnixNano};
 use tokio::time::Instant;
 
+use crate::alert::AlertNotification;
 use crate::deliver::Outbox;
 use crate::group::RuleGroupState;
-use crate::snapshot::{RuleStateSnapshot, RuleStateVersion, StoredResolution};
+use crate::snapshot::{RuleStateSnapshot, RuleStateVersion, StoredNotification};
 
 /// How long a process serves its copy of the rule state after its last contact with a ruler. This is long enough for a
 /// failover.
@@ -35,8 +36,9 @@ pub(crate) struct RuleStoreContents {
     /// When this process last received a snapshot from the active ruler, or was the active ruler itself.
     confirmed: Option<Instant>,
     is_expected: bool,
-    /// The notifications about resolved alerts that their receivers have not accepted yet.
-    pub(crate) resolutions: Arc<Vec<StoredResolution>>,
+    /// The resolutions that their receivers have not accepted yet, and the notifications that wait
+    /// before them.
+    pub(crate) resolutions: Arc<Vec<StoredNotification>>,
     /// The value of `RuleStateVersion::revision` when `resolutions` last changed.
     pub(crate) resolutions_revision: u64,
     /// The outboxes of this process's ruler, from which `resolutions` is updated. Empty while the
@@ -50,7 +52,7 @@ impl RuleStoreContents {
         let mut resolutions = Vec::new();
         for outbox in &self.outboxes {
             for (tenant, notification) in outbox.resolutions() {
-                resolutions.push(StoredResolution::new(outbox.name(), tenant, notification));
+                resolutions.push(StoredNotification::new(outbox.name(), tenant, notification));
             }
         }
         self.resolutions = Arc::new(resolutions);
@@ -222,6 +224,24 @@ impl RuleStateStore {
 
     pub(crate) fn get(&self, key: &RuleGroupKey) -> Option<Arc<RuleGroupEntry>> {
         self.0.read().groups.get(key).cloned()
+    }
+
+    /// Returns the groups of the same tenant as the group `key`, without that group.
+    pub(crate) fn sibling_groups(&self, key: &RuleGroupKey) -> Vec<Arc<RuleGroupEntry>> {
+        let mut groups = self.tenant_groups(&key.0);
+        groups.retain(|entry| entry.group.spec().qualified_name() != key.1);
+        groups
+    }
+
+    /// Removes the resolutions of alerts that some rule of `tenant` still fires.
+    pub(crate) fn remove_early_resolutions(
+        &self,
+        tenant: &TenantId,
+        notifications: &mut Vec<AlertNotification>,
+    ) {
+        for entry in self.tenant_groups(tenant) {
+            entry.group.remove_early_resolutions(notifications);
+        }
     }
 
     pub(crate) fn put(

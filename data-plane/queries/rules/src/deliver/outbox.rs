@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use takt_kit::Backoff;
+use takt_kit::rate::Throttle;
 use takt_model::{TenantId, UnixNano};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::failure::DeliveryFailure;
-use super::{BACKOFF, QueueFull, REQUEST_ITEMS_MAX};
+use super::{BACKOFF, LOSS_WARNING_INTERVAL, QueueFull, REQUEST_ITEMS_MAX};
 use crate::alert::AlertNotification;
 use crate::labels::Labels;
 use crate::metrics::{QueueCounters, QueueMetrics};
@@ -51,6 +52,7 @@ pub(crate) struct Outbox {
     capacity: usize,
     retry_for: Duration,
     counters: QueueCounters,
+    loss_warnings: Arc<Throttle>,
     state: Arc<Mutex<OutboxState>>,
     wake_worker: Arc<Notify>,
 }
@@ -108,6 +110,7 @@ impl Outbox {
             capacity: settings.queue_capacity,
             retry_for: settings.retry_for,
             counters: metrics.counters(name),
+            loss_warnings: Arc::new(Throttle::once_per(LOSS_WARNING_INTERVAL)),
             state: Arc::default(),
             wake_worker: Arc::default(),
         }
@@ -153,14 +156,14 @@ impl Outbox {
                 || state.alerts.contains_key(&key)
                 || (notification.is_resolved && state.evict_firing_alert());
             if !fits {
-                let lost = u64::from(notification.is_resolved);
-                self.counters.lost.inc_by(lost);
+                let lost = usize::from(notification.is_resolved);
+                self.record_loss(tenant, notification, lost, "the queue is full");
                 result = Err(QueueFull(self.name.clone()));
                 continue;
             }
 
             let dropped = state.alerts.entry(key).or_default().add(notification);
-            self.counters.lost.inc_by(dropped as u64);
+            self.record_loss(tenant, notification, dropped, "the alert fired again");
             state.has_unsaved_resolutions |= notification.is_resolved || dropped > 0;
         }
         self.update_length(&state);
@@ -176,14 +179,16 @@ impl Outbox {
         self.wake_worker.notify_one();
     }
 
-    /// Returns the waiting resolutions, those of each alert in order. Unlike firing alerts, the
-    /// next ruler cannot derive them from its rules.
+    /// Returns the waiting notifications of each alert up to its last resolution, in order. Unlike
+    /// alerts that still fire, the next ruler cannot derive them from its rules.
     pub(crate) fn resolutions(&self) -> Vec<(TenantId, AlertNotification)> {
         let state = self.state.lock();
         let mut resolutions = Vec::new();
         for ((tenant, _), alert) in &state.alerts {
-            let resolved = alert.notifications.iter().filter(|it| it.is_resolved);
-            resolutions.extend(resolved.map(|it| (tenant.clone(), it.clone())));
+            if let Some(last) = alert.notifications.iter().rposition(|it| it.is_resolved) {
+                let ended = alert.notifications[..=last].iter();
+                resolutions.extend(ended.map(|it| (tenant.clone(), it.clone())));
+            }
         }
         resolutions
     }
@@ -312,6 +317,21 @@ impl Outbox {
         self.update_length(&state);
     }
 
+    /// Counts and logs the `count` notifications that were lost when `new` was pushed.
+    fn record_loss(&self, tenant: &TenantId, new: &AlertNotification, count: usize, reason: &str) {
+        self.counters.lost.inc_by(count as u64);
+        if count > 0 && self.loss_warnings.allow() {
+            tracing::warn!(
+                queue = self.name,
+                %tenant,
+                group = new.group,
+                count,
+                reason,
+                "dropping undelivered alert notifications"
+            );
+        }
+    }
+
     fn update_length(&self, state: &OutboxState) {
         let length = i64::try_from(state.alerts.len()).unwrap_or(i64::MAX);
         self.counters.waiting.set(length);
@@ -346,7 +366,8 @@ impl OutboxState {
         let Some(alert) = self.alerts.get_mut(key) else {
             return;
         };
-        self.has_unsaved_resolutions |= alert.notifications.remove(0).is_resolved;
+        self.has_unsaved_resolutions |= alert.notifications.iter().any(|it| it.is_resolved);
+        alert.notifications.remove(0);
         alert.retry = None;
         if alert.notifications.is_empty() {
             self.alerts.remove(key);

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use takt_kit::Tasks;
+use takt_kit::rate::Throttle;
 use takt_model::TenantId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::failure::{DeliveryFailure, FailingReceivers};
 use super::remote_write::NAME;
-use super::{BACKOFF, DeliveryClient, QueueFull, REQUEST_ITEMS_MAX};
+use super::{BACKOFF, DeliveryClient, LOSS_WARNING_INTERVAL, QueueFull, REQUEST_ITEMS_MAX};
 use crate::labels::METRIC;
 use crate::metrics::{QueueCounters, QueueMetrics};
 use crate::record::RecordedSample;
@@ -37,6 +38,7 @@ pub(crate) struct SampleQueue {
     capacity: Arc<Semaphore>,
     sender: mpsc::Sender<SampleBatch>,
     counters: QueueCounters,
+    loss_warnings: Throttle,
     failures: MetricFailures,
 }
 
@@ -81,6 +83,7 @@ impl SampleQueue {
             capacity: Arc::new(Semaphore::new(capacity)),
             sender,
             counters: metrics.counters(NAME),
+            loss_warnings: Throttle::once_per(LOSS_WARNING_INTERVAL),
             failures: Arc::default(),
         };
         (queue, batches)
@@ -110,6 +113,14 @@ impl SampleQueue {
         });
         if queued.is_none() {
             self.counters.lost.inc_by(u64::from(count));
+            if self.loss_warnings.allow() {
+                tracing::warn!(
+                    queue = NAME,
+                    %tenant,
+                    count,
+                    "the queue is full; dropping recorded samples"
+                );
+            }
             return Err(QueueFull(NAME.to_owned()));
         }
         self.counters.waiting.inc_by(i64::from(count));

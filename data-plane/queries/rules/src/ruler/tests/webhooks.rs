@@ -132,6 +132,65 @@ async fn groups_of_the_same_name_in_two_namespaces_keep_their_own_alerts() {
     assert_eq!(accept_all(&second.other_notices[0]), [(10, 20), (15, 255)]);
 }
 
+/// A group whose alert resolves at 20 s in [`start_two_rules_with_one_alert`].
+const BRIEF: &str =
+    r#"{"name":"g","namespace":"a","interval":"10s","rules":[{"alert":"A","expr":"x"}]}"#;
+/// A group whose alert has the same labels, and resolves at 50 s.
+const LASTING: &str = r#"{"name":"g","namespace":"b","interval":"10s",
+    "rules":[{"alert":"A","expr":"x","keep_firing_for":"30s"}]}"#;
+
+fn view_of_groups(groups: &[&str]) -> View {
+    let rules = format!("[{}]", groups.join(","));
+    view(&[("single-tenant", rules.as_str(), TenantState::Active)])
+}
+
+/// Runs a ruler until 31 s, when only one of its two rules still fires.
+async fn start_two_rules_with_one_alert() -> World {
+    let tenants = view_of_groups(&[BRIEF, LASTING]);
+    let world = World::with(tenants, present(5..15), settings());
+    world.pass_to(31).await;
+    assert_eq!(accept_all(&world.other_notices[0]), [(10, 250)]);
+    assert_eq!(accept_all(&world.notices), [(10, 250)]);
+    world
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_of_two_rules_is_resolved_when_the_last_one_stops_firing() {
+    let world = start_two_rules_with_one_alert().await;
+    world.view.publish(view_of_groups(&[LASTING]));
+    world.pass_to(49).await;
+    assert_eq!(accept_all(&world.other_notices[0]), []);
+
+    world.pass_to(51).await;
+    assert_eq!(accept_all(&world.other_notices[0]), [(10, 50)]);
+    assert_eq!(accept_all(&world.notices), [(10, 50)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_of_two_rules_is_resolved_when_the_last_one_is_deleted() {
+    let emptied = r#"{"name":"g","namespace":"b","interval":"10s"}"#;
+    for remaining in [vec![BRIEF], vec![BRIEF, emptied]] {
+        let world = start_two_rules_with_one_alert().await;
+        world.view.publish(view_of_groups(&remaining));
+        world.pass_to(33).await;
+
+        let ended = accept_all(&world.other_notices[0]);
+        assert!(matches!(ended[..], [(10, 31..=32)]), "{ended:?}");
+        assert_eq!(accept_all(&world.notices), ended);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_that_fires_and_resolves_in_an_outage_outlasts_a_restart() {
+    let tenants = view(&[("single-tenant", ALERT, TenantState::Active)]);
+    let first = World::with(tenants, present(0..15), settings());
+    first.pass_to(21).await;
+
+    let second = first.hand_over_with(settings(), 25).await;
+    second.pass_to(26).await;
+    assert_eq!(accept_all(&second.other_notices[0]), [(10, 250), (10, 20)]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_alert_is_resolved_if_its_rule_was_deleted_while_no_ruler_ran() {
     let first = start_firing(1000).await;
