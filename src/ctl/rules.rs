@@ -153,6 +153,10 @@ fn read_rule_files(files: &[PathBuf]) -> Result<(RuleGroups, String)> {
 fn parse_rule_file(text: &str) -> Result<RuleGroups> {
     // Syntax errors get the same messages as in all other files.
     let roots = yaml::parse_documents(text)?;
+    if let Some(delay) = group_nodes(&roots).find_map(|group| group.get("evaluation_delay")) {
+        let line = delay.position.line;
+        bail!("line {line}: `evaluation_delay` is not supported; rename it to `query_offset`");
+    }
     let text = rewrite_limits_as_digits(text, &roots);
     let documents: Vec<RuleFile> = serde_saphyr::from_multiple(&text)?;
     if documents.is_empty() {
@@ -224,17 +228,22 @@ fn validate_rules(text: &str) -> Result<(RuleGroups, String)> {
     Ok((groups, output))
 }
 
-/// Returns the rule file `text` with each group's `limit` rewritten in plain digits, such as `1000` for `1e+03`.
-/// `roots` are the parsed documents of `text`.
-fn rewrite_limits_as_digits(text: &str, roots: &[YamlNode]) -> String {
+/// Returns the groups in the parsed documents of a rule file.
+fn group_nodes(roots: &[YamlNode]) -> impl Iterator<Item = &YamlNode> {
     let lists = roots
         .iter()
         .filter_map(|root| match &root.get("groups")?.kind {
             YamlValue::List(groups) => Some(groups),
             _ => None,
         });
+    lists.flatten()
+}
+
+/// Returns the rule file `text` with each group's `limit` rewritten in plain digits, such as `1000` for `1e+03`.
+/// `roots` are the parsed documents of `text`.
+fn rewrite_limits_as_digits(text: &str, roots: &[YamlNode]) -> String {
     // Groups that share a limit through a YAML alias report the same position, so the map removes the duplicates.
-    let limits = lists.flatten().filter_map(|group| group.get("limit"));
+    let limits = group_nodes(roots).filter_map(|group| group.get("limit"));
     let limits: BTreeMap<_, _> = limits.map(|limit| (limit.position, &limit.kind)).collect();
     let mut lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
     // Going backwards keeps the columns of the remaining limits valid.
@@ -448,6 +457,29 @@ groups: [{ name: errors, limit: 1e+03 }]
 
         let error = parse_rule_file(&file.replace("bank", "shop")).unwrap_err();
         assert_eq!(error.to_string(), "two groups are named `shop/errors`");
+    }
+
+    #[test]
+    fn labels_and_annotations_may_be_left_empty() {
+        let file = "
+groups:
+  - name: g
+    labels:
+    rules:
+      - alert: A
+        labels:
+        annotations:
+        expr: x
+";
+        let plain = "groups: [{ name: g, rules: [{ alert: A, expr: x }] }]";
+        let expected = parse_rule_file(plain).unwrap();
+        assert_eq!(parse_rule_file(file).unwrap(), expected);
+    }
+
+    #[test]
+    fn the_error_for_evaluation_delay_names_its_replacement() {
+        let error = parse_rule_file("groups: [{ name: g, evaluation_delay: 1m }]").unwrap_err();
+        assert!(error.to_string().contains("rename it to `query_offset`"));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{
     AlertRule, InvalidRule, MAX_BYTES, MAX_DURATION, MAX_GROUPS, MAX_LABELS, MAX_LIMIT, MAX_RULES,
@@ -31,6 +31,7 @@ pub(super) struct Group {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     limit: Option<usize>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     labels: BTreeMap<String, String>,
     #[serde(default)]
     rules: Vec<RawRule>,
@@ -49,9 +50,19 @@ struct RawRule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     keep_firing_for: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     labels: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     annotations: BTreeMap<String, String>,
+}
+
+/// Reads labels or annotations. As in Prometheus, a key without a value means that there are none.
+fn null_as_empty<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, String>, D::Error> {
+    let texts: Option<BTreeMap<String, String>> = Deserialize::deserialize(deserializer)?;
+    Ok(texts.unwrap_or_default())
 }
 
 impl TryFrom<Vec<Group>> for RuleGroups {

@@ -48,6 +48,10 @@ pub enum TemplateError {
         "template `{{{{{0}}}}}` is not supported: use `$value` with `printf` or a `humanize` function, or `$labels.name` with `printf`, `title`, `toUpper` or `toLower`"
     )]
     Unknown(String),
+    #[error(
+        "template `{{{{{0}}}}}`: parentheses are not supported; use a pipeline, such as `$value | humanize | printf \"%s\"`"
+    )]
+    Parentheses(String),
     #[error("`printf`: {0}")]
     Printf(Box<PrintfError>),
 }
@@ -105,6 +109,11 @@ impl Expr {
         if action.is_too_long() {
             return Err(unknown());
         }
+        let mut tokens = action.tokens.iter();
+        if tokens.any(|token| matches!(token, Token::Word(word) if word.contains('('))) {
+            return Err(TemplateError::Parentheses(action.text.to_owned()));
+        }
+
         let mut piped: Option<Self> = None;
         for command in action.tokens.split(|token| *token == Token::Pipe) {
             let result = match command {

@@ -258,6 +258,7 @@ fn unsupported_templates_are_rejected_with_the_reason() {
             "{{ if $labels.a }}a{{ end }}",
             "`{{ if $labels.a }}` is not",
         ),
+        (r#"{{ printf "%s" (humanize $value) }}"#, "parentheses"),
         ("{{ $value | }}", "is not supported"),
         ("{{}}", "is not supported"),
         (long.as_str(), "is not supported"),
