@@ -2,17 +2,20 @@
 
 The setup stages run first, then the serial ones, then the parallel ones. A failed setup stage ends
 the run; other failures do not. No more stages run at the same time than the machine has cores.
+A signal stops the running stages, which then count as failed.
 """
 
 import argparse
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -37,7 +40,18 @@ FAILED_TEST = re.compile(
 ERROR = re.compile(r"thread .* panicked at |[\w.]*Error: ")
 MAX_FAILURE_LINES = 4
 MAX_LINE_LENGTH = 200
+# Make's own messages, except those that say why it stopped.
+MAKE_NOTICE = re.compile(r"make(\[\d+])?: (?!\*\*\*)")
+RECIPE_FAILED = re.compile(r"make(\[\d+])?: \*\*\* .* Error \d+$")
+# Follows a stage's output. The pipe itself stays open for as long as a leftover process has it.
+END_OF_OUTPUT = "\0end of the stage\0\n"
+# How long a stage may take to stop, before it is killed.
+STOP_SECONDS = 15
+
 OUTPUT = threading.Lock()
+STOPPING = threading.Event()
+# The process groups of the running stages.
+RUNNING: set[int] = set()
 
 
 @dataclass
@@ -60,7 +74,8 @@ class Stage:
         elif self.failures and ERROR.match(text):
             latest = next(reversed(self.failures))
             self.failures[latest] = self.failures[latest] or text
-        if text and not re.match(r"make(\[\d+])?: ", text):
+        is_redundant = self.last_lines and RECIPE_FAILED.match(text)
+        if text and not is_redundant and not MAKE_NOTICE.match(text):
             self.last_lines = [*self.last_lines, text][-MAX_FAILURE_LINES:]
         if count := TEST_COUNT.match(line):
             self.tests += int(next(filter(None, count.groups())))
@@ -76,19 +91,59 @@ class Stage:
         return lines or self.last_lines
 
 
-def run_stage(target: str) -> Stage:
+def signal_groups(groups: set[int], number: int) -> None:
+    for group in groups.copy():
+        with suppress(ProcessLookupError):
+            os.killpg(group, number)
+
+
+def stop(_number: int, _frame: object) -> None:
+    STOPPING.set()
+    signal_groups(RUNNING, signal.SIGTERM)
+    killer = threading.Timer(STOP_SECONDS, signal_groups, [RUNNING, signal.SIGKILL])
+    killer.daemon = True
+    killer.start()
+
+
+def relay_output(stage: Stage, pipe: int) -> None:
+    with open(pipe, errors="replace") as output:
+        for line in output:
+            if text := line.removesuffix(END_OF_OUTPUT):
+                stage.read(re.sub(r"\x1b\[[\d;]*m", "", text.rstrip()))
+                with OUTPUT:
+                    print(f"[{stage.target}] {text.rstrip()}", flush=True)
+            if line.endswith(END_OF_OUTPUT):
+                return
+
+
+def run_stage(target: str) -> Stage | None:
+    """Runs one target, unless a signal has stopped the run."""
+    if STOPPING.is_set():
+        return None
     stage, start = Stage(target), time.monotonic()
+    read_end, write_end = os.pipe()
     command = ["make", "--no-print-directory", target]
-    with subprocess.Popen(
-        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace"
-    ) as make:
-        for line in make.stdout or ():
-            stage.read(re.sub(r"\x1b\[[\d;]*m", "", line.rstrip()))
-            with OUTPUT:
-                print(f"[{target}] {line.rstrip()}", flush=True)
-        _, status, usage = os.wait4(make.pid, 0)
-        make.returncode = os.waitstatus_to_exitcode(status)
-    stage.passed = make.returncode == 0
+    make = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=write_end, stderr=write_end, process_group=0)
+    relay = threading.Thread(target=relay_output, args=(stage, read_end))
+    relay.start()
+
+    RUNNING.add(make.pid)
+    if STOPPING.is_set():
+        signal_groups({make.pid}, signal.SIGTERM)
+    _, status, usage = os.wait4(make.pid, 0)
+    make.returncode = os.waitstatus_to_exitcode(status)
+    RUNNING.remove(make.pid)
+
+    signal_groups({make.pid}, signal.SIGTERM)
+    # Node may have left the pipe in non-blocking mode.
+    os.set_blocking(write_end, True)
+    os.write(write_end, END_OF_OUTPUT.encode())
+    os.close(write_end)
+    relay.join()
+
+    if STOPPING.is_set():
+        stage.last_lines.append("The stage was still running when the run was stopped.")
+    stage.passed = make.returncode == 0 and not STOPPING.is_set()
     stage.seconds, stage.cpu_seconds = time.monotonic() - start, usage.ru_utime + usage.ru_stime
     return stage
 
@@ -96,7 +151,7 @@ def run_stage(target: str) -> Stage:
 def run_in_parallel(targets: list[str]) -> list[Stage]:
     cores = len(os.sched_getaffinity(0))
     with ThreadPoolExecutor(cores) as pool:
-        return list(pool.map(run_stage, targets))
+        return list(filter(None, pool.map(run_stage, targets)))
 
 
 def run_stages(setup: list[str], serial: list[str], parallel: list[str]) -> list[Stage]:
@@ -104,7 +159,7 @@ def run_stages(setup: list[str], serial: list[str], parallel: list[str]) -> list
     if not all(stage.passed for stage in stages):
         return stages
 
-    stages += map(run_stage, serial)
+    stages += filter(None, map(run_stage, serial))
     return stages + run_in_parallel(parallel)
 
 
@@ -139,16 +194,24 @@ def main() -> int:
         ("--serial", "stages that use every core, and therefore run alone"),
         ("--parallel", "stages that use about one core each; name the longest first"),
     ]:
-        parser.add_argument(flag, nargs="+", default=[], metavar="TARGET", help=description)
+        parser.add_argument(flag, action="extend", nargs="+", default=[], metavar="TARGET", help=description)
     parser.add_argument("--note", help="a line to print after the summary")
     args = parser.parse_args()
+    if not (args.setup or args.serial or args.parallel):
+        parser.error("name at least one stage")
+
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
+        # A signal that the caller ignores, as nohup does, stays ignored.
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, stop)
 
     start = time.monotonic()
     stages = with_history(run_stages(args.setup, args.serial, args.parallel))
 
     print(summary(stages))
     failed = [stage.target for stage in stages if not stage.passed]
-    print(f"\n{'Failed' if failed else 'Passed'}. This command took {clock(time.monotonic() - start)}.")
+    result = "Stopped" if STOPPING.is_set() else "Failed" if failed else "Passed"
+    print(f"\n{result}. This command took {clock(time.monotonic() - start)}.")
     if failed:
         print(f"To repeat the failed stages, run: make --keep-going {' '.join(failed)}")
     if args.note:
@@ -157,11 +220,10 @@ def main() -> int:
     for stage in stages:
         if not stage.passed:
             print(f"\n{stage.target} failed:", *stage.failure_report(), sep="\n  ")
+    if STOPPING.is_set():
+        return 130
     return 1 if failed else 0
 
 
 if __name__ == "__main__":
-    try:
-        sys.exit(main())
-    except KeyboardInterrupt:
-        sys.exit(130)
+    sys.exit(main())

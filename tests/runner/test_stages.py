@@ -20,6 +20,10 @@ failing-tool:
 \t@seq 10; exit 1
 exclusive-%:
 \t@mkdir running && python3 -c pass && rmdir running
+leaves-child:
+\t@sleep 600 & printf unfinished; exit 1
+stops-the-run:
+\t@kill -TERM $$(ps -o ppid= $$PPID); sleep 600
 ping:
 \t@echo ping > pipe
 pong:
@@ -52,6 +56,27 @@ class Stages(unittest.TestCase):
         done = self.run_stages("--serial", "bad", "good", "--parallel", "later")
         self.assertEqual(done.returncode, 1)
         self.assertRegex(done.stdout, r"bad +FAILED .*\ngood +passed .*\nlater +passed ")
+
+    def test_a_leftover_process_does_not_keep_its_stage_running(self) -> None:
+        done = self.run_stages("--serial", "leaves-child", "good")
+        self.assertRegex(done.stdout, r"leaves-child +FAILED .*\ngood +passed ")
+        self.assertIn("[leaves-child] unfinished", done.stdout)
+
+    def test_a_signal_fails_the_running_stage_and_ends_the_run(self) -> None:
+        done = self.run_stages("--serial", "good", "stops-the-run", "later")
+        self.assertEqual(done.returncode, 130)
+        self.assertRegex(done.stdout, r"good +passed .*\nstops-the-run +FAILED .*\n\nStopped. ")
+
+    def test_an_unknown_stage_fails_with_the_reason(self) -> None:
+        done = self.run_stages("--serial", "unknown")
+        self.assertIn("unknown failed:\n  make: *** No rule to make target", done.stdout)
+
+    def test_a_run_needs_a_stage(self) -> None:
+        self.assertEqual(self.run_stages().returncode, 2)
+
+    def test_a_repeated_option_adds_stages(self) -> None:
+        done = self.run_stages("--serial", "bad", "--serial", "good")
+        self.assertRegex(done.stdout, r"bad +FAILED .*\ngood +passed ")
 
     def test_serial_stages_never_overlap(self) -> None:
         done = self.run_stages("--serial", "exclusive-a", "exclusive-b", cores=8)
