@@ -19,7 +19,8 @@ QUICK := $(CARGO_TARGET_DIR)/run/debug/takt
 # See .config/nextest.toml for the unit.
 export NEXTEST_TEST_THREADS ?= $(shell echo $$((4 * $$(nproc))))
 NEXTEST := $(TOOLS)/python/bin/cargo-nextest nextest run --locked --workspace
-STAGES := python3 tests/runner/stages.py
+# Without `exec`, a signal that make passes on would stop only the shell.
+STAGES := exec python3 tests/runner/stages.py
 # The environment in which a script tests the server that `build-tests` has built.
 TEST_ENV := GRPC_VERBOSITY=ERROR TAKT=$(DEBUG_DIR)/takt TOOLS=$(TOOLS)
 UNITTEST := $(TEST_ENV) $(TOOLS)/python/bin/python -m unittest discover --durations 10
@@ -88,6 +89,7 @@ LIST_TARGETS := awk -F ':.*\#\# ' 'FNR == 1 { printf "\n%s\n", FILENAME } /^[a-z
 
 help: ## List the everyday targets
 	@$(LIST_TARGETS) Makefile
+	@printf '\nRun .ci/run before you submit a change. `make help-all` lists every target.\n'
 
 help-all: ## Also list the targets of the test suites, benchmarks, deployments and releases
 	@$(LIST_TARGETS) $(MAKEFILE_LIST)

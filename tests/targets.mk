@@ -23,10 +23,10 @@ build-programs: build-chaos
 	$(BUILD) --bin takt-fuzz
 	cargo test --locked --workspace --no-run --quiet $(PROGRAM_TESTS)
 
-test-rust: test-tools ## Run the Rust tests that need no other server (TESTS=NAME)
+test-rust: test-tools $(CONSOLE) ## Run the Rust tests that need no other server (TESTS=NAME)
 	$(NEXTEST) --tests $(TESTS)
 
-test-servers: tools ## Run the Rust tests that need Kafka or another server, or take long (TESTS=NAME)
+test-servers: tools $(CONSOLE) ## Run the Rust tests that need Kafka or another server, or take long (TESTS=NAME)
 	$(WITH_SERVERS) $(NEXTEST) --tests --run-ignored only \
 		--filterset 'not ($(LONG_RANDOM) | $(NEED_TEMPO))' $(TESTS)
 

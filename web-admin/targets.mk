@@ -20,11 +20,11 @@ verify-console: $(MODULES) ## Check the console's formatting, lints and types
 test-console-units: $(MODULES) ## Run the console's unit tests
 	cd web-admin && npx vitest run
 
-test-console: $(CHROMIUM) $(NODE) ## Test the console in a browser, against the built server
-	$(BROWSER_TESTS) --grep-invert @quiet
+test-console: build-tests $(MODULES) $(CHROMIUM) $(NODE) ## Test the console in a browser (TESTS=FILE)
+	$(BROWSER_TESTS) --grep-invert @quiet $(TESTS)
 
-test-console-small: $(CHROMIUM) $(NODE) ## Run the browser tests of CI, which leaves out those tagged @large
-	$(BROWSER_TESTS) --grep-invert '@quiet|@large'
+test-console-small: build-tests $(MODULES) $(CHROMIUM) $(NODE) ## Run the browser tests of CI, which leaves out those tagged @large
+	$(BROWSER_TESTS) --grep-invert '@quiet|@large' $(TESTS)
 
 budgets: $(CHROMIUM) $(CONSOLE) ## Measure the size and speed of the console's pages; use an idle machine
 	$(BUILD_RELEASE) --bin takt
