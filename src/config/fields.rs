@@ -64,7 +64,7 @@ pub(super) struct SectionReader<'a> {
     pairs: &'a [YamlEntry],
     known: Vec<&'a str>,
     is_present: bool,
-    /// Whether this section defines a field for a secret. An unknown field may be a misspelling of it.
+    /// Whether this section defines a field for a secret, which an unknown field may misspell.
     has_secret_field: bool,
 }
 

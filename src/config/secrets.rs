@@ -4,9 +4,11 @@
 //! path or the query. Where a library prints the address in its errors, the field is a
 //! [`PublicAddress`] instead, which drops the parts that could be secret.
 
+use std::collections::BTreeMap;
+
 use takt_model::{MASK, Secret, SecretUrl, public_address};
 
-use super::value::{Value, has_user_info, parse_http_url};
+use super::value::{JsonText, Value, has_user_info, parse_http_url};
 use crate::location::printable_location;
 
 impl Value for Secret {
@@ -49,17 +51,62 @@ impl Value for UrlWithUserInfo {
     const IS_SECRET: bool = true;
 
     fn parse(text: &str) -> Result<Self, String> {
-        // Otherwise, the output of `takt print-config` would be valid but reach the wrong URL.
-        if text.contains(MASK) {
-            return Err(format!(
-                "contains `{MASK}`, which `takt print-config` prints in place of a part of the URL; write the whole URL"
-            ));
-        }
+        reject_masked_url(text)?;
         parse_http_url(text).map(|url| Self(url.into()))
     }
 
     fn print(&self) -> String {
         self.0.to_string()
+    }
+}
+
+/// Keeps the output of `takt print-config` from being valid but leading to the wrong URL.
+fn reject_masked_url(text: &str) -> Result<(), String> {
+    if text.contains(MASK) {
+        return Err(format!(
+            "contains `{MASK}`, which `takt print-config` prints in place of a part of the URL; write the whole URL"
+        ));
+    }
+    Ok(())
+}
+
+/// The template of a link. The console receives it whole, but it is printed without its user name,
+/// password, query and fragment. The caller validates it.
+pub(super) struct LinkTemplate(pub(super) String);
+
+impl Value for LinkTemplate {
+    const UNIT: &'static str = <String as Value>::UNIT;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        reject_masked_url(text)?;
+        String::parse(text).map(Self)
+    }
+
+    fn print(&self) -> String {
+        match self.0.split_once(['?', '#']) {
+            Some((address, _)) => format!("{}?{MASK}", public_address(address)),
+            None => public_address(&self.0),
+        }
+    }
+}
+
+/// A map in JSON whose values may be secret. Only its keys are printed. The caller validates it.
+pub(super) struct SecretMap(pub(super) String);
+
+impl Value for SecretMap {
+    const UNIT: &'static str = <JsonText as Value>::UNIT;
+    const IS_SECRET: bool = true;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        Ok(Self(text.to_owned()))
+    }
+
+    fn print(&self) -> String {
+        let Ok(map) = serde_json::from_str::<BTreeMap<String, String>>(&self.0) else {
+            return MASK.to_owned();
+        };
+        let masked = map.into_keys().map(|key| (key, MASK));
+        masked.collect::<serde_json::Value>().to_string()
     }
 }
 

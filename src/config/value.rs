@@ -177,19 +177,24 @@ impl Value for SocketAddr {
     }
 }
 
-/// A URL that is public by nature, such as the address of the console. Takt prints it whole. Use
-/// `SecretUrl` for a URL to which Takt sends requests.
+/// A URL that is public by nature, such as the address of the console. Its query is dropped with a
+/// warning, and Takt prints the rest. Use `SecretUrl` for a URL to which Takt sends requests.
 impl Value for Url {
     const UNIT: &'static str = "URL";
     fn parse(text: &str) -> Result<Self, String> {
-        let url = parse_http_url(text)?;
+        let mut url = parse_http_url(text)?;
         if has_user_info(&url) {
             return Err("the URL must not contain a user name or password".to_owned());
         }
+        url.set_query(None);
+        url.set_fragment(None);
         Ok(url)
     }
     fn print(&self) -> String {
         self.to_string()
+    }
+    fn drops_credentials(text: &str) -> bool {
+        text.contains('?')
     }
 }
 

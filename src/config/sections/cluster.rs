@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use takt_reconcile::generation::BEACON_INTERVAL;
 
-use super::{Backend, IngestConfig, ProcessRole, TargetRoles, storage_path};
 use super::StorageConfig;
+use super::{Backend, IngestConfig, ProcessRole, TargetRoles, storage_path};
 use crate::config::fields::SectionReader;
+use crate::config::secrets::PathOrUrl;
 use crate::config::value::words;
 
 #[derive(Debug, Clone)]
@@ -76,7 +77,7 @@ impl ClusterConfig {
         fields.section("cluster", "Runs several processes as a cluster behind any load balancer. They share this configuration file and depend only on the object store in `storage`. See docs/scaling.md.", |fields| {
             let enabled: bool = fields.value("enabled", "false", "Whether this process is part of a cluster. Its journal is then in the bucket, or in Kafka if `ingest.kafka` is set. Processes discover each other through the bucket and connect at `control.listen_address`.");
             let cluster = Self {
-                bucket: fields.optional_value("bucket", "the bucket of `storage`; for a local directory, `PATH-cluster` next to it", "Bucket, container or shared directory for journals and the control plane backup. It uses the endpoint and credentials in `storage`."),
+                bucket: fields.optional_value("bucket", "the bucket of `storage`; for a local directory, `PATH-cluster` next to it", "Bucket, container or shared directory for journals and the control plane backup. It uses the endpoint and credentials in `storage`.").map(|PathOrUrl(location)| location),
                 prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, because Takt treats every directory under that prefix as a tenant."),
                 ack: fields.value("ack", "bucket", "When spans are acknowledged. `bucket`: once they are in the bucket, which takes up to `interval` plus one request; losing a machine loses no spans. `disk`: once they are in `journal.dir`, even while the bucket is unavailable; losing the disk loses spans not yet uploaded. `disk` suits SDKs that export without a collector."),
                 interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. With half the interval, spans are acknowledged sooner, but Takt makes twice as many billable write requests."),
@@ -124,7 +125,12 @@ impl ClusterConfig {
     ///
     /// An overlap is dangerous if Tempo shares the block location. Tempo would treat the journals' directory as a
     /// tenant without blocks, and may delete the objects of such a tenant.
-    pub(super) fn check(&self, fields: &mut SectionReader<'_>, storage: &StorageConfig, data: &Path) {
+    pub(super) fn check(
+        &self,
+        fields: &mut SectionReader<'_>,
+        storage: &StorageConfig,
+        data: &Path,
+    ) {
         let blocks = &storage.backend;
         if matches!(blocks, Backend::Local { path } if *path == data.join("blocks")) {
             fields.reject_field("cluster", "requires storage that all its processes share, but blocks are in the local `data_dir`; configure a bucket in `storage`, or set `storage.local.path` to a shared directory");

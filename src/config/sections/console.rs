@@ -3,6 +3,7 @@
 use reqwest::Url;
 
 use crate::config::fields::SectionReader;
+use crate::config::secrets::LinkTemplate;
 use crate::config::value::Value;
 
 /// The names that the console replaces in `logs_url`.
@@ -19,11 +20,12 @@ pub(crate) struct ConsoleConfig {
 impl ConsoleConfig {
     pub(super) fn read(fields: &mut SectionReader<'_>) -> Self {
         fields.section("console", "Settings of the web console. Anyone who can reach the HTTP port can read them.", |fields| {
-            let logs_url: Option<String> = fields.optional_value(
+            let logs_url: Option<LinkTemplate> = fields.optional_value(
                 "logs_url",
                 "none: no link",
-                "Template of the `http` or `https` link from a trace or span to its logs. The console replaces `{traceId}`, `{spanId}`, `{service}`, `{tenant}`, `{startMs}`, `{endMs}`, `{startIso}` and `{endIso}`.",
+                "Template of the `http` or `https` link from a trace or span to its logs. The console replaces `{traceId}`, `{spanId}`, `{service}`, `{tenant}`, `{startMs}`, `{endMs}`, `{startIso}` and `{endIso}`. The console's users can see the whole template, so put no secret in it.",
             );
+            let logs_url = logs_url.map(|template| template.0);
             if let Some(Err(reason)) = logs_url.as_deref().map(check_logs_url) {
                 fields.reject_field("logs_url", reason);
             }

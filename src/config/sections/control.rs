@@ -20,7 +20,7 @@ use takt_server::auth::{OAuthClientConfig, Role};
 use super::{DeploymentMode, sign_in};
 use crate::config::fields::SectionReader;
 use crate::config::name_rules::{NameValueRules, RuleValue};
-use crate::config::secrets::{PathOrUrl, UrlWithUserInfo};
+use crate::config::secrets::{PathOrUrl, PublicAddress, PublicAddresses, UrlWithUserInfo};
 use crate::config::value::{Value as _, words};
 
 /// A public key that verifies licences, as bytes and as its Base64 text.
@@ -132,12 +132,13 @@ impl ControlConfig {
         fields.section("control", "The control plane, which stores tenants, overrides and the history of changes.", |fields| {
             let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Directory for the control log (the control plane's record of changes), and for this process's local copy of tenants, limits and policies.");
             let listen: Option<SocketAddr> = fields.optional_value("listen_address", "none: single node", "Address on which other control plane nodes reach this one, for Raft and forwarded changes. When it is set, the node waits for `takt ctl cluster bootstrap` or to be added to a cluster. With `cluster.enabled`, processes discover each other instead, and also forward spans and queries over this port. Without `tls`, any caller on this port is trusted, so set `tls` or keep the port private.");
-            let advertise: Option<String> = fields.optional_value("advertise_address", "`listen_address`; in a cluster, the host name replaces `0.0.0.0`", "The `host:port` that other nodes use to reach this one, if it differs from `listen_address`.");
+            let advertise: Option<PublicAddress> = fields.optional_value("advertise_address", "`listen_address`; in a cluster, the host name replaces `0.0.0.0`", "The `host:port` that other nodes use to reach this one, if it differs from `listen_address`.");
+            let advertise = advertise.map(|address| address.0);
             if advertise.as_deref().is_some_and(|address| address.matches(':').count() > 1 && !address.starts_with('[')) {
                 fields.reject_field("advertise_address", "must be `host:port`; put an IPv6 address in brackets and quotes, such as `\"[fd00::1]:9096\"`");
             }
-            let join: Option<Vec<String>> = fields.optional_value("join", "none", "Existing nodes to contact in order to join their cluster, such as `control-1:9096,control-2:9096`. The node retries until it is a voter, and rejoins after losing its disk.");
-            let join = join.unwrap_or_default();
+            let join: Option<PublicAddresses> = fields.optional_value("join", "none", "Existing nodes to contact in order to join their cluster, such as `control-1:9096,control-2:9096`. The node retries until it is a voter, and rejoins after losing its disk.");
+            let join = join.map_or_else(Vec::new, |list| list.0);
             if listen.is_none() && (advertise.is_some() || !join.is_empty()) {
                 let name = if join.is_empty() { "advertise_address" } else { "join" };
                 fields.reject_field(name, "requires `control.listen_address`, so that other nodes can reach this one");
@@ -224,8 +225,8 @@ fn read_control_plane_addresses(
     deployment: DeploymentMode,
     listen: Option<SocketAddr>,
 ) -> Vec<String> {
-    let addresses: Option<Vec<String>> = fields.optional_value("addresses", "none: the control plane is in this process", "Addresses of a remote control plane: the `control.listen_address` of its nodes, such as `control-1:9096,control-2:9096`. Connections use `control.tls`. Unreachable nodes are skipped; if all are unreachable, this process keeps using the tenants, limits and policies that it last received. With Kafka, only processes without the `control-plane` role use this setting.");
-    let addresses = addresses.unwrap_or_default();
+    let addresses: Option<PublicAddresses> = fields.optional_value("addresses", "none: the control plane is in this process", "Addresses of a remote control plane: the `control.listen_address` of its nodes, such as `control-1:9096,control-2:9096`. Connections use `control.tls`. Unreachable nodes are skipped; if all are unreachable, this process keeps using the tenants, limits and policies that it last received. With Kafka, only processes without the `control-plane` role use this setting.");
+    let addresses = addresses.map_or_else(Vec::new, |list| list.0);
     let problem = match (deployment, addresses.is_empty()) {
         (DeploymentMode::Kafka { has_control: true }, _) => return Vec::new(),
         (DeploymentMode::Kafka { .. }, true) => {

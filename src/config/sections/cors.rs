@@ -1,6 +1,7 @@
 //! `cors`: the web origins that may call a port from a browser. Keys use the OpenTelemetry Collector's names.
 
 use http::HeaderName;
+use takt_model::public_address;
 
 use crate::config::fields::SectionReader;
 
@@ -26,7 +27,7 @@ impl CorsConfig {
                 fields.reject_field("exposed_headers", "`*` is not supported, because browsers ignore it for requests with credentials; list the headers by name");
             }
             let invalid = allowed_origins.iter().filter(|origin| !is_origin(origin));
-            let invalid: Vec<String> = invalid.map(|origin| format!("`{origin}`")).collect();
+            let invalid: Vec<String> = invalid.map(|origin| format!("`{}`", public_address(origin))).collect();
             if !invalid.is_empty() {
                 fields.reject_field("allowed_origins", format!("invalid origin {}: write the scheme, host and optional port with no path and at most one `*`, such as `https://shop.example.com`", invalid.join(", ")));
             }

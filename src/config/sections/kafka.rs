@@ -10,8 +10,8 @@ use takt_model::{ByteSize, Secret, SecretUrl};
 
 use super::ServerConfig;
 use crate::config::fields::SectionReader;
-use crate::config::secrets::PublicAddresses;
-use crate::config::value::{JsonText, Value as _, words};
+use crate::config::secrets::{PublicAddresses, SecretMap};
+use crate::config::value::{Value as _, words};
 
 /// Maximum length of the topic name. Kafka allows 249 bytes, and the second topic adds a suffix to the name.
 const MAX_TOPIC_BYTES: usize = 200;
@@ -198,7 +198,7 @@ fn read_sasl_oauth(fields: &mut SectionReader<'_>, mechanism: SaslMechanism) -> 
         "none",
         "OAuth scopes to request, separated by spaces.",
     );
-    let extensions: Option<JsonText> = fields.optional_value(
+    let extensions: Option<SecretMap> = fields.optional_value(
         EXTENSIONS,
         "none",
         "SASL extensions to send with the token, as a map. Confluent Cloud requires `logicalCluster` and `identityPoolId`.",
@@ -213,7 +213,7 @@ fn read_sasl_oauth(fields: &mut SectionReader<'_>, mechanism: SaslMechanism) -> 
         }
     }
     let extensions = match extensions {
-        Some(JsonText(text)) => parse_sasl_extensions(&text),
+        Some(SecretMap(text)) => parse_sasl_extensions(&text),
         None => Some(BTreeMap::new()),
     };
     if extensions.is_none() {

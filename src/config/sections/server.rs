@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use takt_follower::UnknownTenantPolicy;
-use takt_model::ByteSize;
+use takt_model::{ByteSize, public_address};
 
 use super::CorsConfig;
 use crate::config::fields::SectionReader;
@@ -110,6 +110,7 @@ fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Option<Vec<String>> {
     let absent = "none; an upgraded installation only warns about other names";
     let hosts: Vec<String> = fields.optional_value("allowed_hosts", absent, doc)?;
     if let Some(host) = hosts.iter().find(|host| !is_host_pattern(host)) {
+        let host = public_address(host);
         let message = format!(
             "invalid host `{host}`: write a name such as `takt.example.com`, without a scheme, a port or a final dot, or `*.example.com` for all subdomains"
         );

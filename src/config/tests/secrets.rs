@@ -5,11 +5,16 @@ use std::collections::BTreeSet;
 use super::{definition, problems, read};
 
 /// The types whose values have a fixed form. So have the types that list their values.
-const FIXED_FORMS: [&str; 9] = [
+const FIXED_FORMS: &[&str] = &[
     "address",
+    "bytes",
+    "classic, native or both",
     "count",
     "duration",
+    "empty, dry_run or enabled",
     "fraction from 0 to 1",
+    "local or global",
+    "number above 1",
     "path",
     "roles",
     "size",
@@ -17,29 +22,50 @@ const FIXED_FORMS: [&str; 9] = [
     "true or false",
 ];
 
-/// The fields with free text that Takt prints whole. Before you add one, make sure that it can hold
-/// no password, key or token, not even in a URL. Otherwise, make it a `Secret` or a `SecretUrl`.
+/// The text fields that are not secret, but into which a user may paste a URL. Each must reject,
+/// drop or mask the URL's credentials.
 const PUBLIC_FIELDS: &[&str] = &[
     "cache.caches.NAME.memcached.addresses",
     "cache.caches.NAME.redis.endpoint",
+    "cluster.bucket",
+    "console.logs_url",
+    "control.addresses",
+    "control.advertise_address",
+    "control.audit_archive",
+    "control.join",
+    "ingest.kafka.address",
+    "ingest.kafka.sasl_oauthbearer_extensions",
+    "query.queriers",
+    "receivers.kafka.brokers",
+    "receivers.kafka.sasl_oauthbearer_extensions",
+    "receivers.otlp.http.cors.allowed_origins",
+    "ruler.external_url",
+    "server.allowed_hosts",
+    "server.cors.allowed_origins",
+    "storage.azure.container_name",
+    "storage.azure.endpoint",
+    "storage.azure.storage_account_name",
+    "storage.gcs.bucket_name",
+    "storage.gcs.endpoint",
+    "storage.s3.bucket",
+    "storage.s3.endpoint",
+];
+
+/// The names, paths and expressions that Takt prints whole. Before you add a field, make sure that
+/// it holds no URL, password, key or token. Otherwise, give it a type from `config::secrets`.
+const PLAIN_FIELDS: &[&str] = &[
     "cache.caches.NAME.redis.master_name",
     "cache.caches.NAME.redis.sentinel_username",
     "cache.caches.NAME.redis.username",
     "cache.caches.NAME.roles",
     "certificates",
-    "cluster.bucket",
     "cluster.prefix",
-    "console.logs_url",
-    "control.addresses",
-    "control.advertise_address",
-    "control.audit_archive",
     "control.auth.certificates",
     "control.auth.sign_in",
     "control.auth.sign_in_clients.NAME.client_id",
     "control.auth.sign_in_clients.NAME.scopes",
     "control.budgets.shares",
     "control.cluster_name",
-    "control.join",
     "control.licence_keys",
     "control.node",
     "control.product",
@@ -51,12 +77,10 @@ const PUBLIC_FIELDS: &[&str] = &[
     "forwarders.NAME.except",
     "forwarders.NAME.only",
     "forwarders.NAME.protocol",
-    "ingest.kafka.address",
     "ingest.kafka.client_id",
     "ingest.kafka.consumer_group",
     "ingest.kafka.sasl_msk_iam_region",
     "ingest.kafka.sasl_oauthbearer_client_id",
-    "ingest.kafka.sasl_oauthbearer_extensions",
     "ingest.kafka.sasl_oauthbearer_scope",
     "ingest.kafka.sasl_username",
     "ingest.kafka.topic",
@@ -65,41 +89,51 @@ const PUBLIC_FIELDS: &[&str] = &[
     "metrics_generator.registry.external_labels",
     "metrics_generator.registry.inject_tenant_id_as",
     "metrics_generator.storage.remote_write.NAME.protobuf_message",
+    "overrides.defaults.compaction.keep",
+    "overrides.defaults.compaction.rollup_attributes",
+    "overrides.defaults.cost_attribution.dimensions",
+    "overrides.defaults.forwarders",
+    "overrides.defaults.metrics_generator.processor.host_info.host_identifiers",
+    "overrides.defaults.metrics_generator.processor.host_info.metric_name",
+    "overrides.defaults.metrics_generator.processor.service_graphs.dimensions",
+    "overrides.defaults.metrics_generator.processor.service_graphs.filter_policies",
+    "overrides.defaults.metrics_generator.processor.service_graphs.histogram_buckets",
+    "overrides.defaults.metrics_generator.processor.service_graphs.peer_attributes",
+    "overrides.defaults.metrics_generator.processor.service_graphs.span_multiplier_key",
+    "overrides.defaults.metrics_generator.processor.span_metrics.dimension_mappings",
+    "overrides.defaults.metrics_generator.processor.span_metrics.dimensions",
+    "overrides.defaults.metrics_generator.processor.span_metrics.filter_policies",
+    "overrides.defaults.metrics_generator.processor.span_metrics.histogram_buckets",
+    "overrides.defaults.metrics_generator.processor.span_metrics.intrinsic_dimensions",
+    "overrides.defaults.metrics_generator.processor.span_metrics.span_multiplier_key",
+    "overrides.defaults.metrics_generator.processor.span_metrics.target_info_excluded_dimensions",
+    "overrides.defaults.metrics_generator.processors",
+    "overrides.defaults.metrics_generator.trace_id_label_name",
+    "overrides.defaults.routing.mirror_cell",
+    "overrides.defaults.routing.off",
+    "overrides.defaults.routing.read_also",
+    "overrides.defaults.rules.groups",
     "query.http_api_prefix",
-    "query.queriers",
-    "receivers.kafka.brokers",
     "receivers.kafka.client_id",
     "receivers.kafka.group_id",
     "receivers.kafka.initial_offset",
     "receivers.kafka.sasl_msk_iam_region",
     "receivers.kafka.sasl_oauthbearer_client_id",
-    "receivers.kafka.sasl_oauthbearer_extensions",
     "receivers.kafka.sasl_oauthbearer_scope",
     "receivers.kafka.sasl_username",
     "receivers.kafka.topic",
     "receivers.otlp.http.cors.allowed_headers",
-    "receivers.otlp.http.cors.allowed_origins",
     "receivers.otlp.http.cors.exposed_headers",
     "receivers.otlp.http.traces_url_path",
     "receivers.stamp.client_address",
     "receivers.stamp.user_agent",
     "routing.name",
-    "ruler.external_url",
-    "server.allowed_hosts",
     "server.cors.allowed_headers",
-    "server.cors.allowed_origins",
     "server.cors.exposed_headers",
-    "storage.azure.container_name",
-    "storage.azure.endpoint",
     "storage.azure.prefix",
-    "storage.azure.storage_account_name",
     "storage.azure.user_assigned_id",
-    "storage.gcs.bucket_name",
-    "storage.gcs.endpoint",
     "storage.gcs.prefix",
     "storage.merged_class",
-    "storage.s3.bucket",
-    "storage.s3.endpoint",
     "storage.s3.prefix",
     "storage.s3.region",
     "storage.s3.sse.kms_key_id",
@@ -113,17 +147,61 @@ fn every_text_field_is_either_secret_or_known_to_be_public() {
             continue;
         };
         let has_fixed_form = FIXED_FORMS.contains(&field.unit) || field.unit.starts_with('`');
-        // Overrides never hold secrets: the control plane stores them and shows them to readers.
-        if !has_fixed_form && !field.unit.starts_with("secret") && entry.path[0] != "overrides" {
+        if !has_fixed_form && !field.unit.starts_with("secret") {
             printed.insert(entry.path.join("."));
         }
     }
-    let public: BTreeSet<String> = PUBLIC_FIELDS.iter().map(ToString::to_string).collect();
+    let listed = PUBLIC_FIELDS.iter().chain(PLAIN_FIELDS);
+    let public: BTreeSet<String> = listed.map(ToString::to_string).collect();
     let differences: Vec<_> = printed.symmetric_difference(&public).collect();
     assert!(
         differences.is_empty(),
         "decide whether these fields can hold a secret: {differences:?}"
     );
+}
+
+#[test]
+fn public_fields_do_not_print_the_credentials_of_a_url() {
+    for field in PUBLIC_FIELDS {
+        let path = field.replace("NAME", "one");
+        // A field that rejects the password must still hide the query.
+        for url in ["http://u:hunter2@h/?k=hunter2", "http://h/?k=hunter2"] {
+            let mut text = format!("'{url}'");
+            for key in path.rsplit('.') {
+                text = format!("{{ {key}: {text} }}");
+            }
+            let printed = match read(&text) {
+                Ok(config) => config.to_yaml(),
+                Err(error) => {
+                    let error = error.to_string();
+                    assert!(error.contains(&path), "{text}: {error}");
+                    error
+                }
+            };
+            assert!(!printed.contains("hunter2"), "{text}: {printed}");
+        }
+    }
+}
+
+#[test]
+fn the_link_to_logs_keeps_its_query_but_is_printed_without_it() {
+    let template = "https://logs/search?trace={traceId}&key=hunter2";
+    let config = read(&format!("console: {{ logs_url: '{template}' }}")).unwrap();
+    assert_eq!(config.settings.console.logs_url.as_deref(), Some(template));
+
+    let printed = config.to_yaml();
+    assert!(
+        printed.contains("logs_url: \"https://logs/search?<secret>\""),
+        "{printed}"
+    );
+    assert!(problems(&printed).contains("write the whole URL"));
+}
+
+#[test]
+fn sasl_extensions_are_printed_without_their_values() {
+    let text = "receivers: { kafka: { sasl_oauthbearer_extensions: { pool: hunter2 } } }";
+    let printed = read(text).unwrap().to_yaml();
+    assert!(printed.contains(r#"{\"pool\":\"<secret>\"}"#), "{printed}");
 }
 
 #[test]
@@ -170,6 +248,22 @@ fn an_address_with_credentials_is_used_without_them_and_causes_a_warning() {
         (
             "control: { audit_archive: 's3://a:b/hunter2@audit/events' }",
             "s3://audit/events",
+        ),
+        (
+            "control: { addresses: ['http://a:hunter2@control:9096'] }",
+            "http://control:9096",
+        ),
+        (
+            "control: { listen_address: '127.0.0.1:9096', join: 'a:hunter2@control:9096' }",
+            "control:9096",
+        ),
+        (
+            "cluster: { bucket: 's3://a:hunter2@journals/takt' }",
+            "s3://journals/takt",
+        ),
+        (
+            "ruler: { enabled: true, external_url: 'https://takt.example/?key=hunter2' }",
+            "https://takt.example/",
         ),
         (
             "query: { queriers: ['http://a:hunter2@querier:9095'] }",
