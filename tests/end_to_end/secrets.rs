@@ -20,7 +20,9 @@ use tokio::net::UdpSocket;
 use tokio::process::Command;
 
 use self::mock::{FailingServer, Failure};
-use self::scenarios::{Activity, INDIRECT_PROOFS, SCENARIOS, Scenario};
+use self::scenarios::{
+    Activity, INDIRECT_PROOFS, LOGGED_ONLY_AFTER_A_RESPONSE, SCENARIOS, Scenario,
+};
 use super::rules::set_rules;
 use super::sampling::traffic::{encode_traces, send_traces, test_traces};
 use super::{binary, directory};
@@ -118,7 +120,16 @@ async fn check_scenario(scenario: &Scenario, failure: Failure) {
     run.wait_for_failures(&client).await;
 
     join_all(PAGES.map(|page| run.check_page(&client, page))).await;
-    run.check_command("doctor", "problems: ").await;
+    if scenario.activity != Activity::Startup {
+        run.check_attention().await;
+    }
+    if scenario.has_field("forward_auth.url") {
+        run.check_forward_authentication().await;
+    }
+    // `takt doctor` retries for seconds if an object store closes its connections.
+    if failure == Failure::Echo || !scenario.has_field("storage.backend") {
+        run.check_command("doctor", "problems: ").await;
+    }
     run.assert_no_marker("the log", &run.server.log());
 
     // These commands make no connection, so one kind of failure is enough.
@@ -246,7 +257,11 @@ impl<'a> Run<'a> {
                 ensure!(received.contains(proof.as_str()), "`{field}` is unused");
             }
             let log = self.server.log();
+            let is_disconnected = self.mock.failure == Failure::Disconnect;
             for message in self.scenario.log_messages {
+                if is_disconnected && *message == LOGGED_ONLY_AFTER_A_RESPONSE {
+                    continue;
+                }
                 ensure!(log.contains(*message), "the log lacks `{message}`");
             }
             Ok(())
@@ -288,12 +303,42 @@ impl<'a> Run<'a> {
 
         let text = response.text();
         self.assert_no_marker(page, &text);
-        if is_ready && page == "/status/config" {
+        if !is_ready {
+            return;
+        }
+
+        // Without a ruler, its pages are missing, or forbidden if the server requires a token.
+        let is_served =
+            !page.starts_with("/prometheus/") || self.scenario.has_field("ruler.enabled");
+        let expected: &[u16] = if is_served { &[200] } else { &[403, 404] };
+        let status = response.status;
+        assert!(expected.contains(&status), "{page}: {status} {text}");
+        if page == "/status/config" {
             assert!(text.contains("<secret>"), "{text}");
         }
     }
 
-    /// Runs a command with the server's configuration file. It must print `expected`, and no marker.
+    /// Checks the error for a caller whose credentials go to the forward authentication service.
+    async fn check_forward_authentication(&self) {
+        let caller = self.server.client().with_token("unknown");
+        let response = caller.get("/api/search").await.unwrap();
+
+        let text = response.text();
+        assert_eq!(response.status, 503, "{text}");
+        assert!(text.contains("authentication service"), "{text}");
+        self.assert_no_marker("the authentication error", &text);
+    }
+
+    async fn check_attention(&self) {
+        let mut command = Command::from(self.server.ctl());
+        let output = command.args(["attention", "get"]).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+
+        let printed = [output.stdout, output.stderr].concat();
+        self.assert_no_marker("attention", &String::from_utf8_lossy(&printed));
+    }
+
+    /// Runs a command with the server's configuration. It must print `expected`, and no marker.
     async fn check_command(&self, name: &str, expected: &str) {
         let mut command = Command::from(self.server.command());
         command.args([name, "--config"]);

@@ -22,7 +22,7 @@ pub(super) enum Failure {
 #[derive(Clone)]
 pub(super) struct FailingServer {
     pub(super) address: String,
-    failure: Failure,
+    pub(super) failure: Failure,
     received: Arc<Mutex<String>>,
 }
 

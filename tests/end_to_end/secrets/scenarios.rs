@@ -16,7 +16,13 @@ pub(super) struct Scenario {
     pub(super) log_messages: &'static [&'static str],
 }
 
-/// What makes the server use its connections.
+impl Scenario {
+    pub(super) fn has_field(&self, path: &str) -> bool {
+        self.fields.iter().any(|(field, _)| *field == path)
+    }
+}
+
+/// The activity that makes the server use its connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Activity {
     /// The server connects while it starts, and does not become ready.
@@ -42,6 +48,10 @@ pub(super) const INDIRECT_PROOFS: &[(&str, &str)] = &[
     ("receivers.kafka.sasl_password", KAFKA_CLIENT),
     ("receivers.kafka.authorization", KAFKA_CLIENT),
 ];
+
+/// After a closed connection, a forwarder retries for a long time before it reports a failure.
+pub(super) const LOGGED_ONLY_AFTER_A_RESPONSE: &str = "forwarding spans failed";
+const STORE_UNREACHABLE: &str = "cannot reach `traces`";
 
 const URL: &str = "http://{mock}/{marker}?key={marker}";
 const URL_WITH_PASSWORD: &str = "http://takt:{marker}@{mock}/{marker}?key={marker}";
@@ -99,6 +109,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             "cannot deliver",
             "remote write did not deliver",
             "failed to deliver budget",
+            LOGGED_ONLY_AFTER_A_RESPONSE,
         ],
     },
     Scenario {
@@ -126,7 +137,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("overrides.defaults.routing.read_also", "one"),
             ("overrides.defaults.routing.mirror_cell", "one"),
         ],
-        log_messages: &["canary check failed", "cannot get an OAuth token"],
+        log_messages: &[
+            "canary check failed",
+            "cannot get an OAuth token",
+            "the mirror cell did not accept a request",
+        ],
     },
     Scenario {
         name: "authentication",
@@ -160,13 +175,14 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         ],
         log_messages: &[
             "forward authentication service failed",
+            "cache is unreachable",
             "canary check failed",
         ],
     },
     Scenario {
         name: "S3",
         activity: Activity::Startup,
-        failures: &[Failure::Echo],
+        failures: &[Failure::Echo, Failure::Disconnect],
         fields: &[
             ("storage.backend", "s3"),
             ("storage.s3.bucket", "traces"),
@@ -176,12 +192,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("storage.s3.secret_key", "{marker}"),
             ("storage.s3.session_token", "{marker}"),
         ],
-        log_messages: &[],
+        log_messages: &[STORE_UNREACHABLE],
     },
     Scenario {
         name: "Azure",
         activity: Activity::Startup,
-        failures: &[Failure::Echo],
+        failures: &[Failure::Echo, Failure::Disconnect],
         fields: &[
             ("storage.backend", "azure"),
             ("storage.azure.container_name", "traces"),
@@ -189,7 +205,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("storage.azure.endpoint", "http://{mock}/takt"),
             ("storage.azure.storage_account_key", "{marker}"),
         ],
-        log_messages: &[],
+        log_messages: &[STORE_UNREACHABLE],
     },
     Scenario {
         name: "Kafka with a password",
@@ -204,12 +220,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("ingest.kafka.sasl_username", "takt"),
             ("ingest.kafka.sasl_password", "{marker}"),
         ],
-        log_messages: &[],
+        log_messages: &["cannot get metadata for Kafka topic"],
     },
     Scenario {
         name: "Kafka with OAuth",
         activity: Activity::Startup,
-        failures: &[Failure::Echo],
+        failures: &[Failure::Echo, Failure::Disconnect],
         fields: &[
             ("cluster.enabled", "true"),
             ("storage.local.path", "blocks"),
