@@ -112,6 +112,9 @@ fn may_have_secret(text: &str) -> bool {
         "url",
         "hook",
     ];
+    if text.contains(super::value::PEM_START) {
+        return true;
+    }
     let text = text.to_lowercase();
     // A line without a key continues a value, which may be any field's.
     !text.contains(':') || words.iter().any(|word| text.contains(word))

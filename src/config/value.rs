@@ -9,6 +9,9 @@ use takt_model::{ByteSize, TenantId, format_duration, parse_duration};
 
 use crate::input::scalar;
 
+/// The start of a certificate or key in PEM format.
+pub(super) const PEM_START: &str = "-----BEGIN";
+
 /// The type of a configuration field. Except for secrets, a printed value parses back to the same value.
 pub(super) trait Value: Sized {
     /// Name of the type in the reference page and in error messages.
@@ -87,6 +90,10 @@ impl Value for Vec<String> {
 impl Value for PathBuf {
     const UNIT: &'static str = "path";
     fn parse(text: &str) -> Result<Self, String> {
+        // Paths are printed, and this text may be a private key.
+        if text.contains(PEM_START) {
+            return Err("must be the path of a file, not its contents".to_owned());
+        }
         if let Some(rest) = text.strip_prefix("~/") {
             return Err(format!(
                 "Takt does not expand `~`: write `${{HOME}}/{rest}`, or `./{text}` for a directory named `~`"

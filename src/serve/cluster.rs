@@ -28,7 +28,7 @@ use super::edge::ClusterReadiness;
 use super::losses::SpoolMarker;
 use super::members::MemberRecords;
 use super::{ControlPlaneTransport, IngestionDeps, ServerBuilder, browsers, wiring};
-use crate::config::{AckMode, ClusterConfig, ProcessRole};
+use crate::config::{AckMode, ClusterConfig, ProcessRole, storage_path};
 
 /// How long a process that has a saved copy of the settings (view) waits for the control plane before it serves anyway.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -88,7 +88,9 @@ impl ServerBuilder<'_> {
             let checked = bucket.check_conditional_writes().await;
             checked.context("cannot join the cluster: the check of the cluster's bucket failed")?;
             let uses_kafka = self.settings.ingest.kafka.is_some();
-            let checked = deployment::check_bucket(&*store, &root, uses_kafka, &self.problems);
+            let location = storage_path(&cluster.journal_backend(&self.settings.storage.backend));
+            let checked =
+                deployment::check_bucket(&*store, &root, &location, uses_kafka, &self.problems);
             Box::pin(checked).await?;
         }
         deployment::record_kafka_use(self.settings)?;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::fmt;
 
-use url::{Position, Url};
+use url::{Position, Url, form_urlencoded};
 
 /// The text that is printed in place of a secret.
 pub const MASK: &str = "<secret>";
@@ -83,8 +83,22 @@ impl SecretUrl {
         ];
         let words = url[Position::BeforePath..].split(['/', '?', '&', '=', '#']);
         secrets.extend(words.filter(|word| word.len() >= MIN_KEY_BYTES));
+
+        // A server may decode the URL before it repeats it.
+        let decoded: Vec<String> = secrets.iter().map(|text| percent_decode(text)).collect();
+        secrets.extend(decoded.iter().map(String::as_str));
         mask_secrets(response, secrets)
     }
+}
+
+fn percent_decode(text: &str) -> String {
+    // The parser of forms would give these three characters a meaning.
+    let text = text
+        .replace('+', "%2B")
+        .replace('&', "%26")
+        .replace('=', "%3D");
+    let fields = form_urlencoded::parse(text.as_bytes());
+    fields.map(|(name, _)| name).collect()
 }
 
 /// Replaces each of `secrets` in `text` with [`MASK`]. Use it on text from another server, which
@@ -234,6 +248,12 @@ mod tests {
             let base: SecretUrl = base.parse().unwrap();
             assert_eq!(base.reveal_with_path("/v1/traces"), expected);
         }
+    }
+
+    #[test]
+    fn a_key_that_a_response_repeats_decoded_is_masked() {
+        let url: SecretUrl = "https://a.example/?sig=query%2Bkey%3D".parse().unwrap();
+        assert_eq!(url.mask_echoes("bad query+key=", None), "bad <secret>");
     }
 
     #[test]

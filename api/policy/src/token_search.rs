@@ -26,7 +26,10 @@ pub fn contains_token(text: &[u8]) -> bool {
 }
 
 fn search(text: &[u8], encodings: usize) -> bool {
-    if has_prefixed_token(text) || has_token_without_prefix(text) {
+    // A wrapped line or UTF-16 puts these bytes between the characters of a token.
+    let is_filler = |byte: &u8| matches!(byte, b'\0' | b'\r' | b'\n');
+    let joined = Vec::from_iter(text.iter().copied().filter(|byte| !is_filler(byte)));
+    if has_prefixed_token(&joined) || has_token_without_prefix(&joined) {
         return true;
     }
     if encodings == 0 {
@@ -133,6 +136,8 @@ mod tests {
             format!("ops@shop.example:{token}"),
             format!("shop:{token}\n"),
             format!("{token}:"),
+            format!("shop:{}\r\n{}", &token[..28], &token[28..]),
+            token.chars().flat_map(|it| [it, '\0']).collect(),
             format!("shop:{}", &token[..token.len() - 3]),
             format!("shop:{}", &token[3..]),
             format!("shop:{}", token.to_uppercase()),

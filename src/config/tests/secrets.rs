@@ -300,3 +300,11 @@ fn the_path_of_a_local_audit_archive_is_kept_whole() {
     let archive = config.settings.control.audit_archive;
     assert_eq!(archive.as_deref(), Some("a:b@c?d"));
 }
+
+#[test]
+fn a_private_key_in_place_of_its_path_is_rejected_and_not_quoted() {
+    let text = "server: { tls: { cert_file: a.pem, key_file: '-----BEGIN KEY----- hunter2' } }";
+    let error = read(text).unwrap_err().to_string();
+    assert!(error.contains("must be the path of a file"), "{error}");
+    assert!(!error.contains("hunter2"), "{error}");
+}

@@ -91,9 +91,11 @@ fn kafka_marker(settings: &Settings) -> PathBuf {
 /// Fails if the cluster under `root` would switch to or from Kafka, and may leave spans behind.
 ///
 /// A cluster that has already switched to Kafka starts, and reports such spans as a problem.
+/// `location` is the directory, or the bucket and prefix, under which an operator finds `root`.
 pub(super) async fn check_bucket(
     store: &dyn ObjectStore,
     root: &Path,
+    location: &std::path::Path,
     uses_kafka: bool,
     problems: &Problems,
 ) -> Result<()> {
@@ -102,7 +104,8 @@ pub(super) async fn check_bucket(
     if !uses_kafka {
         ensure!(
             !found.last_ran_with_kafka,
-            "this cluster last ran with Kafka, whose topics may have spans that are not yet in a block; to store them, {FLUSH_KAFKA}; to confirm that this is done, delete the objects in `{root}/kafka/open` from the cluster's bucket"
+            "this cluster last ran with Kafka, whose topics may have spans that are not yet in a block; to store them, {FLUSH_KAFKA}; to confirm that this is done, delete the objects in `{}`",
+            location.join("kafka/open").display()
         );
         return Ok(());
     }
@@ -111,8 +114,9 @@ pub(super) async fn check_bucket(
     }
 
     let remedy = format!(
-        "{FLUSH_BUCKET_CLUSTER}; to accept the loss instead, delete `{}` from the cluster's bucket",
-        found.unfinished.join("`, `")
+        "{FLUSH_BUCKET_CLUSTER}; to accept the loss instead, delete `{}` in `{}`",
+        found.unfinished.join("`, `"),
+        location.display()
     );
     ensure!(
         found.last_ran_with_kafka,
@@ -128,7 +132,8 @@ pub(super) async fn check_bucket(
 
 /// The state that clusters with and without Kafka have left in a bucket.
 struct JournalsInBucket {
-    /// The objects that mark the open journals and the spools of a cluster without Kafka.
+    /// The objects that mark the open journals and the spools of a cluster without Kafka, relative
+    /// to the cluster's prefix.
     unfinished: Vec<String>,
     last_ran_with_kafka: bool,
 }
@@ -140,7 +145,10 @@ impl JournalsInBucket {
         let open = Vec::from_iter(open.into_iter().map(|it| it.location));
         let spools = spools.into_iter().map(|it| it.location);
         let journals = open.iter().filter(|it| journal_name(it).is_some());
-        let unfinished = journals.cloned().chain(spools).map(String::from).collect();
+        let unfinished = journals.cloned().chain(spools);
+        let unfinished = unfinished
+            .filter_map(|path| Some(String::from(path.prefix_match(root)?.collect::<Path>())))
+            .collect();
 
         // A process rewrites the marker of a partition whenever it starts to work on it.
         let partitions = list_objects(store, root.clone().join("kafka").join("open")).await?;

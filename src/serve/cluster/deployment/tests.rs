@@ -123,7 +123,9 @@ async fn a_cluster_leaves_kafka_only_after_a_confirmation() {
     let machine = Machine::new();
     machine.put("logs/b.1000.0/spans/0");
     let file = machine.put("kafka/open/build.takt-ingest.0.0");
-    machine.assert_rejected(CLUSTER, "kafka/open").await;
+    machine
+        .assert_rejected(CLUSTER, "shared-cluster/takt-cluster/kafka/open")
+        .await;
 
     fs::remove_file(file).unwrap();
     machine.start(CLUSTER).await.unwrap();

@@ -15,13 +15,14 @@ use super::{Token, TokenRefresher, TokenSource};
 const DEFAULT_LIFETIME_SECONDS: u64 = 120;
 
 /// The OAuth client credentials with which Takt requests tokens.
-#[derive(Debug, Clone)]
+#[derive(derive_more::Debug, Clone)]
 pub struct OAuthClient {
     pub token_url: SecretUrl,
     pub id: String,
     pub secret: Secret,
     pub scope: Option<String>,
     /// SASL extensions that go to the brokers with each token.
+    #[debug(skip)]
     pub extensions: BTreeMap<String, String>,
 }
 

@@ -201,6 +201,13 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
 
     let assigned = head.strip_suffix("=>").or_else(|| head.strip_suffix('='));
     let Some(key) = assigned.or_else(|| head.strip_suffix(':')) else {
+        let is_flag = head
+            .rsplit(' ')
+            .next()
+            .is_some_and(|it| it.starts_with("--"));
+        if is_flag && ends_with_any(head, &SECRET_KEYS) {
+            return first_word().map(str::len);
+        }
         let token = ends_with_any(head, &["bearer"]).then(first_word)??;
         return (token.len() >= MIN_TOKEN_BYTES).then_some(token.len());
     };
@@ -216,6 +223,9 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
         return None;
     }
 
+    if rest.starts_with('[') {
+        return Some(rest.find(']').map_or(rest.len(), |at| at + 1));
+    }
     if ends_with_any(key, &["authorization", "cookie"]) {
         // These headers have several words.
         return Some(rest.len());
@@ -328,6 +338,8 @@ mod tests {
                 "login(user=ada, password=a,b) failed",
                 "login(user=?, password=?) failed",
             ),
+            ("psql --password hunter failed", "psql --password ? failed"),
+            ("bad password=[a hunter] here", "bad password=? here"),
             ("bad DB_PASSWORD: hunter here", "bad DB_PASSWORD: ? here"),
             (
                 "Server=db;User Id=ada;Pwd=a b;Pool=on",
