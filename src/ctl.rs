@@ -72,46 +72,54 @@ impl clap::Args for Args {
             .subcommand_required(true)
             .arg_required_else_help(true)
             .after_help(EXIT_CODES);
-        let Ok(schema) = AdminSchema::built_in() else {
-            return command;
-        };
-        let command = schema.nouns.iter().fold(command, |command, noun| {
-            let command_of = flags::build_service_command(&schema, noun);
-            command.subcommand(match noun.name.as_str() {
-                backup::NOUN => backup::add_backup_commands(command_of),
-                licence::NOUN => licence::LicenceCommand::augment_subcommands(command_of),
-                _ => command_of,
-            })
-        });
-        let rules = Command::new("rules").about("Manage a tenant's alerting and recording rules");
-        command
-            .subcommand(rules::RulesCommand::augment_subcommands(rules))
-            .subcommand(apply::command())
-            .subcommand(focus::FocusCommand::augment_args(Command::new("focus")))
-            .subcommand(
-                Command::new("explain")
-                    .about("Describe a resource and its fields, for example `explain tenant.state`")
-                    .arg(
-                        Arg::new("what")
-                            .value_name("RESOURCE[.FIELD]")
-                            .required(true),
-                    ),
-            )
-            .subcommand(
-                Command::new("completion")
-                    .about("Print a shell completion script; the same as `takt completion`")
-                    .arg(
-                        Arg::new("shell")
-                            .required(true)
-                            .value_parser(value_parser!(Shell))
-                            .help("Shell to generate the script for"),
-                    ),
-            )
+        // Decoding the admin API's schema takes longer than most other commands do.
+        command.defer(|command| {
+            crate::help::with_subcommand_examples(add_subcommands(command), "ctl ")
+        })
     }
 
     fn augment_args_for_update(command: Command) -> Command {
         Self::augment_args(command)
     }
+}
+
+/// Adds a command for each service of the admin API, and the commands that combine several calls.
+fn add_subcommands(command: Command) -> Command {
+    let Ok(schema) = AdminSchema::built_in() else {
+        return command;
+    };
+    let command = schema.nouns.iter().fold(command, |command, noun| {
+        let command_of = flags::build_service_command(&schema, noun);
+        command.subcommand(match noun.name.as_str() {
+            backup::NOUN => backup::add_backup_commands(command_of),
+            licence::NOUN => licence::LicenceCommand::augment_subcommands(command_of),
+            _ => command_of,
+        })
+    });
+    let rules = Command::new("rules").about("Manage a tenant's alerting and recording rules");
+    command
+        .subcommand(rules::RulesCommand::augment_subcommands(rules))
+        .subcommand(apply::command())
+        .subcommand(focus::FocusCommand::augment_args(Command::new("focus")))
+        .subcommand(
+            Command::new("explain")
+                .about("Describe a resource and its fields, for example `explain tenant.state`")
+                .arg(
+                    Arg::new("what")
+                        .value_name("RESOURCE[.FIELD]")
+                        .required(true),
+                ),
+        )
+        .subcommand(
+            Command::new("completion")
+                .about("Print a shell completion script; the same as `takt completion`")
+                .arg(
+                    Arg::new("shell")
+                        .required(true)
+                        .value_parser(value_parser!(Shell))
+                        .help("Shell to generate the script for"),
+                ),
+        )
 }
 
 impl FromArgMatches for Args {

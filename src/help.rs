@@ -90,6 +90,11 @@ fn with_examples(command: Command, path: &str) -> Command {
     let rest = command.get_after_help().map(|text| format!("\n{text}"));
     let rest = rest.unwrap_or_default();
     let command = command.after_help(format!("{header}Examples:{header:#}\n{lines}{rest}"));
+    with_subcommand_examples(command, path)
+}
+
+/// Adds examples to the subcommands of `command`, which the words in `path` select.
+pub(crate) fn with_subcommand_examples(command: Command, path: &str) -> Command {
     command.mut_subcommands(|below| {
         let path = format!("{path}{} ", below.get_name());
         with_examples(below, &path)
