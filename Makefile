@@ -54,7 +54,7 @@ check: lint build-tests test-tools ## Run the linters and the quickest tests
 	cd web-admin && npx vitest run
 
 # `test-all` runs the property tests with all their cases.
-QUICK_SIZES := PROPTEST_CASES=32
+QUICK_SIZES := PROPTEST_CASES=16
 test-all: QUICK_SIZES :=
 
 test: native ## Run the tests that need only Rust, Node and Python

@@ -230,7 +230,7 @@ async fn check_results_while_processes_join_and_leave(step: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn results_agree_with_tempo_while_processes_join_and_leave() {
-    check_results_while_processes_join_and_leave(6).await;
+    check_results_while_processes_join_and_leave(12).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
