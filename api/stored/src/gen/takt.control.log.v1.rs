@@ -453,7 +453,7 @@ pub struct ClusterFounded {
     #[prost(bytes = "vec", tag = "1")]
     pub cluster: ::prost::alloc::vec::Vec<u8>,
 }
-/// Every voter understands events of this level.
+/// Every member understands events of this level.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterLevelRaised {
     #[prost(uint32, tag = "1")]

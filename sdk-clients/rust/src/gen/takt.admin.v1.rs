@@ -4010,7 +4010,7 @@ pub struct Cluster {
     #[prost(uint64, optional, tag = "4")]
     pub leader: ::core::option::Option<u64>,
     /// Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
-    /// that need a higher level, because some voters might not support them.
+    /// that need a higher level, because some members might not support them.
     #[prost(uint32, tag = "5")]
     pub level: u32,
     /// Members, sorted by node ID.

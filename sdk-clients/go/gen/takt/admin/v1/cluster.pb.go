@@ -89,7 +89,7 @@ type Cluster struct {
 	// Node ID of the leader. Absent while there is no leader.
 	Leader *uint64 `protobuf:"varint,4,opt,name=leader,proto3,oneof" json:"leader,omitempty"`
 	// Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
-	// that need a higher level, because some voters might not support them.
+	// that need a higher level, because some members might not support them.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	// Members, sorted by node ID.
 	Members       []*ClusterMember `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`

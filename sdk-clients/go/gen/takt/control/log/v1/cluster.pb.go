@@ -166,7 +166,7 @@ func (x *ClusterFounded) GetCluster() []byte {
 	return nil
 }
 
-// Every voter understands events of this level.
+// Every member understands events of this level.
 type ClusterLevelRaised struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Level         uint32                 `protobuf:"varint,1,opt,name=level,proto3" json:"level,omitempty"`

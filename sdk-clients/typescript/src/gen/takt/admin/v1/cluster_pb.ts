@@ -48,7 +48,7 @@ export type Cluster = Message<"takt.admin.v1.Cluster"> & {
 
   /**
    * Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
-   * that need a higher level, because some voters might not support them.
+   * that need a higher level, because some members might not support them.
    *
    * @generated from field: uint32 level = 5;
    */

@@ -69,7 +69,7 @@ export const ClusterFoundedSchema: GenMessage<ClusterFounded> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_cluster, 1);
 
 /**
- * Every voter understands events of this level.
+ * Every member understands events of this level.
  *
  * @generated from message takt.control.log.v1.ClusterLevelRaised
  */
