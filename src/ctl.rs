@@ -100,7 +100,9 @@ fn add_subcommands(command: Command) -> Command {
     command
         .subcommand(rules::RulesCommand::augment_subcommands(rules))
         .subcommand(apply::command())
-        .subcommand(focus::FocusCommand::augment_args(Command::new("focus")))
+        .subcommand(<focus::FocusCommand as clap::Args>::augment_args(
+            Command::new("focus"),
+        ))
         .subcommand(
             Command::new("explain")
                 .about("Describe a resource and its fields, for example `explain tenant.state`")

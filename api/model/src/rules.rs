@@ -168,7 +168,7 @@ pub enum InvalidRule {
     Template {
         what: &'static str,
         name: String,
-        error: TemplateError,
+        error: Box<TemplateError>,
     },
 }
 

@@ -240,7 +240,11 @@ fn parse_templates(
         .into_iter()
         .map(|(name, text)| match Template::new(text) {
             Ok(template) => Ok((name, template)),
-            Err(error) => Err(InvalidRule::Template { what, name, error }),
+            Err(error) => Err(InvalidRule::Template {
+                what,
+                name,
+                error: Box::new(error),
+            }),
         });
     read.collect()
 }

@@ -53,7 +53,7 @@ pub enum TemplateError {
     )]
     Parentheses(String),
     #[error("`printf`: {0}")]
-    Printf(Box<PrintfError>),
+    Printf(PrintfError),
 }
 
 /// Converts an attribute name to a Prometheus label name. Everything but ASCII letters and digits becomes `_`, and a
@@ -120,8 +120,7 @@ impl Expr {
                 [Token::Word("printf"), format, arguments @ ..] => {
                     let format = format.string().ok_or_else(unknown)?;
                     let arguments = Self::from_arguments(arguments, piped).ok_or_else(unknown)?;
-                    Self::printf(&format, arguments)
-                        .map_err(|problem| TemplateError::Printf(Box::new(problem)))?
+                    Self::printf(&format, arguments).map_err(TemplateError::Printf)?
                 }
                 [operand] if piped.is_none() => Self::from_operand(operand).ok_or_else(unknown)?,
                 [Token::Word(function), arguments @ ..] => {
