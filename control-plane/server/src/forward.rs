@@ -9,11 +9,13 @@ mod command_id;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
+use http_body_util::BodyExt as _;
 use takt_kit::{ApiError, Clock, ErrorCode};
 use takt_log::{Leader, LogHandle};
 use takt_wire::methods::AdminMethod;
@@ -21,7 +23,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::{ConnectError, Status};
 use tonic_types::StatusExt as _;
-use tower::ServiceExt as _;
+use tower::{BoxError, ServiceExt as _};
 
 use crate::errors::{NOT_LEADER, STOPPED};
 use crate::request::{AuditActorName, new_uuid};
@@ -139,7 +141,7 @@ impl LeaderForwarder {
             Some(body) => (body, true),
             None => (body, false),
         };
-        let again = || Request::from_parts(head.clone(), axum::body::Body::from(body.clone()));
+        let again = || Request::from_parts(head.clone(), Body::from(body.clone()));
         let retry_until = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
             let (response, is_undecided) = match self.log.wait_for_leader(retry_until).await {
@@ -184,19 +186,38 @@ impl LeaderForwarder {
             Err(error) => return Ok(Status::internal(error.to_string()).into_http()),
         };
         let call = channel.oneshot(request.map(tonic::body::Body::new));
-        match tokio::time::timeout_at(deadline, call).await {
-            Ok(Ok(response)) => Ok(response.map(axum::body::Body::new)),
-            Ok(Err(error)) => {
-                tracing::debug!(%address, %error, "cannot forward the request to the leader");
-                Err(if is_connect_error(&error) {
-                    ForwardError::NotSent
-                } else {
-                    ForwardError::OutcomeUnknown
-                })
+        receive_response(call, deadline).await.map_err(|error| {
+            tracing::debug!(%address, %error, "cannot forward the request to the leader");
+            if is_connect_error(&*error) {
+                ForwardError::NotSent
+            } else {
+                ForwardError::OutcomeUnknown
             }
-            Err(_elapsed) => Ok(timeout_error().into_http()),
-        }
+        })
     }
+}
+
+/// Receives the leader's whole response, or returns a timeout error at `deadline`.
+///
+/// The link can fail after the headers. If they had already reached the caller, the request could
+/// not be retried, and it would outlast its deadline and delay a shutdown.
+async fn receive_response<E: Into<BoxError>>(
+    call: impl Future<Output = Result<http::Response<tonic::body::Body>, E>>,
+    deadline: Instant,
+) -> Result<Response, BoxError> {
+    let receive = async {
+        let response = call.await.map_err(Into::<BoxError>::into)?;
+        // An error has only headers, and gRPC requires them to end the stream.
+        if response.headers().contains_key("grpc-status") {
+            return Ok(response.map(|_| Body::empty()));
+        }
+
+        let (head, body) = response.into_parts();
+        let body = body.collect().await?;
+        Ok(Response::from_parts(head, Body::new(body)))
+    };
+    let received = tokio::time::timeout_at(deadline, receive).await;
+    received.unwrap_or_else(|_elapsed| Ok(timeout_error().into_http()))
 }
 
 /// Failure to forward a request: either it never left this node, or the leader may already have applied it.
@@ -312,7 +333,48 @@ fn retryable_error(code: ErrorCode, reason: &'static str, text: &str) -> Status 
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+    use futures::{Stream, StreamExt as _, stream};
+
     use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(1);
+
+    /// Forwards a response whose headers arrive at once, followed by `chunks`.
+    async fn forward_body(
+        chunks: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
+    ) -> Result<Response, BoxError> {
+        let body = tonic::body::Body::new(Body::from_stream(chunks));
+        let call = async { Ok::<_, Status>(http::Response::new(body)) };
+        receive_response(call, Instant::now() + PATIENCE).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_that_stalls_after_its_headers_times_out_at_the_deadline() {
+        let began = Instant::now();
+        let chunks = stream::iter([Ok(Bytes::from("start"))]).chain(stream::pending());
+        let response = forward_body(chunks).await.unwrap();
+
+        assert!(has_error_reason(&response, &["CONTROL_TIMEOUT"]));
+        assert_eq!(began.elapsed(), PATIENCE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_that_breaks_after_its_headers_is_a_failure_to_forward() {
+        let chunks = [Ok(Bytes::from("start")), Err(Status::unknown("reset"))];
+        let error = forward_body(stream::iter(chunks)).await.unwrap_err();
+
+        assert!(!is_connect_error(&*error), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_whole_response_is_passed_on() {
+        let chunks = [Ok(Bytes::from("start")), Ok(Bytes::from("end"))];
+        let response = forward_body(stream::iter(chunks)).await.unwrap();
+
+        let body = response.into_body().collect().await.unwrap();
+        assert_eq!(body.to_bytes(), "startend");
+    }
 
     #[test]
     fn the_deadline_of_the_caller_is_understood() {
