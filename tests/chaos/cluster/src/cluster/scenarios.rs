@@ -158,10 +158,17 @@ pub(super) async fn stop_partitioned_node(world: &World, node: u64) -> anyhow::R
     println!("node {node} stopped after {took:?}, cut off from the others");
     ensure!(
         took < STOPPED_WITHIN,
-        "that is longer than {STOPPED_WITHIN:?}"
+        "that is longer than {STOPPED_WITHIN:?}; its log ends with:\n{}",
+        last_lines(&world.node(node).read_log())
     );
     world.node(node).start()?;
     world.wait_until_healthy().await
+}
+
+/// Returns enough of a stopped node's log to show which tasks delayed its shutdown.
+fn last_lines(log: &str) -> String {
+    let lines: Vec<&str> = log.lines().collect();
+    lines[lines.len().saturating_sub(40)..].join("\n")
 }
 
 /// A voter loses its disk, and comes back with a snapshot.
