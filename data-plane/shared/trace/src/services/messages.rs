@@ -24,6 +24,8 @@ const QUOTES: [(char, &str); 10] = [
     ('「', "」"),
     ('『', "』"),
 ];
+/// The pairs of brackets that can enclose a value with spaces.
+const BRACKETS: [(char, char); 4] = [('[', ']'), ('(', ')'), ('{', '}'), ('<', '>')];
 /// The prefixes of string literals in Python and SQL, as in `b'…'`.
 const LITERAL_PREFIXES: [&str; 7] = ["b", "u", "r", "f", "x", "N", "E"];
 /// The endings of keys whose unquoted value is masked after `=` or `:`.
@@ -193,10 +195,6 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
     {
         return None;
     }
-    let first_word = || {
-        let word = &rest[..rest.find(char::is_whitespace).unwrap_or(rest.len())];
-        Some(word.trim_end_matches([',', ';', ')', ']', '}', '>'])).filter(|it| !it.is_empty())
-    };
     let head = before.trim_end();
 
     let assigned = head.strip_suffix("=>").or_else(|| head.strip_suffix('='));
@@ -206,9 +204,11 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
             .next()
             .is_some_and(|it| it.starts_with("--"));
         if is_flag && ends_with_any(head, &SECRET_KEYS) {
-            return first_word().map(str::len);
+            let bracketed = bracketed_length(rest);
+            let length = bracketed + first_word(&rest[bracketed..]).map_or(0, str::len);
+            return (length > 0).then_some(length);
         }
-        let token = ends_with_any(head, &["bearer"]).then(first_word)??;
+        let token = ends_with_any(head, &["bearer"]).then(|| first_word(rest))??;
         return (token.len() >= MIN_TOKEN_BYTES).then_some(token.len());
     };
     let key = key.trim_end().trim_end_matches(['"', '\'', '\\']);
@@ -217,14 +217,17 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
     if !is_sensitive {
         return None;
     }
-    let word = first_word()?;
+    let word = first_word(rest)?;
     // `invalid token: expired` and `invalid token: revoked` are different errors.
     if assigned.is_none() && ends_with_any(key, &GENERATED_KEYS) && is_plain_word(word) {
         return None;
     }
 
-    if rest.starts_with('[') {
-        return Some(rest.find(']').map_or(rest.len(), |at| at + 1));
+    // A list ends at its closing bracket. Other brackets may be only the start of a password.
+    let bracketed = bracketed_length(rest);
+    let tail = &rest[bracketed..];
+    if rest.starts_with('[') && !tail.starts_with(is_word_character) {
+        return Some(bracketed);
     }
     if ends_with_any(key, &["authorization", "cookie"]) {
         // These headers have several words.
@@ -235,13 +238,45 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
         .rsplit_once(';')
         .is_some_and(|(earlier, _)| earlier.contains('='));
     if assigned.is_some() && follows_pair {
-        return Some(rest.find(';').unwrap_or(rest.len()));
+        return Some(bracketed + tail.find(';').unwrap_or(tail.len()));
     }
     // The next value may be quoted and contain spaces, as in `user=ada,password='a b'`.
+    let word = first_word(tail).unwrap_or_default();
     let next_quote = ["='", "=\"", ":'", ":\""]
         .into_iter()
         .filter_map(|it| word.find(it));
-    Some(next_quote.min().map_or(word.len(), |at| at + 1))
+    Some(bracketed + next_quote.min().map_or(word.len(), |at| at + 1))
+}
+
+/// Returns `text` up to its first space, without the punctuation that can follow a value.
+fn first_word(text: &str) -> Option<&str> {
+    let word = &text[..text.find(char::is_whitespace).unwrap_or(text.len())];
+    Some(word.trim_end_matches([',', ';', ')', ']', '}', '>'])).filter(|it| !it.is_empty())
+}
+
+/// Returns the length of `text` up to and including the bracket that closes its first character, or
+/// 0 if that is not an opening bracket. A bracket that is not closed extends to the end of the line.
+fn bracketed_length(text: &str) -> usize {
+    let Some(&(opening, closing)) = BRACKETS.iter().find(|(it, _)| text.starts_with(*it)) else {
+        return 0;
+    };
+
+    let mut depth = 0_usize;
+    let mut position = 0;
+    while let Some(next) = text[position..].chars().next() {
+        // Brackets within a quoted string do not count.
+        let (before, rest) = text.split_at(position);
+        position += quoted_length(before, rest).unwrap_or_else(|| next.len_utf8());
+        if next == opening {
+            depth += 1;
+        } else if next == closing {
+            depth -= 1;
+        }
+        if depth == 0 {
+            break;
+        }
+    }
+    position
 }
 
 /// Whether `word` is short and in lower case, and is not a scheme of the `Authorization` header.
@@ -354,6 +389,35 @@ mod tests {
             ),
             ("Bearer abcdefgh expired", "Bearer ? expired"),
             ("dial postgres://ada:a/b@db/shop failed", "dial ? failed"),
+        ]);
+    }
+
+    #[test]
+    fn a_value_in_brackets_is_masked_up_to_its_closing_bracket() {
+        for (value, expected) in [
+            ("[[a] b]", "? here"),
+            ("((a) b)", "? here"),
+            ("{{a} b}", "? here"),
+            ("<<a> b>", "? here"),
+            ("[{a [b]} (c]", "? here"),
+            (r#"["a] b", 'c] d']"#, "? here"),
+            ("[a b]c", "? here"),
+            ("(a b)!c", "? here"),
+            ("[[a] b", "?"),
+            ("((a) b", "?"),
+            ("{{a} b", "?"),
+            ("<<a> b", "?"),
+        ] {
+            for key in ["password=", "secret: ", "--password "] {
+                let pattern = message_pattern(&format!("bad {key}{value} here"));
+                assert_eq!(pattern, format!("bad {key}{expected}"), "{value}");
+            }
+        }
+        assert_patterns(&[
+            ("map[Cookie:[[a] b] Via:[c]]", "map[Cookie:? Via:[c]]"),
+            ("sent Cookie: (a) b", "sent Cookie: ?"),
+            ("(pwd=[a],user=[b c])", "(pwd=?,user=?)"),
+            ("Server=db;Pwd={a;b};Pool=on", "Server=db;Pwd=?;Pool=on"),
         ]);
     }
 
