@@ -109,8 +109,11 @@ struct ConfigArgs {
 }
 
 fn main() -> ExitCode {
-    let cli = Cli::from_arg_matches(&help::build_command().get_matches());
-    let cli = cli.unwrap_or_else(|error| error.exit());
+    let cli = help::build_command()
+        .try_get_matches()
+        .and_then(|matches| Cli::from_arg_matches(&matches))
+        .unwrap_or_else(|error| send::hide_stray_argument(error, std::env::args_os()).exit());
+
     match run(cli.command) {
         Ok(code) => code,
         // A reader such as `head` closed the pipe early, which is not an error.

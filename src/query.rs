@@ -87,7 +87,7 @@ pub(crate) struct ServerArgs {
     #[arg(long, global = true)]
     pub(crate) tenant: Option<String>,
     /// Extra header for every request, as `name: value`. Can be repeated.
-    #[arg(long = "header", global = true, value_name = "NAME: VALUE", value_parser = crate::send::parse_header)]
+    #[arg(long = "header", global = true, value_name = "NAME: VALUE", value_parser = crate::send::HeaderParser)]
     pub(crate) headers: Vec<(String, String)>,
     /// File that contains the access token. An `authorization` header in `--header` takes precedence.
     #[arg(long, global = true, env = "TAKT_TOKEN_FILE", value_name = "FILE")]

@@ -6,6 +6,7 @@
 
 mod batch;
 mod client;
+mod header;
 mod read;
 mod replay;
 mod rewrite;
@@ -19,6 +20,7 @@ use clap::builder::TypedValueParser as _;
 use indicatif::{ProgressBar, ProgressStyle};
 
 pub(crate) use client::{OtlpClient, http_client_builder};
+pub(crate) use header::{HeaderParser, hide_stray_argument};
 pub(crate) use read::TraceFileFormat;
 pub(crate) use replay::deliver;
 use replay::replay;
@@ -65,7 +67,7 @@ pub(crate) struct DestinationArgs {
     #[arg(long)]
     tenant: Option<String>,
     /// Extra header for every request, as `name: value`. Can be repeated.
-    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = parse_header)]
+    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = HeaderParser)]
     headers: Vec<(String, String)>,
     /// File that contains the access token. An `authorization` header in `--header` takes precedence.
     #[arg(long, env = "TAKT_TOKEN_FILE", value_name = "FILE")]
@@ -130,14 +132,6 @@ fn parse_positive(text: &str) -> anyhow::Result<usize> {
         .with_context(|| format!("`{text}` is not a whole number"))?;
     anyhow::ensure!(number > 0, "must be greater than zero");
     Ok(number)
-}
-
-/// Parses a header given as `name: value` or `name=value`.
-pub(crate) fn parse_header(text: &str) -> anyhow::Result<(String, String)> {
-    let (name, value) = text
-        .split_once([':', '='])
-        .with_context(|| format!("`{text}` is not of the form `name: value`"))?;
-    Ok((name.trim().to_ascii_lowercase(), value.trim().to_owned()))
 }
 
 /// Adds the token in `file` as the `authorization` header, unless that header is given.

@@ -56,10 +56,10 @@ pub(super) struct Args {
     #[arg(long)]
     tenant: Option<String>,
     /// HTTP header to send only to Tempo; can be repeated.
-    #[arg(long, value_name = "NAME: VALUE", value_parser = crate::send::parse_header)]
+    #[arg(long, value_name = "NAME: VALUE", value_parser = crate::send::HeaderParser)]
     tempo_header: Vec<(String, String)>,
     /// HTTP header to send only to Takt, such as `authorization: Bearer …`; can be repeated.
-    #[arg(long, value_name = "NAME: VALUE", value_parser = crate::send::parse_header)]
+    #[arg(long, value_name = "NAME: VALUE", value_parser = crate::send::HeaderParser)]
     takt_header: Vec<(String, String)>,
     /// File that contains the access token for Takt. It is not sent to Tempo.
     #[arg(long, env = "TAKT_TOKEN_FILE", value_name = "FILE")]

@@ -192,9 +192,7 @@ fn header_map(headers: &BTreeMap<String, String>) -> anyhow::Result<HeaderMap> {
     headers
         .iter()
         .map(|(name, value)| {
-            let name: HeaderName = name
-                .parse()
-                .with_context(|| format!("invalid header name `{name}`"))?;
+            let name: HeaderName = name.parse().context("invalid header name")?;
             let value: HeaderValue = value
                 .parse()
                 .with_context(|| format!("invalid value for header `{name}`"))?;
