@@ -73,14 +73,22 @@ impl clap::Args for Args {
             .arg_required_else_help(true)
             .after_help(EXIT_CODES);
         // Decoding the admin API's schema takes longer than most other commands do.
-        command.defer(|command| {
-            crate::help::with_subcommand_examples(add_subcommands(command), "ctl ")
-        })
+        command.defer(add_subcommands_with_examples)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
         Self::augment_args(command)
     }
+}
+
+/// Adds the subcommands to the `ctl` command now, instead of when clap first uses that command.
+pub(crate) fn add_subcommands_eagerly(command: Command) -> Command {
+    // Replace the deferred step, which would add the subcommands a second time.
+    add_subcommands_with_examples(command).defer(std::convert::identity)
+}
+
+fn add_subcommands_with_examples(command: Command) -> Command {
+    crate::help::with_subcommand_examples(add_subcommands(command), "ctl ")
 }
 
 /// Adds a command for each service of the admin API, and the commands that combine several calls.

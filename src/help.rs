@@ -108,8 +108,20 @@ pub(crate) fn print_completion(shell: Shell) -> Result<()> {
 
 pub(crate) fn completion_script(shell: Shell) -> String {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut build_command(), "takt", &mut script);
+    clap_complete::generate(shell, &mut build_complete_command(), "takt", &mut script);
     String::from_utf8_lossy(&script).into_owned()
+}
+
+/// Builds the command line with no deferred subcommands. To complete `takt help`, clap copies the
+/// tree of subcommands before it adds the deferred ones.
+fn build_complete_command() -> Command {
+    build_command().mut_subcommands(|command| {
+        if command.get_name() == "ctl" {
+            crate::ctl::add_subcommands_eagerly(command)
+        } else {
+            command
+        }
+    })
 }
 
 /// Writes `takt.1`, `takt-serve.1` and so on into `dir`.
@@ -122,6 +134,19 @@ pub(crate) fn write_man_pages(dir: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_subcommands_of_ctl_are_completed_after_help() {
+        let mut command = build_complete_command();
+        command.build();
+
+        for path in ["ctl tenant create", "help ctl tenant create"] {
+            let found = path
+                .split(' ')
+                .try_fold(&command, |parent, name| parent.find_subcommand(name));
+            assert!(found.is_some(), "{path}");
+        }
+    }
 
     #[test]
     fn every_example_is_a_command() {
