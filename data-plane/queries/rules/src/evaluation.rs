@@ -1,7 +1,5 @@
 //! Evaluates one rule group: runs its queries, applies the results to the rules, and queues alerts and samples.
 
-use std::sync::Arc;
-
 use takt_kit::Tasks;
 use takt_model::rules::{Rule, RuleKind};
 use takt_model::{TenantId, TimeRange, UnixNano};
@@ -17,7 +15,7 @@ use crate::record::RecordedSample;
 use crate::ruler::RulerDeps;
 use crate::schedule::GroupSchedule;
 use crate::settings::Settings;
-use crate::state_store::{RuleGroupEntry, RuleGroupKey};
+use crate::state_store::{GroupUpdate, RuleGroupKey};
 
 /// An alert notification stays valid for at least this many times the period at which it is resent, so that the alert
 /// does not expire in Alertmanager when a resend is lost.
@@ -78,20 +76,19 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
             let outcome = self
                 .evaluate_rule(key, (index, rule), standing, timing, at)
                 .await;
-            let siblings = self.deps.board.sibling_groups(key);
-            self.deps.board.update(key, |group| {
-                let mut skipped = group.skipped_resolutions(index, &standing.state, at);
-                remove_early_resolutions(&mut skipped, group, &siblings);
+            self.deps.board.update_with_contents(key, |update| {
+                let mut skipped = update.group().skipped_resolutions(index, &standing.state, at);
+                update.contents().remove_early_resolutions(&key.0, &mut skipped);
                 self.queue_once(&key.0, &skipped);
 
                 // Notify even after a failure, because Alertmanager resolves an alert that is not resent.
-                let sent = self.queue_due_alerts(&key.0, group, &siblings, index, timing);
+                let sent = self.queue_due_alerts(&key.0, update, index, timing);
                 let failure = outcome.and(sent).err();
                 self.deps.metrics.record_evaluation(failure.is_none());
                 if let Some(failure) = &failure {
                     tracing::warn!(tenant = %key.0, group = key.1, rule = rule.name(), %failure, "rule evaluation failed");
                 }
-                let status = group.status_mut(index);
+                let status = update.group().status_mut(index);
                 let error = failure
                     .map(|failure| failure.to_string())
                     .or_else(|| self.deliveries.rule_error(key, rule, &status.state));
@@ -108,10 +105,9 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
 
     /// Queues the notifications that are due for a group's alerts, without evaluating the group.
     pub(crate) fn resend_due_alerts(&self, key: &RuleGroupKey, timing: GroupSchedule) {
-        let siblings = self.deps.board.sibling_groups(key);
-        self.deps.board.update(key, |group| {
-            for index in 0..group.spec().rules.len() {
-                let _stays_due = self.queue_due_alerts(&key.0, group, &siblings, index, timing);
+        self.deps.board.update_with_contents(key, |update| {
+            for index in 0..update.group().spec().rules.len() {
+                let _stays_due = self.queue_due_alerts(&key.0, update, index, timing);
             }
         });
     }
@@ -124,24 +120,23 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
     fn queue_due_alerts(
         &self,
         tenant: &TenantId,
-        group: &mut RuleGroupState,
-        siblings: &[Arc<RuleGroupEntry>],
+        update: &mut GroupUpdate<'_>,
         index: usize,
         timing: GroupSchedule,
     ) -> Result<(), RuleEvaluationError> {
         let outboxes = &self.deliveries.outboxes;
-        if outboxes.is_empty() || group.status_mut(index).is_outdated {
+        if outboxes.is_empty() || update.group().status_mut(index).is_outdated {
             return Ok(());
         }
         let (at, pace) = (timing.round_down(self.now()), self.resend_policy(timing));
-        let mut due = group.due_notifications(index, at, pace);
-        remove_early_resolutions(&mut due, group, siblings);
+        let mut due = update.group().due_notifications(index, at, pace);
+        update.contents().remove_early_resolutions(tenant, &mut due);
         let mut full: Vec<_> = outboxes
             .iter()
             .filter_map(|outbox| outbox.push(tenant, &due).err())
             .collect();
         if full.len() < outboxes.len() {
-            group.mark_sent(index, at, pace);
+            update.group().mark_sent(index, at, pace);
         }
         full.pop().map_or(Ok(()), |full| Err(full.into()))
     }
@@ -221,7 +216,9 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
     pub(crate) fn queue_removed_rule_output(&self, tenant: &TenantId, output: RemovedRuleOutput) {
         let board = &self.deps.board;
         let mut resolutions = output.notifications;
-        board.remove_early_resolutions(tenant, &mut resolutions);
+        board
+            .contents()
+            .remove_early_resolutions(tenant, &mut resolutions);
         self.queue_once(tenant, &resolutions);
 
         if let Some(queue) = &self.deliveries.samples {
@@ -234,22 +231,6 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         for outbox in &self.deliveries.outboxes {
             let _counted_as_lost = outbox.push(tenant, resolutions);
         }
-    }
-}
-
-/// Removes the resolutions of alerts that `group` or another group of its tenant still fires. The
-/// caller passes the groups, because the store is locked while `group` is being updated.
-fn remove_early_resolutions(
-    notifications: &mut Vec<AlertNotification>,
-    group: &RuleGroupState,
-    siblings: &[Arc<RuleGroupEntry>],
-) {
-    if notifications.iter().all(|it| !it.is_resolved) {
-        return;
-    }
-    group.remove_early_resolutions(notifications);
-    for sibling in siblings {
-        sibling.group.remove_early_resolutions(notifications);
     }
 }
 

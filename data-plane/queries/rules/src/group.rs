@@ -198,14 +198,12 @@ impl RuleGroupState {
         }
     }
 
-    /// Removes the resolutions of alerts that a rule of this group still fires. Receivers identify
-    /// an alert by its labels, so only the last rule that fires it may resolve it.
-    pub(crate) fn remove_early_resolutions(&self, notifications: &mut Vec<AlertNotification>) {
-        for status in &self.statuses {
-            if let RuleState::Alerts(alerts) = &status.state {
-                notifications.retain(|it| !it.is_resolved || !alerts.fires(&it.labels));
-            }
-        }
+    /// Whether a rule of this group fires the alert with `labels`.
+    pub(crate) fn fires(&self, labels: &Labels) -> bool {
+        self.statuses.iter().any(|status| match &status.state {
+            RuleState::Alerts(alerts) => alerts.fires(labels),
+            RuleState::Recorded(_) => false,
+        })
     }
 
     pub fn mark_sent(&mut self, index: usize, at: UnixNano, pace: ResendPolicy) {

@@ -335,7 +335,9 @@ fn resolve_discarded_alerts<E>(
     };
     let board = &context.deps.board;
     let mut resolutions = group.close(now, at_once).notifications;
-    board.remove_early_resolutions(tenant, &mut resolutions);
+    board
+        .contents()
+        .remove_early_resolutions(tenant, &mut resolutions);
 
     let outboxes = context.deliveries.outboxes.iter();
     for outbox in outboxes.filter(|outbox| outbox.is_webhook()) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard};
 use takt_model::{RuleGroups, TenantId, UnixNano};
 use tokio::time::Instant;
 
@@ -47,6 +47,31 @@ pub(crate) struct RuleStoreContents {
 }
 
 impl RuleStoreContents {
+    fn tenant_groups<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+    ) -> impl Iterator<Item = &'a Arc<RuleGroupEntry>> {
+        self.groups
+            .range((tenant.clone(), String::new())..)
+            .take_while(move |((owner, _), _)| owner == tenant)
+            .map(|(_, entry)| entry)
+    }
+
+    /// Removes the resolutions of alerts that some rule of `tenant` still fires. Receivers identify
+    /// an alert by its labels, so only the last rule that fires it may resolve it.
+    pub(crate) fn remove_early_resolutions(
+        &self,
+        tenant: &TenantId,
+        notifications: &mut Vec<AlertNotification>,
+    ) {
+        notifications.retain(|it| {
+            !it.is_resolved
+                || !self
+                    .tenant_groups(tenant)
+                    .any(|entry| entry.group.fires(&it.labels))
+        });
+    }
+
     /// Copies the waiting resolutions from the outboxes.
     fn save_resolutions(&mut self) {
         let mut resolutions = Vec::new();
@@ -58,6 +83,25 @@ impl RuleStoreContents {
         self.resolutions = Arc::new(resolutions);
         self.version.revision += 1;
         self.resolutions_revision = self.version.revision;
+    }
+}
+
+/// A group that is being updated, with read access to the rest of the locked store.
+#[derive(Debug)]
+pub(crate) struct GroupUpdate<'a> {
+    contents: &'a mut RuleStoreContents,
+    key: &'a RuleGroupKey,
+}
+
+impl GroupUpdate<'_> {
+    pub(crate) fn group(&mut self) -> &mut RuleGroupState {
+        let entry = self.contents.groups.get_mut(self.key);
+        let entry = entry.expect("a group cannot be removed while the store is locked");
+        &mut Arc::make_mut(entry).group
+    }
+
+    pub(crate) fn contents(&self) -> &RuleStoreContents {
+        self.contents
     }
 }
 
@@ -87,11 +131,7 @@ impl RuleStateStore {
     /// Returns the groups of a tenant, sorted by name.
     #[must_use]
     pub fn tenant_groups(&self, tenant: &TenantId) -> Vec<Arc<RuleGroupEntry>> {
-        let all = self.0.read();
-        let own = all.groups.range((tenant.clone(), String::new())..);
-        own.take_while(|((of, _), _)| of == tenant)
-            .map(|(_, shown)| Arc::clone(shown))
-            .collect()
+        self.0.read().tenant_groups(tenant).cloned().collect()
     }
 
     /// Whether this process's ruler is evaluating the groups.
@@ -226,22 +266,9 @@ impl RuleStateStore {
         self.0.read().groups.get(key).cloned()
     }
 
-    /// Returns the groups of the same tenant as the group `key`, without that group.
-    pub(crate) fn sibling_groups(&self, key: &RuleGroupKey) -> Vec<Arc<RuleGroupEntry>> {
-        let mut groups = self.tenant_groups(&key.0);
-        groups.retain(|entry| entry.group.spec().qualified_name() != key.1);
-        groups
-    }
-
-    /// Removes the resolutions of alerts that some rule of `tenant` still fires.
-    pub(crate) fn remove_early_resolutions(
-        &self,
-        tenant: &TenantId,
-        notifications: &mut Vec<AlertNotification>,
-    ) {
-        for entry in self.tenant_groups(tenant) {
-            entry.group.remove_early_resolutions(notifications);
-        }
+    /// Locks the store for reading. During an update, use [`GroupUpdate::contents`] instead.
+    pub(crate) fn contents(&self) -> RwLockReadGuard<'_, RuleStoreContents> {
+        self.0.read()
     }
 
     pub(crate) fn put(
@@ -268,11 +295,20 @@ impl RuleStateStore {
         key: &RuleGroupKey,
         change: impl FnOnce(&mut RuleGroupState) -> T,
     ) -> Option<T> {
+        self.update_with_contents(key, |update| change(update.group()))
+    }
+
+    /// Changes a group in one step, and lets `change` read the other groups.
+    pub(crate) fn update_with_contents<T>(
+        &self,
+        key: &RuleGroupKey,
+        change: impl FnOnce(&mut GroupUpdate<'_>) -> T,
+    ) -> Option<T> {
         let all = &mut *self.0.write();
         let shown = Arc::make_mut(all.groups.get_mut(key)?);
         all.version.revision += 1;
         shown.revision = all.version.revision;
-        Some(change(&mut shown.group))
+        Some(change(&mut GroupUpdate { contents: all, key }))
     }
 
     pub(crate) fn remove(&self, key: &RuleGroupKey) -> Option<RuleGroupState> {

@@ -1,6 +1,7 @@
-use takt_model::RuleGroups;
+use takt_model::{RuleGroups, TenantId};
 
 use super::*;
+use crate::state_store::RuleStateStore;
 
 const PACE: ResendPolicy = ResendPolicy {
     resend_after: Duration::from_secs(60),
@@ -110,4 +111,42 @@ fn a_sample_supplies_the_annotations_that_its_rule_does_not_set() {
     let resolved = group.due_notifications(0, tick(160).at, PACE).remove(0);
     assert_eq!(resolved.annotations, firing.annotations);
     assert!(resolved.is_resolved);
+}
+
+#[test]
+fn only_resolutions_of_alerts_that_the_same_tenant_fires_are_removed() {
+    let firing = |service: &str| {
+        let mut group = RuleGroupState::new(spec(BOTH));
+        group
+            .apply_query_result(0, tick(100), &[sample(service, 1.0)])
+            .unwrap();
+        group
+    };
+    let resolution = |service: &str| {
+        firing(service)
+            .close(tick(110).at, PACE)
+            .notifications
+            .remove(0)
+    };
+
+    let store = RuleStateStore::default();
+    for (tenant, service) in [("one", "a"), ("two", "b")] {
+        let key = (TenantId::new(tenant).unwrap(), "g".to_owned());
+        store.put(
+            key,
+            firing(service),
+            RuleGroups::default(),
+            Duration::from_secs(10),
+        );
+    }
+
+    let tenant = TenantId::new("one").unwrap();
+    let resend = firing("a")
+        .due_notifications(0, tick(100).at, PACE)
+        .remove(0);
+    let mut notifications = vec![resend.clone(), resolution("a"), resolution("b")];
+    store
+        .contents()
+        .remove_early_resolutions(&tenant, &mut notifications);
+    assert_eq!(notifications, [resend, resolution("b")]);
 }
