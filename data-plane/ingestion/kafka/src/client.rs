@@ -215,3 +215,60 @@ pub(crate) fn producer_config(settings: &Settings) -> ClientConfig {
         .set("queue.buffering.max.kbytes", i32::MAX.to_string());
     config
 }
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::c_int;
+    use std::process::Command;
+
+    use rdkafka::consumer::BaseConsumer;
+
+    use super::*;
+
+    /// An argument that marks the child process. The test harness reads it as a filter.
+    const CHILD_MARKER: &str = "as-child-process";
+
+    /// Makes the process abort if OpenSSL frees its state.
+    #[expect(
+        unsafe_code,
+        reason = "only a callback shows that OpenSSL frees its state"
+    )]
+    fn abort_on_openssl_cleanup() {
+        unsafe extern "C" {
+            fn OPENSSL_atexit(handler: extern "C" fn()) -> c_int;
+        }
+        extern "C" fn abort() {
+            std::process::abort();
+        }
+
+        // The first initialization registers the exit handler, unless its options forbid that.
+        // SAFETY: The settings may be null, and any thread may call the function.
+        let initialized = unsafe { openssl_sys::OPENSSL_init_ssl(0, std::ptr::null()) };
+        // SAFETY: The handler lives as long as the process, and no other thread registers one.
+        let registered = unsafe { OPENSSL_atexit(abort) };
+        assert_eq!((initialized, registered), (1, 1));
+    }
+
+    #[test]
+    fn openssl_keeps_its_state_when_the_process_exits() {
+        if std::env::args().any(|it| it == CHILD_MARKER) {
+            // A client without brokers connects to nothing.
+            let context = CallbackContext::new(TokenRefresher::default());
+            let config = ClientConfig::new();
+            let _client = Client::<BaseConsumer<CallbackContext>>::new(&config, &context).unwrap();
+            abort_on_openssl_cleanup();
+            return;
+        }
+
+        // OpenSSL is initialized once per process, so no other test may run in the same process.
+        let name = "client::tests::openssl_keeps_its_state_when_the_process_exits";
+        let output = Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", name, CHILD_MARKER])
+            .output()
+            .unwrap();
+
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success(), "{output:?}");
+        assert!(report.contains("1 passed"), "{report}");
+    }
+}
