@@ -248,6 +248,16 @@ impl<'a> SectionReader<'a> {
 
     /// Whether the file has a scalar value at the dotted `path`, relative to this section.
     pub(super) fn has_value(&self, path: &str) -> bool {
+        self.scalar_at(path).is_some()
+    }
+
+    /// Returns the text at the dotted `path` with its variables expanded, for a field that is read
+    /// and validated later.
+    pub(super) fn peek_text(&self, path: &str) -> Option<String> {
+        expand_variables(self.scalar_at(path)?, self.context.variable).ok()
+    }
+
+    fn scalar_at(&self, path: &str) -> Option<&str> {
         let (mut pairs, mut found) = (self.pairs, None);
         for name in path.split('.') {
             let pair = pairs.iter().find(|pair| pair.key == name);
@@ -257,7 +267,10 @@ impl<'a> SectionReader<'a> {
                 _ => &[],
             };
         }
-        matches!(found, Some(YamlValue::Text(_)))
+        match found {
+            Some(YamlValue::Text(text)) => Some(text.as_str()),
+            _ => None,
+        }
     }
 
     /// Whether the file has the field `name` without a value.
@@ -304,7 +317,7 @@ impl<'a> SectionReader<'a> {
         let text = match &pair.value.kind {
             YamlValue::Empty => return None,
             YamlValue::Text(text) => Some(text.clone()),
-            YamlValue::List(_) | YamlValue::Map(_) if T::UNIT == JsonText::UNIT => {
+            YamlValue::List(_) | YamlValue::Map(_) if T::UNIT.ends_with(JsonText::UNIT) => {
                 Some(pair.value.to_json().to_string())
             }
             YamlValue::List(items) if T::IS_LIST => join_with_commas(items),

@@ -50,7 +50,8 @@ pub(super) fn reference_page(entries: &[ConfigEntry]) -> String {
          unset or empty. Write `$${` for a literal `${`. Write durations as `500ms`, `30s`, `1h30m` or `14d`, and sizes as\n\
          `64MiB`, `1.5GB`, `2Gi` or a number of bytes. An empty value selects the default, except for `auth`. See also\n\
          [YAML syntax](automation.md#yaml-syntax).\n\n\
-         Takt prints a `secret` as `<secret>`, and only the scheme, host and port of a `secret URL`.\n",
+         Takt prints a `secret` as `<secret>`, and only the scheme, host and port of a `secret URL`.\n\
+         It drops credentials from a `location`.\n",
     );
     let mut in_table = false;
     for entry in entries {

@@ -3,12 +3,15 @@
 //! A URL to which Takt sends requests is a [`SecretUrl`], because many services put a key into the
 //! path or the query. Where a library prints the address in its errors, the field is a
 //! [`PublicAddress`] instead, which drops the parts that could be secret.
+//!
+//! `tests/end_to_end/secrets.rs` finds the fields of these types by their `UNIT`.
 
 use std::collections::BTreeMap;
 
+use reqwest::Url;
 use takt_model::{MASK, Secret, SecretUrl, public_address};
 
-use super::value::{JsonText, Value, has_user_info, parse_http_url};
+use super::value::{Value, has_user_info, parse_http_url};
 use crate::location::printable_location;
 
 impl Value for Secret {
@@ -75,7 +78,7 @@ fn reject_masked_url(text: &str) -> Result<(), String> {
 pub(super) struct LinkTemplate(pub(super) String);
 
 impl Value for LinkTemplate {
-    const UNIT: &'static str = <String as Value>::UNIT;
+    const UNIT: &'static str = <Url as Value>::UNIT;
 
     fn parse(text: &str) -> Result<Self, String> {
         reject_masked_url(text)?;
@@ -94,7 +97,7 @@ impl Value for LinkTemplate {
 pub(super) struct SecretMap(pub(super) String);
 
 impl Value for SecretMap {
-    const UNIT: &'static str = <JsonText as Value>::UNIT;
+    const UNIT: &'static str = "secret JSON";
     const IS_SECRET: bool = true;
 
     fn parse(text: &str) -> Result<Self, String> {
@@ -110,12 +113,12 @@ impl Value for SecretMap {
     }
 }
 
-/// The address of a service whose client prints it, and takes its credentials from other fields.
-/// A user name, password or query is dropped with a warning.
+/// The address of a service, or the name of a bucket or an account. The client prints it, and takes
+/// its credentials from other fields. A user name, password or query is dropped with a warning.
 pub(super) struct PublicAddress(pub(super) String);
 
 impl Value for PublicAddress {
-    const UNIT: &'static str = <String as Value>::UNIT;
+    const UNIT: &'static str = "location";
 
     fn parse(text: &str) -> Result<Self, String> {
         String::parse(text).map(|address| Self(public_address(&address)))
@@ -134,7 +137,7 @@ impl Value for PublicAddress {
 pub(super) struct PublicAddresses(pub(super) Vec<String>);
 
 impl Value for PublicAddresses {
-    const UNIT: &'static str = <Vec<String> as Value>::UNIT;
+    const UNIT: &'static str = "list of locations";
     const IS_LIST: bool = true;
 
     fn parse(text: &str) -> Result<Self, String> {
@@ -156,7 +159,7 @@ impl Value for PublicAddresses {
 pub(super) struct PathOrUrl(pub(super) String);
 
 impl Value for PathOrUrl {
-    const UNIT: &'static str = <String as Value>::UNIT;
+    const UNIT: &'static str = PublicAddress::UNIT;
 
     fn parse(text: &str) -> Result<Self, String> {
         String::parse(text).map(|location| Self(printable_location(&location)))

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use futures::future::join_all;
+use rdkafka::mocking::MockCluster;
+use rdkafka::producer::{DefaultProducerContext, FutureProducer, FutureRecord};
 use serde_json::{Value, json};
 use takt_policy::secret::TokenSecret;
 use takt_testkit::{Client, Server, TIMEOUT, Work, eventually, free_ports, v1};
@@ -21,14 +23,30 @@ use tokio::process::Command;
 
 use self::mock::{FailingServer, Failure};
 use self::scenarios::{
-    Activity, INDIRECT_PROOFS, LOGGED_ONLY_AFTER_A_RESPONSE, SCENARIOS, Scenario,
+    Activity, INDIRECT_PROOFS, LOGGED_ONLY_AFTER_A_RESPONSE, Proof, SCENARIOS, Scenario,
 };
+use super::kafka::kafka_client;
 use super::rules::set_rules;
 use super::sampling::traffic::{encode_traces, send_traces, test_traces};
 use super::{binary, directory};
 
 /// The start of every marker. Six digits follow, which makes it valid base64, as Azure requires.
 const MARKER: &str = "LeakMarker";
+
+/// The reference page's names for the types whose values can hold a secret.
+const SECRET_TYPES: [&str; 6] = [
+    "secret",
+    "secret URL",
+    "secret JSON",
+    "location",
+    "list of locations",
+    "URL",
+];
+
+/// Credentials for GCS that need no token endpoint. Without a file, the client would send a request
+/// to the metadata server.
+const GOOGLE_ACCOUNT: &str =
+    r#"{"disable_oauth":true,"client_email":"","private_key":"","private_key_id":""}"#;
 
 /// Debug output of Takt, and of the libraries that are given its secrets.
 const LOG_LEVEL: &str = "info,takt=debug,reqwest=trace,hyper_util=debug,tonic=debug,\
@@ -80,7 +98,7 @@ async fn no_secret_of_the_configuration_is_printed() {
     join_all(runs).await;
 }
 
-/// Returns the dotted paths of the fields whose type is `secret` or `secret URL`.
+/// Returns the dotted paths of the fields that have one of the `SECRET_TYPES`.
 fn secret_fields() -> BTreeSet<String> {
     let mut section = String::new();
     let mut fields = BTreeSet::new();
@@ -89,7 +107,9 @@ fn secret_fields() -> BTreeSet<String> {
             section = format!("{}.", heading.trim_matches('`'));
         }
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        if let ["", name, _, "secret" | "secret URL", ..] = cells[..] {
+        if let ["", name, _, unit, ..] = cells[..]
+            && SECRET_TYPES.contains(&unit)
+        {
             fields.insert(format!("{section}{}", name.trim_matches('`')));
         }
     }
@@ -134,7 +154,7 @@ async fn check_scenario(scenario: &Scenario, failure: Failure) {
 
     // These commands make no connection, so one kind of failure is enough.
     if failure == Failure::Echo {
-        run.check_command("print-config", "<secret>").await;
+        run.check_command("print-config", "data_dir: ").await;
         run.check_command("check-config", "is valid").await;
     }
 }
@@ -144,8 +164,10 @@ struct Run<'a> {
     scenario: &'a Scenario,
     server: Server,
     mock: FailingServer,
-    /// For each marked field, the text that the mock receives once the field is in use.
-    proofs: Vec<(&'static str, String)>,
+    /// The broker for `{kafka}`.
+    _kafka: Option<KafkaBroker>,
+    /// The path and the marker of each marked field.
+    markers: Vec<(&'static str, String)>,
     /// The port for `{port}`.
     port: u16,
     dir: TempDir,
@@ -155,21 +177,24 @@ impl<'a> Run<'a> {
     async fn configure(scenario: &'a Scenario, failure: Failure) -> Self {
         let mock = FailingServer::start(failure).await;
         let [port] = free_ports().unwrap();
+        let kafka = start_kafka_if_used(scenario).await;
+        let broker = kafka.as_ref().map(KafkaBroker::bootstrap_servers);
+        let broker = broker.unwrap_or_default();
+
         let mut config = json!({ "telemetry": { "log": { "level": LOG_LEVEL } } });
-        let mut proofs = Vec::new();
+        let mut markers = Vec::new();
         for (number, (path, template)) in scenario.fields.iter().enumerate() {
             let marker = format!("{MARKER}{number:06}");
             let value = template
                 .replace("{mock}", &mock.address)
+                .replace("{kafka}", &broker)
                 .replace("{port}", &port.to_string())
                 .replace("{marker}", &marker)
                 .replace("{token}", marker_token().reveal());
             let keys = path.split('.');
             *keys.fold(&mut config, |section, key| &mut section[key]) = value.into();
             if is_marked(template) {
-                let indirect = INDIRECT_PROOFS.iter().find(|(field, _)| field == path);
-                let proof = indirect.map_or(marker, |(_, text)| (*text).to_owned());
-                proofs.push((*path, proof));
+                markers.push((*path, marker));
             }
         }
 
@@ -184,11 +209,19 @@ impl<'a> Run<'a> {
         let export_delay = ("OTEL_BSP_SCHEDULE_DELAY".to_owned(), "500".to_owned());
         server.env.push(export_delay);
 
+        if scenario.has_field("control.audit_archive") {
+            server.env.extend(s3_environment(&mock));
+        }
+        if scenario.has_field("storage.gcs.service_account_file") {
+            std::fs::write(dir.path().join("account.json"), GOOGLE_ACCOUNT).unwrap();
+        }
+
         Self {
             scenario,
             server,
             mock,
-            proofs,
+            _kafka: kafka,
+            markers,
             port,
             dir,
         }
@@ -253,10 +286,18 @@ impl<'a> Run<'a> {
         let failed = eventually(TIMEOUT, || async {
             self.act(client).await?;
             let received = self.mock.received();
-            for (field, proof) in &self.proofs {
-                ensure!(received.contains(proof.as_str()), "`{field}` is unused");
-            }
             let log = self.server.log();
+            for (field, marker) in &self.markers {
+                let indirect = INDIRECT_PROOFS.iter().find(|(path, _)| path == field);
+                let is_used = match indirect.map(|(_, proof)| *proof) {
+                    None => received.contains(marker.as_str()),
+                    Some(Proof::Received(text)) => received.contains(text),
+                    Some(Proof::Logged(text)) => log.contains(text),
+                    Some(Proof::NoConnection) => true,
+                };
+                ensure!(is_used, "`{field}` is unused");
+            }
+
             let is_disconnected = self.mock.failure == Failure::Disconnect;
             for message in self.scenario.log_messages {
                 if is_disconnected && *message == LOGGED_ONLY_AFTER_A_RESPONSE {
@@ -358,6 +399,35 @@ impl<'a> Run<'a> {
         let scenario = self.scenario.name;
         assert!(leaks.is_empty(), "{scenario}: {place} has {leaks:#?}");
     }
+}
+
+type KafkaBroker = MockCluster<'static, DefaultProducerContext>;
+
+/// Starts a broker with one message for the Kafka receiver, if the scenario uses `{kafka}`.
+async fn start_kafka_if_used(scenario: &Scenario) -> Option<KafkaBroker> {
+    if !scenario.fields.iter().any(|(_, value)| *value == "{kafka}") {
+        return None;
+    }
+    let broker = MockCluster::new(1).unwrap();
+    broker.create_topic("otlp_spans", 1, 1).unwrap();
+
+    let producer: FutureProducer = kafka_client(&broker.bootstrap_servers());
+    let spans = encode_traces(&test_traces(0..1));
+    let record = FutureRecord::<(), _>::to("otlp_spans").payload(spans.as_slice());
+    producer.send(record, TIMEOUT).await.unwrap();
+    Some(broker)
+}
+
+/// Returns the environment variables that make an `s3://` URL lead to the mock.
+fn s3_environment(mock: &FailingServer) -> [(String, String); 4] {
+    let endpoint = format!("http://{}", mock.address);
+    let variables = [
+        ("AWS_ENDPOINT_URL", endpoint.as_str()),
+        ("AWS_ALLOW_HTTP", "true"),
+        ("AWS_ACCESS_KEY_ID", "takt"),
+        ("AWS_SECRET_ACCESS_KEY", "unused"),
+    ];
+    variables.map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
 /// Formats each member of a JSON object as a YAML field.

@@ -8,7 +8,7 @@ use takt_reconcile::generation::BEACON_INTERVAL;
 use super::StorageConfig;
 use super::{Backend, IngestConfig, ProcessRole, TargetRoles, storage_path};
 use crate::config::fields::SectionReader;
-use crate::config::secrets::PathOrUrl;
+use crate::config::secrets::{PathOrUrl, PublicAddress};
 use crate::config::value::words;
 
 #[derive(Debug, Clone)]
@@ -74,10 +74,13 @@ impl DeploymentMode {
 impl ClusterConfig {
     /// Reads the `cluster` section. Returns `None` unless `cluster.enabled` is set.
     pub(super) fn read(fields: &mut SectionReader<'_>) -> Option<Self> {
+        let backend = fields.peek_text("storage.backend");
+        let is_local = backend.is_none_or(|backend| backend == "local");
+
         fields.section("cluster", "Runs several processes as a cluster behind any load balancer. They share this configuration file and depend only on the object store in `storage`. See docs/scaling.md.", |fields| {
             let enabled: bool = fields.value("enabled", "false", "Whether this process is part of a cluster. Its journal is then in the bucket, or in Kafka if `ingest.kafka` is set. Processes discover each other through the bucket and connect at `control.listen_address`.");
             let cluster = Self {
-                bucket: fields.optional_value("bucket", "the bucket of `storage`; for a local directory, `PATH-cluster` next to it", "Bucket, container or shared directory for journals and the control plane backup. It uses the endpoint and credentials in `storage`.").map(|PathOrUrl(location)| location),
+                bucket: read_bucket(fields, is_local),
                 prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, because Takt treats every directory under that prefix as a tenant."),
                 ack: fields.value("ack", "bucket", "When spans are acknowledged. `bucket`: once they are in the bucket, which takes up to `interval` plus one request; losing a machine loses no spans. `disk`: once they are in `journal.dir`, even while the bucket is unavailable; losing the disk loses spans not yet uploaded. `disk` suits SDKs that export without a collector."),
                 interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. With half the interval, spans are acknowledged sooner, but Takt makes twice as many billable write requests."),
@@ -147,5 +150,19 @@ impl ClusterConfig {
             let reason = "cannot be used with `cluster.enabled`, because a cluster writes to its bucket; read the store with a single process";
             fields.reject_field("storage.read_only", reason);
         }
+    }
+}
+
+/// Reads `cluster.bucket`. It is a directory if the storage backend is local, and otherwise the
+/// name of a bucket, which has no `@` or `?` of its own.
+fn read_bucket(fields: &mut SectionReader<'_>, is_local: bool) -> Option<String> {
+    let absent = "the bucket of `storage`; for a local directory, `PATH-cluster` next to it";
+    let doc = "Bucket, container or shared directory for journals and the control plane backup. It uses the endpoint and credentials in `storage`.";
+    if is_local {
+        let directory: Option<PathOrUrl> = fields.optional_value("bucket", absent, doc);
+        directory.map(|directory| directory.0)
+    } else {
+        let name: Option<PublicAddress> = fields.optional_value("bucket", absent, doc);
+        name.map(|name| name.0)
     }
 }

@@ -9,7 +9,7 @@ use takt_store::{Azure, Backend, DiskCacheSettings, Environment, Gcs, S3, S3Encr
 
 use super::ServerConfig;
 use crate::config::fields::SectionReader;
-use crate::config::secrets::{PathOrUrl, PublicAddress};
+use crate::config::secrets::PublicAddress;
 use crate::config::value::words;
 
 #[derive(Debug, Clone)]
@@ -338,7 +338,7 @@ fn read_required_name(
     used: bool,
     doc: &'static str,
 ) -> String {
-    let value: Option<PathOrUrl> = fields.optional_value(name, "none; required", doc);
+    let value: Option<PublicAddress> = fields.optional_value(name, "none; required", doc);
     let value = value.map(|location| location.0);
     if used && value.is_none() {
         fields.reject_field(name, "is required for the selected `storage.backend`");

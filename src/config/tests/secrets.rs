@@ -34,10 +34,8 @@ const PUBLIC_FIELDS: &[&str] = &[
     "control.audit_archive",
     "control.join",
     "ingest.kafka.address",
-    "ingest.kafka.sasl_oauthbearer_extensions",
     "query.queriers",
     "receivers.kafka.brokers",
-    "receivers.kafka.sasl_oauthbearer_extensions",
     "receivers.otlp.http.cors.allowed_origins",
     "ruler.external_url",
     "server.allowed_hosts",
@@ -165,7 +163,11 @@ fn public_fields_do_not_print_the_credentials_of_a_url() {
     for field in PUBLIC_FIELDS {
         let path = field.replace("NAME", "one");
         // A field that rejects the password must still hide the query.
-        for url in ["http://u:hunter2@h/?k=hunter2", "http://h/?k=hunter2"] {
+        for url in [
+            "http://u:hunter2@h/?k=hunter2",
+            "http://h/?k=hunter2",
+            "u:hunter2@h",
+        ] {
             let mut text = format!("'{url}'");
             for key in path.rsplit('.') {
                 text = format!("{{ {key}: {text} }}");
@@ -262,6 +264,18 @@ fn an_address_with_credentials_is_used_without_them_and_causes_a_warning() {
             "s3://journals/takt",
         ),
         (
+            "cluster: { bucket: 'a:b/hunter2@journals' }",
+            "bucket: journals\n",
+        ),
+        (
+            "{ cluster: { bucket: 'hunter2@journals?sig=hunter2' }, storage: { backend: s3, s3: { bucket: b } } }",
+            "bucket: journals\n",
+        ),
+        (
+            "storage: { backend: s3, s3: { bucket: 'hunter2@traces?sig=hunter2' } }",
+            "bucket: traces\n",
+        ),
+        (
             "ruler: { enabled: true, external_url: 'https://takt.example/?key=hunter2' }",
             "https://takt.example/",
         ),
@@ -295,10 +309,19 @@ fn an_address_with_credentials_is_used_without_them_and_causes_a_warning() {
 }
 
 #[test]
-fn the_path_of_a_local_audit_archive_is_kept_whole() {
-    let config = read("control: { audit_archive: 'a:b@c?d' }").unwrap();
-    let archive = config.settings.control.audit_archive;
-    assert_eq!(archive.as_deref(), Some("a:b@c?d"));
+fn the_path_of_a_local_directory_is_kept_whole() {
+    for path in ["/data/a@b", "backups/x@y", "x@y", "x@y:z", "./a:b@c?d"] {
+        let text =
+            format!("cluster: {{ bucket: '{path}' }}\ncontrol: {{ audit_archive: '{path}' }}");
+        let config = read(&text).unwrap();
+
+        let printed = config.to_yaml();
+        assert!(
+            printed.contains(&format!("bucket: \"{path}\"")),
+            "{printed}"
+        );
+        assert_eq!(config.settings.control.audit_archive.as_deref(), Some(path));
+    }
 }
 
 #[test]

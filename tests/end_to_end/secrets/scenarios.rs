@@ -9,6 +9,7 @@ pub(super) struct Scenario {
     pub(super) failures: &'static [Failure],
     /// Dotted paths with their values. `{marker}` is the field's marker, and `{token}` a marker in
     /// the form of a Takt token. `{mock}` is the address of the mock, and `{port}` a free port.
+    /// `{kafka}` is the address of a working broker that has one message.
     ///
     /// Where users choose a section's name, write `one`, `two` or `single-tenant`.
     pub(super) fields: &'static [(&'static str, &'static str)],
@@ -25,7 +26,7 @@ impl Scenario {
 /// The activity that makes the server use its connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Activity {
-    /// The server connects while it starts, and does not become ready.
+    /// The server connects by itself once it is started, and may never become ready.
     Startup,
     SendSpans,
     Search,
@@ -33,20 +34,78 @@ pub(super) enum Activity {
     SendDatagram,
 }
 
+/// Evidence that the server has used a field whose marker does not reach the mock.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Proof {
+    /// The mock has received this text.
+    Received(&'static str),
+    /// The log has this report of a failure.
+    Logged(&'static str),
+    /// The server makes no connection with the field.
+    NoConnection,
+}
+
+const NO_OAUTH_TOKEN: &str = "cannot get an OAuth token";
+const CANNOT_JOIN: &str = "cannot join the control plane yet";
 const HTTP2_PREFACE: &str = "PRI * HTTP/2.0";
 const KAFKA_CLIENT: &str = "kafka-client";
 
-/// A field is in use once the mock has received its marker. For these fields, the mock receives
-/// other text instead: the secret only signs requests, or the connection fails before it is sent.
-pub(super) const INDIRECT_PROOFS: &[(&str, &str)] = &[
-    ("storage.s3.secret_key", "Signature="),
-    ("storage.azure.storage_account_key", "SharedKey takt:"),
-    ("telemetry.self_tracing.endpoint", HTTP2_PREFACE),
-    ("telemetry.self_tracing.token", HTTP2_PREFACE),
-    ("query.querier_token", HTTP2_PREFACE),
-    ("ingest.kafka.sasl_password", KAFKA_CLIENT),
-    ("receivers.kafka.sasl_password", KAFKA_CLIENT),
-    ("receivers.kafka.authorization", KAFKA_CLIENT),
+/// A field is in use once the mock has received its marker. These fields need another proof.
+pub(super) const INDIRECT_PROOFS: &[(&str, Proof)] = &[
+    // The secret only signs requests.
+    ("storage.s3.secret_key", Proof::Received("Signature=")),
+    (
+        "storage.azure.storage_account_key",
+        Proof::Received("SharedKey takt:"),
+    ),
+    // The connection fails before the secret is sent.
+    (
+        "telemetry.self_tracing.endpoint",
+        Proof::Received(HTTP2_PREFACE),
+    ),
+    (
+        "telemetry.self_tracing.token",
+        Proof::Received(HTTP2_PREFACE),
+    ),
+    ("query.querier_token", Proof::Received(HTTP2_PREFACE)),
+    ("ingest.kafka.sasl_password", Proof::Received(KAFKA_CLIENT)),
+    (
+        "receivers.kafka.sasl_password",
+        Proof::Received(KAFKA_CLIENT),
+    ),
+    (
+        "ingest.kafka.sasl_oauthbearer_extensions",
+        Proof::Logged(NO_OAUTH_TOKEN),
+    ),
+    (
+        "receivers.kafka.sasl_oauthbearer_extensions",
+        Proof::Logged(NO_OAUTH_TOKEN),
+    ),
+    // The server drops the marker, and uses the rest of the value.
+    ("storage.s3.bucket", Proof::Received(" /traces")),
+    ("storage.s3.endpoint", Proof::Received(" /traces")),
+    ("storage.gcs.bucket_name", Proof::Received(" /traces")),
+    ("storage.gcs.endpoint", Proof::Received(" /traces")),
+    (
+        "storage.azure.container_name",
+        Proof::Received(" /takt/traces"),
+    ),
+    ("storage.azure.endpoint", Proof::Received(" /takt/traces")),
+    (
+        "storage.azure.storage_account_name",
+        Proof::Received("SharedKey takt:"),
+    ),
+    ("cluster.bucket", Proof::Received(" /journals/")),
+    ("control.audit_archive", Proof::Received(" /audit")),
+    ("control.addresses", Proof::Received(HTTP2_PREFACE)),
+    ("control.join", Proof::Received(HTTP2_PREFACE)),
+    ("control.advertise_address", Proof::Logged(CANNOT_JOIN)),
+    ("query.queriers", Proof::Received(HTTP2_PREFACE)),
+    ("ingest.kafka.address", Proof::Received(KAFKA_CLIENT)),
+    ("receivers.kafka.brokers", Proof::Received(KAFKA_CLIENT)),
+    ("ruler.external_url", Proof::Received("/api/v2/alerts")),
+    // Only a browser opens this link.
+    ("console.logs_url", Proof::NoConnection),
 ];
 
 /// After a closed connection, a forwarder retries for a long time before it reports a failure.
@@ -56,6 +115,12 @@ const STORE_UNREACHABLE: &str = "cannot reach `traces`";
 const URL: &str = "http://{mock}/{marker}?key={marker}";
 const URL_WITH_PASSWORD: &str = "http://takt:{marker}@{mock}/{marker}?key={marker}";
 const BEARER: &str = "Bearer {marker}";
+const EXTENSIONS: &str = r#"{"pool":"{marker}"}"#;
+
+// Takt drops the credentials from these values, but not a path.
+const ADDRESS: &str = "takt:{marker}@{mock}";
+const ENDPOINT: &str = "http://takt:{marker}@{mock}?key={marker}";
+const BUCKET: &str = "takt:{marker}@traces?key={marker}";
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -65,6 +130,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         fields: &[
             ("ruler.enabled", "true"),
             ("ruler.retry_for", "1s"),
+            ("ruler.external_url", "http://{mock}/?key={marker}"),
             ("ruler.alertmanager_url", URL),
             ("ruler.alertmanager_authorization", BEARER),
             ("ruler.remote_write_url", URL),
@@ -93,6 +159,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("telemetry.self_tracing.endpoint", URL),
             ("telemetry.self_tracing.token", "{marker}"),
             ("telemetry.self_tracing.sample_ratio", "1"),
+            ("receivers.kafka.brokers", ADDRESS),
+            ("receivers.kafka.client_id", KAFKA_CLIENT),
+            ("receivers.kafka.sasl_username", "takt"),
+            ("receivers.kafka.sasl_password", "{marker}"),
+            ("console.logs_url", "http://{mock}/{traceId}?key={marker}"),
             ("metering.report_every", "1s"),
             ("overrides.defaults.forwarders", "one"),
             ("overrides.defaults.budget.received_bytes", "1"),
@@ -120,7 +191,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("routing.cells.one.otlp_endpoint", URL),
             ("routing.cells.one.query_endpoint", URL),
             ("routing.cells.one.token", "{marker}"),
-            ("query.queriers", "http://{mock}"),
+            ("query.queriers", ENDPOINT),
             ("query.querier_token", "{token}"),
             ("canary.tenant", "single-tenant"),
             ("canary.api_url", URL),
@@ -131,6 +202,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("receivers.kafka.sasl_oauthbearer_token_url", URL),
             ("receivers.kafka.sasl_oauthbearer_client_id", "takt"),
             ("receivers.kafka.sasl_oauthbearer_client_secret", "{marker}"),
+            ("receivers.kafka.sasl_oauthbearer_extensions", EXTENSIONS),
             ("ingest.max_block_age", "500ms"),
             ("ingest.trace_idle", "50ms"),
             ("overrides.defaults.read.max_search_duration", "0"),
@@ -139,7 +211,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         ],
         log_messages: &[
             "canary check failed",
-            "cannot get an OAuth token",
+            NO_OAUTH_TOKEN,
             "the mirror cell did not accept a request",
         ],
     },
@@ -155,11 +227,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[
                 "127.0.0.1:{port}",
             ),
             ("receivers.jaeger.authorization", BEARER),
-            ("receivers.kafka.brokers", "{mock}"),
+            ("receivers.kafka.brokers", "{kafka}"),
+            ("receivers.kafka.initial_offset", "earliest"),
             ("receivers.kafka.authorization", BEARER),
-            ("receivers.kafka.client_id", KAFKA_CLIENT),
-            ("receivers.kafka.sasl_username", "takt"),
-            ("receivers.kafka.sasl_password", "{marker}"),
             ("canary.tenant", "single-tenant"),
             ("canary.otlp_url", URL),
             ("canary.token", "{marker}"),
@@ -175,6 +245,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         ],
         log_messages: &[
             "forward authentication service failed",
+            r#"transport="kafka""#,
             "cache is unreachable",
             "canary check failed",
         ],
@@ -185,8 +256,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         failures: &[Failure::Echo, Failure::Disconnect],
         fields: &[
             ("storage.backend", "s3"),
-            ("storage.s3.bucket", "traces"),
-            ("storage.s3.endpoint", "http://{mock}"),
+            ("storage.s3.bucket", BUCKET),
+            ("storage.s3.endpoint", ENDPOINT),
             ("storage.s3.insecure", "true"),
             ("storage.s3.access_key", "{marker}"),
             ("storage.s3.secret_key", "{marker}"),
@@ -200,12 +271,80 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         failures: &[Failure::Echo, Failure::Disconnect],
         fields: &[
             ("storage.backend", "azure"),
-            ("storage.azure.container_name", "traces"),
-            ("storage.azure.storage_account_name", "takt"),
-            ("storage.azure.endpoint", "http://{mock}/takt"),
+            ("storage.azure.container_name", BUCKET),
+            ("storage.azure.storage_account_name", "user:{marker}@takt"),
+            (
+                "storage.azure.endpoint",
+                "http://takt:{marker}@{mock}/takt?sig={marker}",
+            ),
             ("storage.azure.storage_account_key", "{marker}"),
         ],
         log_messages: &[STORE_UNREACHABLE],
+    },
+    Scenario {
+        name: "GCS",
+        activity: Activity::Startup,
+        failures: &[Failure::Echo, Failure::Disconnect],
+        fields: &[
+            ("storage.backend", "gcs"),
+            ("storage.gcs.bucket_name", BUCKET),
+            ("storage.gcs.endpoint", ENDPOINT),
+            ("storage.gcs.service_account_file", "account.json"),
+        ],
+        log_messages: &[STORE_UNREACHABLE],
+    },
+    Scenario {
+        name: "cluster bucket",
+        activity: Activity::Startup,
+        failures: &[Failure::Echo],
+        fields: &[
+            ("cluster.enabled", "true"),
+            ("cluster.bucket", "takt:{marker}@journals?key={marker}"),
+            ("control.listen_address", "127.0.0.1:{port}"),
+            ("storage.backend", "s3"),
+            ("storage.s3.bucket", "traces"),
+            ("storage.s3.endpoint", "http://{mock}"),
+            ("storage.s3.insecure", "true"),
+            ("storage.s3.access_key", "takt"),
+            ("storage.s3.secret_key", "unused"),
+        ],
+        log_messages: &["the check of the cluster's bucket failed"],
+    },
+    Scenario {
+        name: "audit archive",
+        activity: Activity::Startup,
+        failures: &[Failure::Echo],
+        fields: &[
+            (
+                "control.audit_archive",
+                "s3://takt:{marker}@audit/events?key={marker}",
+            ),
+            // The server uses the archive only after a snapshot has trimmed the history.
+            ("control.snapshot_every", "1"),
+            ("control.history_keep", "0"),
+        ],
+        log_messages: &["failed to archive audit records"],
+    },
+    Scenario {
+        name: "remote control plane",
+        activity: Activity::Startup,
+        failures: &[Failure::Echo],
+        fields: &[("control.addresses", ADDRESS)],
+        log_messages: &["control plane is unreachable"],
+    },
+    Scenario {
+        name: "joining a control plane",
+        activity: Activity::Startup,
+        failures: &[Failure::Echo],
+        fields: &[
+            ("control.listen_address", "127.0.0.1:{port}"),
+            (
+                "control.advertise_address",
+                "takt:{marker}@127.0.0.1:{port}",
+            ),
+            ("control.join", ADDRESS),
+        ],
+        log_messages: &[CANNOT_JOIN],
     },
     Scenario {
         name: "Kafka with a password",
@@ -215,7 +354,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("cluster.enabled", "true"),
             ("storage.local.path", "blocks"),
             ("control.listen_address", "127.0.0.1:{port}"),
-            ("ingest.kafka.address", "{mock}"),
+            ("ingest.kafka.address", ADDRESS),
             ("ingest.kafka.client_id", KAFKA_CLIENT),
             ("ingest.kafka.sasl_username", "takt"),
             ("ingest.kafka.sasl_password", "{marker}"),
@@ -235,7 +374,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             ("ingest.kafka.sasl_oauthbearer_token_url", URL),
             ("ingest.kafka.sasl_oauthbearer_client_id", "takt"),
             ("ingest.kafka.sasl_oauthbearer_client_secret", "{marker}"),
+            ("ingest.kafka.sasl_oauthbearer_extensions", EXTENSIONS),
         ],
-        log_messages: &["cannot get an OAuth token"],
+        log_messages: &[NO_OAUTH_TOKEN],
     },
 ];
