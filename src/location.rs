@@ -22,9 +22,8 @@ impl StorageLocation {
     /// Fails if the URL is not supported, or the credentials in the environment are incomplete or unsupported.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         if !text.contains("://") {
-            let printable = printable_location(text);
             return Self::from_path(Path::new(text))
-                .with_context(|| format!("cannot use `{printable}` as a storage location"));
+                .with_context(|| format!("cannot use `{text}` as a storage location"));
         }
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
@@ -66,21 +65,12 @@ impl StorageLocation {
 }
 
 /// Returns a path as it is, and a URL without its credentials.
-///
-/// Text that starts with `user:password@` is a URL that lacks its scheme. To name a directory of
-/// that form, start the path with `./`.
 pub(crate) fn printable_location(text: &str) -> String {
-    if text.contains("://") || starts_with_password(text) {
+    if text.contains("://") {
         public_address(text)
     } else {
         text.to_owned()
     }
-}
-
-/// Whether `text` starts with `user:password@`. Only the password may contain a slash.
-fn starts_with_password(text: &str) -> bool {
-    text.split_once(':')
-        .is_some_and(|(user, rest)| !user.contains('/') && rest.contains('@'))
 }
 
 #[cfg(test)]

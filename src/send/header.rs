@@ -34,13 +34,6 @@ fn parse_header(text: &OsStr) -> Result<(String, String), &'static str> {
     let (name, value) = text
         .split_once([':', '='])
         .ok_or("expected `name: value`, such as 'authorization: Bearer TOKEN'")?;
-    // Without quotes, the value becomes the next argument, and an error would print it as a file
-    // name or a query.
-    if value.is_empty() && text.ends_with(':') {
-        return Err(
-            "the value is missing; put 'name: value' in quotes, or write `name=` for an empty value",
-        );
-    }
 
     let name = HeaderName::from_bytes(name.trim().as_bytes()).or(Err(
         "the text before the first `:` or `=` is not a valid header name",
@@ -97,7 +90,7 @@ mod tests {
         for (text, name, value) in [
             ("Authorization: Basic YQ==", "authorization", "Basic YQ=="),
             ("x-key=a:", "x-key", "a:"),
-            ("x-key=", "x-key", ""),
+            ("x-key:", "x-key", ""),
         ] {
             let expected = (name.to_owned(), value.to_owned());
             assert_eq!(parse_header(OsStr::new(text)), Ok(expected));
@@ -121,10 +114,11 @@ mod tests {
                 assert!(error.contains("invalid value for '--"), "{error}");
                 assert!(!error.contains("s3cret"), "{error}");
             }
-
-            let unquoted = error_for(command, &["x-key:", "s3cret"]);
-            assert!(!unquoted.contains("s3cret"), "{unquoted}");
         }
+
+        let unquoted = error_for("canary --header", &["x-key:", "s3cret"]);
+        assert!(unquoted.contains("'<hidden>'"), "{unquoted}");
+        assert!(!unquoted.contains("s3cret"), "{unquoted}");
     }
 
     #[test]

@@ -163,11 +163,13 @@ fn public_fields_do_not_print_the_credentials_of_a_url() {
     for field in PUBLIC_FIELDS {
         let path = field.replace("NAME", "one");
         // A field that rejects the password must still hide the query.
-        for url in [
-            "http://u:hunter2@h/?k=hunter2",
-            "http://h/?k=hunter2",
-            "u:hunter2@h",
-        ] {
+        let mut urls = vec!["http://u:hunter2@h/?k=hunter2", "http://h/?k=hunter2"];
+        // In these fields, text without a scheme names a local directory.
+        if !["cluster.bucket", "control.audit_archive"].contains(field) {
+            urls.push("u:hunter2@h");
+        }
+
+        for url in urls {
             let mut text = format!("'{url}'");
             for key in path.rsplit('.') {
                 text = format!("{{ {key}: {text} }}");
@@ -264,10 +266,6 @@ fn an_address_with_credentials_is_used_without_them_and_causes_a_warning() {
             "s3://journals/takt",
         ),
         (
-            "cluster: { bucket: 'a:b/hunter2@journals' }",
-            "bucket: journals\n",
-        ),
-        (
             "{ cluster: { bucket: 'hunter2@journals?sig=hunter2' }, storage: { backend: s3, s3: { bucket: b } } }",
             "bucket: journals\n",
         ),
@@ -310,7 +308,7 @@ fn an_address_with_credentials_is_used_without_them_and_causes_a_warning() {
 
 #[test]
 fn the_path_of_a_local_directory_is_kept_whole() {
-    for path in ["/data/a@b", "backups/x@y", "x@y", "x@y:z", "./a:b@c?d"] {
+    for path in ["/data/a@b", "backups/x@y", "x@y", "x@y:z", "a:b@c?d"] {
         let text =
             format!("cluster: {{ bucket: '{path}' }}\ncontrol: {{ audit_archive: '{path}' }}");
         let config = read(&text).unwrap();
