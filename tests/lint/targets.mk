@@ -16,9 +16,14 @@ clippy: native $(CONSOLE) ## Check the formatting and lints of the Rust code
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings
 
+# The variables that `cargo clippy -- -D warnings` sets. With them, `cargo doc` reuses clippy's
+# results instead of checking every crate of the workspace again.
+AS_CLIPPY := RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver \
+	CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
+
 # The example selects the features of the tests, like the test in BUILD.
 rustdoc: native $(CONSOLE) ## Check the Rust doc comments
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
+	$(AS_CLIPPY) RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
 		cargo doc --workspace --lib --bins --example tenants --no-deps --document-private-items --locked
 
 spelling: $(PYTHON)
