@@ -75,7 +75,7 @@ const WORK_QUEUES: &[WorkQueue] = &[
     },
     WorkQueue {
         name: "queries",
-        file: "data-plane/queries/query/src/work/admission.rs",
+        file: "data-plane/queries/query/src/base/work/admission.rs",
         uses: 0,
         limit: "max_queries",
         metric: "tempo_query_frontend_queue_length",
@@ -160,9 +160,9 @@ const OTHER_USES: &[(&str, usize)] = &[
     ("control-plane/server/src/log.rs", 1),
     ("control-plane/server/src/rows/messages.rs", 2),
     ("data-plane/queries/query-api/src/streaming.rs", 3),
-    ("data-plane/queries/query/src/execution.rs", 1),
-    ("data-plane/queries/query/src/execution/schedule.rs", 1),
-    ("data-plane/queries/query/src/work/fair_semaphore.rs", 2),
+    ("data-plane/queries/query/src/merge.rs", 1),
+    ("data-plane/queries/query/src/jobs/schedule.rs", 1),
+    ("data-plane/queries/query/src/base/work/fair_semaphore.rs", 2),
     ("data-plane/queries/trace-view/src/filter.rs", 1),
     ("data-plane/storage/store-reader/src/groups.rs", 1),
     // The order of data that a live store or sampler holds. Further spans wait in the journal.

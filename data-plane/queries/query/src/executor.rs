@@ -1,4 +1,9 @@
 //! The long-lived query service: the caches, workers and limits that all requests share.
+//!
+//! The later stages use it through the [`context`] of a request. It stores their state, and does not call them.
+
+pub(crate) mod context;
+pub(crate) mod queriers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,21 +17,21 @@ use takt_peers::{LocalOrPeer, LossRegistry, Peers};
 use takt_recent::{ReadMeter, ReadUsage, RecentSpanLocator, RejectedSpanLog};
 use takt_store_reader::CatalogueReader;
 
-use crate::access_filter::FilteredBlockCache;
-use crate::bill::UsageRecorder;
-use crate::dropped::RestoredTraceCache;
-use crate::error::{InvalidRequest, QueryError};
-use crate::execution::JobDispatcher;
-use crate::limits::QueryLimits;
-use crate::metrics::Metrics;
-use crate::non_random_ids::NonRandomIdCache;
-use crate::remote::QuerierClient;
-use crate::settings::Settings;
-use crate::slow_queries::SlowQuery;
-use crate::work::{AdmissionControl, WorkerPool};
+use self::queriers::QuerierClient;
+use crate::base::bill::UsageRecorder;
+use crate::base::error::{InvalidRequest, QueryError};
+use crate::base::limits::QueryLimits;
+use crate::base::metrics::Metrics;
+use crate::base::settings::Settings;
+use crate::base::slow_queries::SlowQuery;
+use crate::base::work::{AdmissionControl, WorkerPool};
+use crate::jobs::dispatch::JobDispatcher;
+use crate::sources::access_filter::FilteredBlockCache;
+use crate::sources::dropped::pending_restore::RestoredTraceCache;
+use crate::sources::non_random_ids::NonRandomIdCache;
 
 /// Concurrent trace lookups per worker for callers with a label policy. The number is low enough that each lookup ends long before
-/// [`not_found_after`](crate::settings::TraceById).
+/// [`not_found_after`](crate::base::settings::TraceById).
 const LOOKUPS_PER_WORKER: usize = 4;
 
 /// The dependencies of an [`Executor`].

@@ -1,4 +1,9 @@
-//! Query plans: a query is compiled once, and then evaluated on every source.
+//! Plans a query. It is compiled once into a [`QueryPlan`], which is then evaluated on every source. This stage does no I/O.
+
+pub(crate) mod hints;
+pub(crate) mod prune;
+pub(crate) mod services;
+pub(crate) mod tag_list;
 
 use std::sync::Arc;
 
@@ -12,12 +17,12 @@ use takt_traceql::{
     Pipeline, Query, QueryBody, SpansetExpr, Stage, Static,
 };
 
-use crate::context::RequestContext;
-use crate::error::{InvalidRequest, QueryError};
-use crate::hints::{EXEMPLAR_PAGES, EXTRAPOLATE, RANKING};
-use crate::services::ServiceSpanCounter;
-use crate::tags::{TagListQuery, TagListTarget};
-use crate::work::QueryHandle;
+use self::hints::{EXEMPLAR_PAGES, EXTRAPOLATE, RANKING};
+use self::services::ServiceSpanCounter;
+use self::tag_list::{TagListQuery, TagListTarget};
+use crate::base::error::{InvalidRequest, QueryError};
+use crate::base::work::QueryHandle;
+use crate::executor::context::RequestContext;
 
 /// Approximate number of pages from which a query takes exemplars, unless it reads more stripes than that.
 const EXEMPLAR_PAGES_PER_QUERY: u64 = 32;

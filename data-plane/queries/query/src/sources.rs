@@ -1,4 +1,16 @@
-//! Lists the sources of a query: the live segments and blocks of its tenants.
+//! Finds the sources of a query: the live segments and blocks of its tenants. Start reading at [`list_sources_for_plan`].
+//!
+//! This stage also applies the caller's label policy to the sources, and locates and reads the parts of split traces.
+
+pub(crate) mod access_filter;
+pub(crate) mod dropped;
+pub(crate) mod gather;
+pub(crate) mod locate;
+pub(crate) mod non_random_ids;
+pub(crate) mod recent;
+pub(crate) mod source_table;
+pub(crate) mod split_traces;
+pub(crate) mod stripes;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -11,16 +23,16 @@ use takt_peers::{JournalTracker, Peers};
 use takt_store_reader::splits::SplitScope;
 use takt_trace::Segment;
 
-use crate::access_filter::VisibleScope;
-use crate::context::{KeptOrDropped, RequestContext};
-use crate::dropped::pending_restore::sources_with_pending_restores;
-use crate::error::QueryError;
-use crate::execution::locate::BYTES_PER_NEW_TRACE;
-use crate::non_random_ids::check_estimates;
+use self::access_filter::VisibleScope;
+use self::dropped::pending_restore::sources_with_pending_restores;
+use self::locate::BYTES_PER_NEW_TRACE;
+use self::non_random_ids::check_estimates;
+use self::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
+use self::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
+use crate::base::error::QueryError;
+use crate::base::work::{QueryHandle, RunningQuery};
+use crate::executor::context::{KeptOrDropped, RequestContext};
 use crate::plan::QueryPlan;
-use crate::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
-use crate::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
-use crate::work::{QueryHandle, RunningQuery};
 
 const DISTANT_TEMPO_BLOCKS: &str = "traces may lack parts that are in Tempo's blocks and more than an hour outside the time range, because the IDs of the unindexed traces exceed `query.trace_index_bytes`. Raise that limit, or set `storage.adopt_tempo_blocks` so that Takt indexes these blocks";
 

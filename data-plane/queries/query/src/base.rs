@@ -1,0 +1,11 @@
+//! Types that every stage uses: requests, responses, errors, settings, metrics, and the resources of a running query ([`work`]).
+
+pub(crate) mod bill;
+pub(crate) mod error;
+pub(crate) mod limits;
+pub(crate) mod metrics;
+pub mod request;
+pub(crate) mod response;
+pub(crate) mod settings;
+pub(crate) mod slow_queries;
+pub mod work;

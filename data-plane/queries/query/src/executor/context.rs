@@ -1,0 +1,243 @@
+//! The request context: the caller's identity and permissions, and the data that the request reads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_kit::CredentialKey;
+use takt_model::TenantId;
+use takt_model::journal::Topic;
+use takt_policy::access_filter::AccessFilter;
+use takt_store_reader::{CatalogueReader, StoreReader};
+use takt_traceql::{Filter, Query, Static};
+
+use super::Executor;
+use crate::base::error::QueryError;
+use crate::base::settings::Settings;
+use crate::base::work::{QueryMemory, QueryPermit, RunningQuery, WorkerPool};
+use crate::plan::hints::DROPPED;
+use crate::sources::access_filter::CompiledAccessFilter;
+
+/// The state of one request. Every operation of this crate takes it as its first argument.
+#[derive(Debug, Clone)]
+pub struct RequestContext {
+    executor: Executor,
+    /// The caller's label policy. `None` if the caller may see every span.
+    access_filter: Option<Arc<CompiledAccessFilter>>,
+    /// Distinguishes the callers of one tenant, for fair sharing.
+    credential: Option<CredentialKey>,
+    /// Maximum wait for the live store to read the spans that were acknowledged before the request.
+    journal_wait: Duration,
+    dataset: KeptOrDropped,
+    cell_scope: CellScope,
+    /// Whether the caller wants an error instead of a result that lacks data.
+    fails_on_missing_data: bool,
+}
+
+/// The traces that a request reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeptOrDropped {
+    Kept,
+    /// The traces that sampling dropped.
+    Dropped,
+}
+
+/// The cells that a request reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CellScope {
+    /// Every cell that has spans of the tenants.
+    All,
+    /// This cell only. Applies to requests from another cell, and to dropped traces.
+    Local,
+}
+
+impl KeptOrDropped {
+    pub(crate) fn topic(self) -> Topic {
+        match self {
+            Self::Kept => Topic::SPANS,
+            Self::Dropped => Topic::DROPPED,
+        }
+    }
+}
+
+impl RequestContext {
+    /// Returns a context that reads all kept traces in all cells, without a label policy.
+    #[must_use]
+    pub fn new(executor: &Executor) -> Self {
+        Self {
+            executor: executor.clone(),
+            access_filter: None,
+            credential: None,
+            journal_wait: executor.settings().journal_wait,
+            dataset: KeptOrDropped::Kept,
+            cell_scope: CellScope::All,
+            fails_on_missing_data: false,
+        }
+    }
+
+    /// Sets the caller's label policy and credential.
+    #[must_use]
+    pub fn with_caller(
+        mut self,
+        access_filter: Option<&AccessFilter>,
+        credential: Option<CredentialKey>,
+    ) -> Self {
+        self.access_filter =
+            access_filter.map(|access_filter| Arc::new(CompiledAccessFilter::new(access_filter)));
+        self.credential = credential;
+        self
+    }
+
+    #[must_use]
+    pub fn with_cell_scope(self, cell_scope: CellScope) -> Self {
+        Self { cell_scope, ..self }
+    }
+
+    /// Sets whether [`check_missing_data`](Self::check_missing_data) rejects a result that lacks
+    /// data.
+    #[must_use]
+    pub fn with_failure_on_missing_data(mut self, fails: bool) -> Self {
+        self.fails_on_missing_data = fails;
+        self
+    }
+
+    /// Checks whether the caller accepts a result that lacks data for these `reasons`.
+    ///
+    /// # Errors
+    /// When there is a reason, and the caller has asked for an error in that case.
+    pub fn check_missing_data(&self, reasons: &[String]) -> Result<(), QueryError> {
+        if self.fails_on_missing_data && !reasons.is_empty() {
+            return Err(QueryError::MissingData(reasons.join("; ")));
+        }
+        Ok(())
+    }
+
+    /// Replaces the configured `journal_wait`.
+    #[must_use]
+    pub fn with_journal_wait(mut self, wait: Duration) -> Self {
+        self.journal_wait = wait;
+        self
+    }
+
+    /// Returns a context that reads this cell's dropped traces. `None` if they are not stored, or if `self` already reads them.
+    #[must_use]
+    pub fn for_dropped_traces(&self) -> Option<Self> {
+        let is_stored = self.executor.state().deps.dropped.is_some();
+        (is_stored && self.dataset == KeptOrDropped::Kept).then(|| Self {
+            dataset: KeptOrDropped::Dropped,
+            cell_scope: CellScope::Local,
+            ..self.clone()
+        })
+    }
+
+    /// Returns a context for dropped traces if `query` has the hint `dropped=true` and they are stored, or else a copy of `self`.
+    pub(crate) fn apply_dropped_hint(&self, query: &Query) -> Self {
+        let wants_dropped = query.hint(DROPPED) == Some(&Static::Bool(true));
+        let dropped = self.for_dropped_traces().filter(|_| wants_dropped);
+        dropped.unwrap_or_else(|| self.clone())
+    }
+
+    /// Returns a context without the label policy. The code that uses it must apply the policy in another way.
+    pub(crate) fn without_access_filter(&self) -> Self {
+        Self {
+            access_filter: None,
+            ..self.clone()
+        }
+    }
+
+    #[must_use]
+    pub fn executor(&self) -> &Executor {
+        &self.executor
+    }
+
+    #[must_use]
+    pub fn settings(&self) -> &Settings {
+        self.executor.settings()
+    }
+
+    /// Returns the threads for CPU-intensive work.
+    #[must_use]
+    pub fn workers(&self) -> &WorkerPool {
+        &self.executor.state().workers
+    }
+
+    /// Returns the catalogue of the traces that this context reads.
+    #[must_use]
+    pub fn catalogue(&self) -> &CatalogueReader {
+        let parts = &self.executor.state().deps;
+        match (self.dataset, &parts.dropped) {
+            (KeptOrDropped::Dropped, Some(dropped)) => &dropped.catalogue,
+            _ => &parts.catalogue,
+        }
+    }
+
+    /// Returns the store of the traces that this context reads.
+    #[must_use]
+    pub fn store(&self) -> &StoreReader {
+        self.catalogue().store()
+    }
+
+    pub(crate) fn kept_or_dropped(&self) -> KeptOrDropped {
+        self.dataset
+    }
+
+    pub(crate) fn cell_scope(&self) -> CellScope {
+        self.cell_scope
+    }
+
+    pub(crate) fn journal_wait(&self) -> Duration {
+        self.journal_wait
+    }
+
+    pub(crate) fn access_filter(&self) -> Option<&CompiledAccessFilter> {
+        self.access_filter.as_deref()
+    }
+
+    /// Whether the caller may see every span of `tenants`.
+    #[must_use]
+    pub fn has_full_access(&self, tenants: &[TenantId]) -> bool {
+        let is_whole = |compiled_access_filter: &CompiledAccessFilter| {
+            tenants
+                .iter()
+                .all(|tenant| compiled_access_filter.has_full_access(tenant))
+        };
+        self.access_filter().is_none_or(is_whole)
+    }
+
+    /// Returns the label policy for `tenants` as a filter on single spans, if it can be written as one.
+    pub(crate) fn access_condition(&self, tenants: &[TenantId]) -> Option<Filter> {
+        self.access_filter()?.to_span_filter(tenants)
+    }
+
+    /// Admits a query of `tenant`. The query counts as running until the returned permit is dropped.
+    ///
+    /// # Errors
+    /// When the tenant or the caller already runs too many queries.
+    pub fn admit_query(&self, tenant: &TenantId) -> Result<QueryPermit, QueryError> {
+        let admission = &self.executor.state().admission;
+        admission.try_admit(tenant, self.credential)
+    }
+
+    /// Starts tracking a query's memory and CPU time. The memory counts toward the first tenant.
+    #[must_use]
+    pub fn begin_query(&self, tenants: &[TenantId]) -> RunningQuery {
+        let tenant = tenants
+            .first()
+            .cloned()
+            .unwrap_or_else(TenantId::for_single_tenant_mode);
+        RunningQuery::new(
+            self.new_query_memory(tenant),
+            self.executor.usage_recorder(tenants),
+        )
+    }
+
+    /// Like [`begin_query`](Self::begin_query), but without billing, for work that another query pays for.
+    pub(crate) fn begin_subquery(&self, tenant: &TenantId) -> RunningQuery {
+        RunningQuery::new(self.new_query_memory(tenant.clone()), None)
+    }
+
+    fn new_query_memory(&self, tenant: TenantId) -> QueryMemory {
+        let all = &self.executor.state().memory;
+        let max_bytes = self.settings().query_memory_bytes;
+        QueryMemory::new(all, tenant, self.credential, max_bytes)
+    }
+}

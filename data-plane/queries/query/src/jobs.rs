@@ -1,0 +1,14 @@
+//! Runs the jobs of a query. A job evaluates the plan on a part of one block, on a live segment, or on a batch of split traces.
+//!
+//! [`schedule`] chooses the stripes and rollups to read. [`run_jobs`] runs one job, in this process or in another.
+
+pub(crate) mod candidates;
+mod corrections;
+pub(crate) mod dispatch;
+pub(crate) mod job;
+pub(crate) mod job_cache;
+pub(crate) mod rollups;
+pub(crate) mod run_jobs;
+pub(crate) mod schedule;
+mod span_scan;
+pub(crate) mod wire;

@@ -1,0 +1,581 @@
+//! Converts jobs and their outputs to and from `takt.query.v1` messages.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_block::BlockMeta;
+use takt_engine::{
+    CompensatedSum, ExemplarCandidate, GroupStepValues, MetricsGroup, MetricsOptions, NEWEST_FIRST,
+    PartialMetrics, SamplingStats, SearchOptions, SpanHit, SpansetHit, SteppedTimeRange, TagLimits,
+    TagScope, TagValue, TagValueType, TraceHit, Value, WeightedSum,
+};
+use takt_model::{SpanId, TimeRange, TraceId, UnixNano};
+use takt_traceql::Filter;
+use takt_wire::takt::query::v1::{self as proto, list_question, run_request, run_response, value};
+
+use super::job::{BlockJob, JobOutput, PartialResult, QueryCost};
+use crate::base::error::{InvalidRequest, QueryError};
+use crate::plan::tag_list::{TagListQuery, TagListTarget};
+use crate::plan::{self, QueryPlan};
+use crate::sources::stripes::TraceFingerprint;
+
+/// Encodes a job as a request to a querier.
+pub(crate) fn encode_job(job: &BlockJob) -> proto::RunRequest {
+    let mut request = encode_plan(&job.plan, &job.skip);
+    let part = request.part.get_or_insert_default();
+    part.meta = job.meta.without_trace_filter().to_json();
+    (part.first_group, part.groups) = (
+        saturating_u32(job.groups.start),
+        saturating_u32(job.groups.len()),
+    );
+    request
+}
+
+/// Encodes a query plan, and the traces to skip, as a request.
+pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto::RunRequest {
+    let plan = match plan {
+        QueryPlan::Search(search) => run_request::Question::Search(proto::SearchQuestion {
+            query: search.text.clone(),
+            start: search.window.start.0,
+            end: search.window.end.0,
+            limit: saturating_u32(search.options.limit),
+            spans_per_set: saturating_u32(search.options.spans_per_set),
+            after: search.options.after.map(|(key, trace)| proto::Cursor {
+                key,
+                trace_id: trace.0.to_vec(),
+            }),
+        }),
+        QueryPlan::Metrics(metrics) => run_request::Question::Metrics(proto::MetricsQuestion {
+            query: metrics.text.clone(),
+            start: metrics.interval.start,
+            end: metrics.interval.end,
+            step: metrics.interval.step,
+            exemplars: saturating_u32(metrics.options.exemplars),
+            max_groups: saturating_u32(metrics.options.max_groups),
+            seen: metrics
+                .access_filter
+                .as_ref()
+                .map_or_else(String::new, Filter::to_string),
+        }),
+        QueryPlan::List(list) => run_request::Question::List(proto::ListQuestion {
+            of: Some(match &list.target {
+                TagListTarget::Names(None) => list_question::Of::NamesIn(String::new()),
+                TagListTarget::Names(Some(scope)) => {
+                    list_question::Of::NamesIn(scope.name().to_owned())
+                }
+                TagListTarget::Values(field) => list_question::Of::ValuesOf(field.to_string()),
+            }),
+            query: list.query.clone(),
+            start: list.window.start.0,
+            end: list.window.end.0,
+            entries: list.limits.entries as u64,
+            bytes: list.limits.bytes as u64,
+        }),
+    };
+    proto::RunRequest {
+        part: Some(proto::Part {
+            skip_traces: skip.iter().flat_map(|trace| trace.to_be_bytes()).collect(),
+            ..proto::Part::default()
+        }),
+        question: Some(plan),
+    }
+}
+
+/// Decodes a job from a request.
+pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryError> {
+    let part = request
+        .part
+        .as_ref()
+        .ok_or_else(|| missing_field_error("part"))?;
+    let meta = BlockMeta::from_json(&part.meta).map_err(|error| {
+        InvalidRequest::message(format!("cannot read the block's metadata: {error}"))
+    })?;
+    let first = part.first_group as usize;
+    let groups = first..first.saturating_add(part.groups as usize);
+    let (plan, skip) = decode_plan(request)?;
+    Ok(BlockJob {
+        plan,
+        meta: Arc::new(meta),
+        groups,
+        skip,
+        rollup: None,
+    })
+}
+
+/// Decodes the query plan, and the traces to skip, from a request.
+pub(crate) fn decode_plan(
+    request: proto::RunRequest,
+) -> Result<(Arc<QueryPlan>, Arc<Vec<TraceFingerprint>>), QueryError> {
+    let plan = match request
+        .question
+        .ok_or_else(|| missing_field_error("question"))?
+    {
+        run_request::Question::Search(search) => QueryPlan::Search(decode_search(&search)?),
+        run_request::Question::Metrics(metrics) => decode_metrics_plan(&metrics)?,
+        run_request::Question::Tags(tags) => QueryPlan::Search(decode_tag_search(tags)?),
+        run_request::Question::List(list) => decode_tag_list_plan(list)?,
+    };
+    let skip = request.part.unwrap_or_default().skip_traces;
+    let skip = skip
+        .as_chunks()
+        .0
+        .iter()
+        .map(|bytes| u64::from_be_bytes(*bytes));
+    Ok((Arc::new(plan), Arc::new(skip.collect())))
+}
+
+fn missing_field_error(what: &str) -> InvalidRequest {
+    InvalidRequest::message(format!("the query job is missing its {what}"))
+}
+
+fn decode_search(search: &proto::SearchQuestion) -> Result<plan::CompiledSearch, QueryError> {
+    let (query, _) = plan::parse_query(&search.query)?;
+    let options = SearchOptions {
+        limit: search.limit as usize,
+        spans_per_set: search.spans_per_set as usize,
+        order: query.order.unwrap_or(NEWEST_FIRST),
+        after: search
+            .after
+            .as_ref()
+            .map(|after| (after.key, decode_trace_id(&after.trace_id))),
+    };
+    let window = TimeRange {
+        start: UnixNano(search.start),
+        end: UnixNano(search.end),
+    };
+    plan::CompiledSearch::new(&query, window, options)
+}
+
+fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, QueryError> {
+    let (query, _) = plan::parse_query(&metrics.query)?;
+    let interval = SteppedTimeRange {
+        start: metrics.start,
+        end: metrics.end,
+        step: metrics.step,
+    };
+    let exemplars = metrics.exemplars as usize;
+    // The frontend has already applied the `exemplars` hint, and may have raised the count for a job with a narrowed time range.
+    let options = MetricsOptions {
+        exemplars,
+        ..plan::metrics_options(&query, exemplars, metrics.max_groups as usize)
+    };
+    let mut plan = plan::CompiledMetrics::new(&query, interval, options)?;
+    if !metrics.seen.is_empty() {
+        let seen = takt_traceql::parse_filter(&metrics.seen);
+        plan.access_filter =
+            Some(seen.map_err(|error| QueryError::Query(error.explain(&metrics.seen)))?);
+    }
+    Ok(QueryPlan::Metrics(plan))
+}
+
+/// Decodes a search by tags, which only the frontends of earlier releases send.
+fn decode_tag_search(message: proto::TagQuestion) -> Result<plan::CompiledSearch, QueryError> {
+    let tags = message.tags.into_iter().map(|tag| (tag.key, tag.value));
+    // A condition on the whole trace keeps parts of split traces out of the hits. Such a frontend would take them for results.
+    let min = Duration::from_nanos(message.min_duration.unwrap_or(0));
+    let max = message.max_duration.map(Duration::from_nanos);
+    let mut search = decode_search(&proto::SearchQuestion {
+        query: takt_engine::tag_search_query(&tags.collect(), Some(min), max),
+        start: message.start,
+        end: message.end,
+        limit: message.limit,
+        spans_per_set: 1,
+        after: None,
+    })?;
+    search.omits_spansets = true;
+    Ok(search)
+}
+
+fn decode_tag_list_plan(message: proto::ListQuestion) -> Result<QueryPlan, QueryError> {
+    let unknown = |what: &str| InvalidRequest::message(format!("unknown tag or scope `{what}`"));
+    let of = match message.of.ok_or_else(|| unknown(""))? {
+        list_question::Of::NamesIn(scope) if scope.is_empty() => TagListTarget::Names(None),
+        list_question::Of::NamesIn(scope) => TagListTarget::Names(Some(
+            TagScope::from_name(&scope).ok_or_else(|| unknown(&scope))?,
+        )),
+        list_question::Of::ValuesOf(tag) => {
+            TagListTarget::Values(takt_traceql::parse_tag(&tag).ok_or_else(|| unknown(&tag))?)
+        }
+    };
+    let window = TimeRange {
+        start: UnixNano(message.start),
+        end: UnixNano(message.end),
+    };
+    let whole = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+    let bounds = TagLimits {
+        entries: whole(message.entries),
+        bytes: whole(message.bytes),
+    };
+    let list = TagListQuery::new(of, message.query, window, bounds);
+    Ok(QueryPlan::List(list))
+}
+
+/// Returns the number of empty entries that follow the partial metrics in a response: 1 if the query uses fine buckets, otherwise 0.
+///
+/// Earlier releases ignore the `precise` hint and number their buckets differently. The extra entry makes a frontend reject a response
+/// unless both processes know the hint, instead of misreading the buckets.
+fn compatibility_marker_count(plan: &QueryPlan) -> usize {
+    usize::from(plan.uses_fine_buckets())
+}
+
+/// Encodes a job's output as a response.
+pub(crate) fn encode_output(
+    output: JobOutput,
+    plan: &QueryPlan,
+    cpu_nanoseconds: u64,
+) -> proto::RunResponse {
+    let partial_result = match output.result {
+        PartialResult::Search(mut hits) => {
+            if matches!(plan, QueryPlan::Search(search) if search.omits_spansets) {
+                hits.iter_mut().for_each(|hit| hit.sets.clear());
+            }
+            run_response::Found::Search(proto::SearchFound {
+                traces: hits.into_iter().map(encode_trace_hit).collect(),
+            })
+        }
+        PartialResult::Metrics(partials) => {
+            let marker = vec![proto::Accumulated::default(); compatibility_marker_count(plan)];
+            run_response::Found::Metrics(proto::MetricsFound {
+                accumulated: partials
+                    .into_iter()
+                    .map(encode_partial)
+                    .chain(marker)
+                    .collect(),
+            })
+        }
+        PartialResult::List(listed) => run_response::Found::List(proto::ListFound {
+            cut: listed.truncated,
+            entries: listed.into_entries().flat_map(encode_tag_entries).collect(),
+        }),
+    };
+    proto::RunResponse {
+        cost: Some(proto::Cost {
+            bytes: output.cost.bytes,
+            spans: output.cost.spans,
+            traces: output.cost.traces,
+            cpu_nanoseconds,
+            ..proto::Cost::default()
+        }),
+        found: Some(partial_result),
+    }
+}
+
+/// Decodes a job's output from a response.
+pub(crate) fn decode_output(
+    response: proto::RunResponse,
+    question: &QueryPlan,
+) -> Result<JobOutput, QueryError> {
+    let cost = response.cost.unwrap_or_default();
+    let result = match (response.found, question) {
+        (Some(run_response::Found::Search(result)), QueryPlan::Search(_)) => {
+            PartialResult::Search(result.traces.into_iter().map(decode_trace_hit).collect())
+        }
+        (Some(run_response::Found::Metrics(result)), QueryPlan::Metrics(metrics))
+            if result.accumulated.len()
+                == metrics.plans.len() + compatibility_marker_count(question) =>
+        {
+            let partials = result.accumulated.into_iter().zip(&metrics.plans);
+            PartialResult::Metrics(
+                partials
+                    .map(|(accumulated, plan)| decode_partial(accumulated, plan.empty_partial()))
+                    .collect::<Result<_, _>>()?,
+            )
+        }
+        (Some(run_response::Found::Metrics(_)), _) if question.uses_fine_buckets() => {
+            return Err(QueryError::Querier(
+                "a process of the cluster runs an older version of Takt, which does not support the `precise` hint; remove the hint until all processes are upgraded".to_owned(),
+            ));
+        }
+        (Some(run_response::Found::List(result)), QueryPlan::List(list)) => {
+            let mut listed = list.empty_result();
+            listed.truncated = result.cut;
+            for entry in result.entries {
+                let kind = TagValueType::from_name(&entry.r#type).unwrap_or(TagValueType::String);
+                let text = entry.text;
+                listed.add(TagScope::from_name(&entry.scope), [TagValue { kind, text }]);
+            }
+            PartialResult::List(listed)
+        }
+        _ => {
+            return Err(QueryError::Querier(
+                "the querier's response does not match the type of the query".to_owned(),
+            ));
+        }
+    };
+    Ok(JobOutput {
+        result,
+        cost: QueryCost {
+            bytes: cost.bytes,
+            spans: cost.spans,
+            traces: cost.traces,
+        },
+    })
+}
+
+fn encode_tag_entries(
+    (scope, items): (Option<TagScope>, BTreeSet<TagValue>),
+) -> impl Iterator<Item = proto::Entry> {
+    items.into_iter().map(move |item| proto::Entry {
+        scope: scope.map_or("", TagScope::name).to_owned(),
+        r#type: item.kind.name().to_owned(),
+        text: item.text,
+    })
+}
+
+fn encode_trace_hit(hit: TraceHit) -> proto::Trace {
+    proto::Trace {
+        trace_id: hit.trace.0.to_vec(),
+        start: hit.start,
+        end: hit.end,
+        sets: hit
+            .sets
+            .into_iter()
+            .map(|set| proto::Spanset {
+                matched: set.matched,
+                spans: set.spans.into_iter().map(encode_span_hit).collect(),
+                attributes: set.attributes.into_iter().map(encode_attribute).collect(),
+            })
+            .collect(),
+    }
+}
+
+fn decode_trace_hit(trace: proto::Trace) -> TraceHit {
+    TraceHit {
+        trace: decode_trace_id(&trace.trace_id),
+        start: trace.start,
+        end: trace.end,
+        sets: trace
+            .sets
+            .into_iter()
+            .map(|set| SpansetHit {
+                matched: set.matched,
+                spans: set.spans.into_iter().map(decode_span_hit).collect(),
+                attributes: set.attributes.into_iter().map(decode_attribute).collect(),
+            })
+            .collect(),
+    }
+}
+
+fn encode_span_hit(hit: SpanHit) -> proto::Span {
+    proto::Span {
+        span_id: hit.span_id.0.to_vec(),
+        start: hit.start,
+        duration: hit.duration,
+        name: hit.name,
+        attributes: hit.attributes.into_iter().map(encode_attribute).collect(),
+    }
+}
+
+fn decode_span_hit(span: proto::Span) -> SpanHit {
+    SpanHit {
+        span_id: decode_span_id(&span.span_id),
+        start: span.start,
+        duration: span.duration,
+        name: span.name,
+        attributes: span.attributes.into_iter().map(decode_attribute).collect(),
+    }
+}
+
+fn encode_attribute((key, value): (String, Value)) -> proto::Attribute {
+    proto::Attribute {
+        key,
+        value: Some(encode_value(value)),
+    }
+}
+
+fn decode_attribute(attribute: proto::Attribute) -> (String, Value) {
+    (
+        attribute.key,
+        decode_value(attribute.value.unwrap_or_default()),
+    )
+}
+
+fn encode_value(value: Value) -> proto::Value {
+    let is = match value {
+        Value::String(text) => value::Is::String(text),
+        Value::Int(number) => value::Is::Int(number),
+        Value::Float(number) => value::Is::Float(number),
+        Value::Bool(flag) => value::Is::Bool(flag),
+        Value::Other(bytes) => value::Is::Other(bytes),
+    };
+    proto::Value { is: Some(is) }
+}
+
+/// Decodes a value. A type that this version does not know becomes an empty value.
+fn decode_value(value: proto::Value) -> Value {
+    match value.is {
+        Some(value::Is::String(text)) => Value::String(text),
+        Some(value::Is::Int(number)) => Value::Int(number),
+        Some(value::Is::Float(number)) => Value::Float(number),
+        Some(value::Is::Bool(flag)) => Value::Bool(flag),
+        Some(value::Is::Other(bytes)) => Value::Other(bytes),
+        None => Value::Other(Vec::new()),
+    }
+}
+
+fn encode_group_key(key: Vec<Option<Value>>) -> Vec<proto::OptionalValue> {
+    key.into_iter()
+        .map(|value| proto::OptionalValue {
+            value: value.map(encode_value),
+        })
+        .collect()
+}
+
+fn decode_group_key(key: Vec<proto::OptionalValue>) -> Vec<Option<Value>> {
+    key.into_iter()
+        .map(|value| value.value.map(decode_value))
+        .collect()
+}
+
+fn encode_partial(partial: PartialMetrics) -> proto::Accumulated {
+    let partial = partial.into_wire_form();
+    proto::Accumulated {
+        groups: partial.groups.into_iter().map(encode_group).collect(),
+        groups_cut: partial.groups_truncated,
+        exemplars: partial.exemplars.into_iter().map(encode_exemplar).collect(),
+        sampling: Some(proto::Sampling {
+            sampled: partial.sampling.sampled,
+            skipped: partial.sampling.skipped,
+            matched: partial.sampling.matched,
+            squares: partial.sampling.squares,
+            weight: partial.sampling.weight,
+            variance: partial.sampling.variance,
+            heaviest: partial.sampling.max_weight,
+        }),
+    }
+}
+
+/// Decodes partial metrics. `empty` supplies the plan's limits, which the message does not contain.
+fn decode_partial(
+    accumulated: proto::Accumulated,
+    empty: PartialMetrics,
+) -> Result<PartialMetrics, QueryError> {
+    let sampling = accumulated.sampling.unwrap_or_default();
+    let partial = PartialMetrics {
+        groups: accumulated
+            .groups
+            .into_iter()
+            .map(decode_group)
+            .collect::<Result<_, _>>()?,
+        groups_truncated: accumulated.groups_cut,
+        exemplars: accumulated
+            .exemplars
+            .into_iter()
+            .map(decode_exemplar)
+            .collect(),
+        sampling: SamplingStats {
+            sampled: sampling.sampled,
+            skipped: sampling.skipped,
+            matched: sampling.matched,
+            squares: sampling.squares,
+            weight: sampling.weight,
+            variance: sampling.variance,
+            max_weight: sampling.heaviest,
+        },
+        ..empty
+    };
+    Ok(partial.into_in_memory_form())
+}
+
+fn encode_group(group: MetricsGroup) -> proto::Group {
+    use proto::group::Kind;
+    let mut message = proto::Group {
+        key: encode_group_key(group.key),
+        ..proto::Group::default()
+    };
+    let (kind, cells) = match group.cells {
+        GroupStepValues::Counts(cells) => (Kind::Counts, cells),
+        GroupStepValues::Min(cells) => (Kind::Least, cells),
+        GroupStepValues::Max(cells) => (Kind::Greatest, cells),
+        GroupStepValues::Means(cells) => {
+            message.set_kind(Kind::Means);
+            for (place, mean) in cells {
+                message.places.push(place);
+                message.numbers.push(mean.sum.high);
+                message.lows.push(mean.sum.low);
+                message.weights.push(mean.weight);
+            }
+            return message;
+        }
+    };
+    message.set_kind(kind);
+    (message.places, message.numbers) = cells.into_iter().unzip();
+    message
+}
+
+fn decode_group(message: proto::Group) -> Result<MetricsGroup, QueryError> {
+    use proto::group::Kind;
+    let odd =
+        || QueryError::Querier("the querier's response contains malformed metrics data".to_owned());
+    let kind = message.kind();
+    let numbers = message.numbers.len();
+    let of_means = if kind == Kind::Means { numbers } else { 0 };
+    if message.places.len() != numbers
+        || message.lows.len() != of_means
+        || message.weights.len() != of_means
+        || !message.places.is_sorted()
+    {
+        return Err(odd());
+    }
+    let places = message.places.into_iter();
+    let cells = match kind {
+        Kind::Counts => GroupStepValues::Counts(places.zip(message.numbers).collect()),
+        Kind::Least => GroupStepValues::Min(places.zip(message.numbers).collect()),
+        Kind::Greatest => GroupStepValues::Max(places.zip(message.numbers).collect()),
+        Kind::Means => {
+            let sums = message.numbers.into_iter().zip(message.lows);
+            let means = sums
+                .zip(message.weights)
+                .map(|((high, low), weight)| WeightedSum {
+                    sum: CompensatedSum { high, low },
+                    weight,
+                });
+            GroupStepValues::Means(places.zip(means).collect())
+        }
+        Kind::Unspecified => return Err(odd()),
+    };
+    Ok(MetricsGroup {
+        key: decode_group_key(message.key),
+        cells,
+    })
+}
+
+fn encode_exemplar(candidate: ExemplarCandidate) -> proto::Candidate {
+    proto::Candidate {
+        slot: candidate.slot,
+        rank: candidate.rank,
+        trace_id: candidate.trace.0.to_vec(),
+        span_id: candidate.span.0.to_vec(),
+        time: candidate.time,
+        value: candidate.value,
+        key: encode_group_key(candidate.key),
+        labels: candidate.labels.into_iter().map(encode_attribute).collect(),
+    }
+}
+
+fn decode_exemplar(message: proto::Candidate) -> ExemplarCandidate {
+    ExemplarCandidate {
+        slot: message.slot,
+        rank: message.rank,
+        trace: decode_trace_id(&message.trace_id),
+        span: decode_span_id(&message.span_id),
+        time: message.time,
+        value: message.value,
+        key: decode_group_key(message.key),
+        labels: message.labels.into_iter().map(decode_attribute).collect(),
+    }
+}
+
+/// Decodes a trace ID. Bytes of the wrong length become the all-zero ID, which no trace has.
+pub(crate) fn decode_trace_id(bytes: &[u8]) -> TraceId {
+    TraceId(bytes.try_into().unwrap_or_default())
+}
+
+fn decode_span_id(bytes: &[u8]) -> SpanId {
+    SpanId(bytes.try_into().unwrap_or_default())
+}
+
+pub(crate) fn saturating_u32(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,545 @@
+//! Merges the results of a query's jobs. [`QueryExecution`] starts jobs for several sources at a time, newest first, and merges
+//! their results in that order. The caller can read the result so far after every step.
+//!
+//! The result does not depend on where the parts of a trace are stored. The query [locates](crate::sources::locate) its split traces,
+//! [leaves them out](crate::sources::split_traces) of each scan, and evaluates each of them once as a whole ([`gather`]):
+//!
+//! - A query about whole traces assembles all split traces.
+//! - A search that tests each span separately assembles the split traces that have a matching part, because its sort order and time
+//!   range refer to whole traces.
+//! - A metrics query on single spans assembles the split traces that may contain duplicate spans.
+
+mod concurrency;
+mod restart;
+mod row_groups;
+
+use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::stream::{FuturesOrdered, StreamExt as _};
+use futures::{FutureExt as _, TryFutureExt as _};
+use takt_block::{BlockMeta, TraceFilter};
+use takt_engine::TopTraces;
+use takt_model::{TenantId, TraceId, UnixNano};
+use takt_trace::TraceSummary;
+
+use self::concurrency::search_concurrency;
+use crate::base::error::QueryError;
+use crate::base::slow_queries::QueryTimer;
+use crate::base::work::{MemoryLease, QueryHandle, RunningQuery};
+use crate::executor::context::RequestContext;
+use crate::jobs::job::{BlockJob, JobOutput, PartialResult, QueryCost};
+use crate::jobs::run_jobs::{query_recent_segment, run_block_job, run_split_trace_job};
+use crate::jobs::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
+use crate::plan::QueryPlan;
+use crate::sources::source_table::{SpanSource, SpanSourceId};
+use crate::sources::split_traces::SplitTraceSources;
+use crate::sources::stripes::TraceFingerprint;
+use crate::sources::{QuerySources, gather, list_sources_for_plan};
+
+pub use row_groups::RowGroup;
+
+/// Memory reserved per byte of search hits, which also exist as a response message and as its serialized text.
+const RESPONSE_EXPANSION: usize = 5;
+
+/// The state of a query that is being executed.
+#[derive(Debug)]
+pub(crate) struct QueryExecution {
+    running: RunningQuery,
+    /// Maximum number of bytes that the query may read; 0 means no limit.
+    max_bytes: u64,
+    input: Arc<ScheduleInput>,
+    /// The scan schedule. `None` until the first call of `advance`.
+    schedule: Option<ScanSchedule>,
+    /// Number of live segments whose jobs have started. Live segments are read before all blocks.
+    started_live: usize,
+    started_jobs: usize,
+    /// The stripes in which a search has found traces.
+    found_in: HashSet<SpanSourceId>,
+    splits: SplitTraceQueue,
+    schedule_lease: MemoryLease,
+    /// Reserves the memory of the result so far.
+    result_lease: MemoryLease,
+    /// The latest timestamp in the stripes that are still unread. `None` until the first stripe is finished.
+    newest_unread: Option<UnixNano>,
+    in_flight: InFlightJobs,
+    pub(crate) result: MergedResult,
+    pub(crate) progress: QueryProgress,
+    _timer: QueryTimer,
+}
+
+/// The split traces that a query evaluates as a whole.
+#[derive(Debug, Default)]
+struct SplitTraceQueue {
+    /// Traces that are evaluated only if one of their parts matches.
+    deferred: BTreeMap<TraceFingerprint, Vec<SpanSourceId>>,
+    waiting: VecDeque<Vec<SplitTraceSources>>,
+    /// Number of batches that are waiting or running.
+    unfinished: usize,
+    /// The running batches of a search. They are queued apart from the scans, because they must finish even if the search stops early.
+    in_flight: InFlightJobs,
+    /// The summaries of the split traces that a search has found.
+    summaries: BTreeMap<TraceId, TraceSummary>,
+}
+
+type InFlightJobs = FuturesOrdered<BoxFuture<'static, Result<CompletedJob, QueryError>>>;
+
+/// The output of a finished job, and the kind of source that it read.
+pub(crate) struct CompletedJob {
+    pub(crate) output: JobOutput,
+    pub(crate) kind: CompletedJobKind,
+}
+
+/// The kind of source that a finished job read.
+pub(crate) enum CompletedJobKind {
+    Live,
+    Stored {
+        /// The scanned stripe, or `None` if the job read a rollup.
+        source: Option<SpanSourceId>,
+        /// The latest timestamp that a later job can find. Set only for the last job of a stripe.
+        newest_left: Option<UnixNano>,
+    },
+    Gathered(Vec<TraceSummary>),
+}
+
+/// The result of a query so far.
+#[derive(Debug)]
+pub(crate) enum MergedResult {
+    Search(TopTraces),
+    /// The merged output of all finished jobs of a metrics query or tag list.
+    Merged(PartialResult),
+}
+
+/// The progress and cost of a query.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct QueryProgress {
+    /// Whether the response must omit the cost, because it would reveal hidden spans.
+    pub(crate) hides_cost: bool,
+    pub(crate) cost: QueryCost,
+    pub(crate) total_blocks: u32,
+    pub(crate) total_block_bytes: u64,
+    pub(crate) total_jobs: u32,
+    pub(crate) completed_jobs: u32,
+    /// The result is complete for all traces or spans that start at or after this time.
+    pub(crate) complete_from: Option<UnixNano>,
+    /// Whether the search skipped the remaining sources because they could not change the result.
+    pub(crate) ended_early: bool,
+    /// How often the search has started again, because it had missed parts of its traces.
+    pub(crate) restarts: u32,
+    /// Warnings to include in the response.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl QueryExecution {
+    /// Records the bytes read in metrics and billing. Call it once, when the query has finished.
+    pub(crate) fn record_cost(&self) {
+        self.input
+            .context
+            .executor()
+            .record_bytes_read(&self.input.tenants, self.progress.cost.bytes);
+    }
+
+    /// Lists the query's sources and prepares its execution. No job starts yet.
+    ///
+    /// # Errors
+    /// As [`list_sources_for_plan`].
+    pub(crate) async fn start(
+        context: &RequestContext,
+        tenants: &[TenantId],
+        plan: QueryPlan,
+    ) -> Result<Self, QueryError> {
+        let timer = (context.executor().metrics().slowest).start_timer(tenants, &plan);
+        let listed = list_sources_for_plan(context, tenants, &plan).await?;
+        let blocks = listed.0.blocks_that_may_match(&plan);
+        let plan = Arc::new(plan.with_exemplar_pages_for(&blocks));
+        Ok(Self::from_sources(context, tenants, plan, listed, timer))
+    }
+
+    /// Prepares the execution of a query whose sources are already listed.
+    pub(crate) fn from_sources(
+        context: &RequestContext,
+        tenants: &[TenantId],
+        plan: Arc<QueryPlan>,
+        (mut sources, running): (QuerySources, RunningQuery),
+        timer: QueryTimer,
+    ) -> Self {
+        let executor = context.executor();
+        if plan.never_matches() {
+            sources.recent.clear();
+            sources.blocks.clear();
+        }
+        let mut progress = QueryProgress {
+            hides_cost: !context.has_full_access(tenants),
+            warnings: std::mem::take(&mut sources.warnings),
+            ..QueryProgress::default()
+        };
+        for meta in sources.blocks_that_may_match(&plan) {
+            progress.total_blocks += 1;
+            progress.total_block_bytes += meta.size;
+        }
+        let handle = plan.job_query_handle(running.handle());
+        let merged_result = match &*plan {
+            QueryPlan::Search(search) => MergedResult::Search(TopTraces::new(&search.options)),
+            QueryPlan::Metrics(_) | QueryPlan::List(_) => {
+                MergedResult::Merged(PartialResult::empty(&plan))
+            }
+        };
+        let input = ScheduleInput {
+            context: context.clone(),
+            plan: Arc::clone(&plan),
+            handle: handle.clone(),
+            tenants: tenants.to_vec(),
+            sources,
+            can_stop_early: matches!(&merged_result, MergedResult::Search(best) if best.can_stop_early()),
+        };
+        Self {
+            // No limit applies if the jobs also read hidden spans, because exceeding it would reveal how many there are.
+            max_bytes: match &*plan {
+                QueryPlan::Metrics(metrics) if metrics.access_filter.is_some() => 0,
+                _ => executor.limits(tenants).max_bytes_per_query.0,
+            },
+            input: Arc::new(input),
+            schedule: None,
+            started_live: 0,
+            started_jobs: 0,
+            found_in: HashSet::new(),
+            splits: SplitTraceQueue::default(),
+            schedule_lease: handle.new_memory_lease(),
+            result_lease: running.handle().new_memory_lease(),
+            running,
+            newest_unread: None,
+            in_flight: FuturesOrdered::new(),
+            result: merged_result,
+            progress,
+            _timer: timer,
+        }
+    }
+
+    pub(crate) fn query_plan(&self) -> &Arc<QueryPlan> {
+        &self.input.plan
+    }
+
+    pub(crate) fn handle(&self) -> &QueryHandle {
+        self.running.handle()
+    }
+
+    /// Returns the reasons why the result is partial.
+    pub(crate) fn partial_reasons(&self) -> Result<Vec<String>, QueryError> {
+        self.running.partial_reasons()
+    }
+
+    /// Returns the sources that may have spans of the traces that a search has found: all live segments, and the stripes with hits.
+    pub(crate) fn sources_of_hits(&self) -> Vec<SpanSource> {
+        let all = self.schedule.iter().flat_map(|it| it.sources().all.iter());
+        let sources = (0..).zip(all).filter(|(id, source)| {
+            matches!(source, SpanSource::Live(_)) || self.found_in.contains(id)
+        });
+        sources.map(|(_, source)| source.clone()).collect()
+    }
+
+    /// Returns the summary of a matching split trace, if the query has assembled that trace.
+    pub(crate) fn trace_summary(&self, trace: TraceId) -> Option<&TraceSummary> {
+        self.splits.summaries.get(&trace)
+    }
+
+    /// Starts more jobs and merges the output of the next one. Returns `false` when no jobs are left.
+    ///
+    /// # Errors
+    /// When a job fails permanently, or the query exceeds a limit.
+    pub(crate) async fn advance(&mut self) -> Result<bool, QueryError> {
+        let mut schedule = match self.schedule.take() {
+            Some(schedule) => schedule,
+            None => {
+                let schedule = Box::pin(ScanSchedule::new(Arc::clone(&self.input))).await?;
+                self.update_progress_from_schedule(&schedule).await?;
+                schedule
+            }
+        };
+        let started = self.start_jobs(&mut schedule).await;
+        let corrections = std::mem::take(&mut schedule.corrections);
+        self.schedule = Some(schedule);
+        started?;
+        for output in corrections {
+            self.merge_output(output).await?;
+        }
+        let step = tokio::select! {
+            biased;
+            Some(step) = self.splits.in_flight.next() => step?,
+            Some(step) = self.in_flight.next() => step?,
+            else => return Ok(false),
+        };
+        if let CompletedJobKind::Stored { source, .. } = &step.kind
+            && matches!(&step.output.result, PartialResult::Search(hits) if !hits.is_empty())
+        {
+            self.found_in.extend(*source);
+        }
+        self.merge_output(step.output).await?;
+        match step.kind {
+            CompletedJobKind::Gathered(heads) => {
+                self.splits.unfinished -= 1;
+                self.splits
+                    .summaries
+                    .extend(heads.into_iter().map(|head| (head.id, head)));
+            }
+            // Jobs are merged newest source first, so all remaining stripes end at or before `newest_left`.
+            CompletedJobKind::Stored { newest_left, .. } => {
+                self.newest_unread = newest_left.or(self.newest_unread)
+            }
+            CompletedJobKind::Live => {}
+        }
+        // A split trace can have any start time, so `complete_from` advances only while none is being assembled.
+        if self.splits.unfinished == 0 {
+            self.progress.complete_from = self.newest_unread;
+        }
+        self.stop_early_if_complete();
+        Ok(true)
+    }
+
+    /// Cancels a search's remaining scans if the unread sources cannot change the result.
+    fn stop_early_if_complete(&mut self) {
+        let (MergedResult::Search(best), Some(newest_left), Some(schedule)) =
+            (&self.result, self.newest_unread, &mut self.schedule)
+        else {
+            return;
+        };
+        let is_left = schedule.newest_unread_time().is_some() || !self.in_flight.is_empty();
+        if is_left && best.can_skip_sources_before(newest_left) {
+            self.progress.ended_early = true;
+            schedule.clear();
+            self.in_flight = FuturesOrdered::new();
+        }
+    }
+
+    /// Adds the cost of a finished job to the progress. Fails if the query has exceeded its limit on bytes read.
+    fn add_cost(&mut self, cost: QueryCost) -> Result<(), QueryError> {
+        self.progress.cost += cost;
+        if self.max_bytes > 0 && self.progress.cost.bytes > self.max_bytes {
+            return Err(QueryError::ReadLimitExceeded(self.max_bytes));
+        }
+        self.progress.completed_jobs += 1;
+        Ok(())
+    }
+
+    pub(crate) async fn merge_output(&mut self, output: JobOutput) -> Result<(), QueryError> {
+        self.add_cost(output.cost)?;
+        match (&mut self.result, output.result) {
+            (MergedResult::Search(best), PartialResult::Search(mut hits)) => {
+                let mut parts = Vec::new();
+                if self.input.plan.can_match_trace_fragments() {
+                    let named = hits.extract_if(.., |hit| hit.sets.is_empty());
+                    parts.extend(named.filter_map(|hit| {
+                        let trace = TraceFilter::fingerprint(hit.trace);
+                        let places = self.splits.deferred.remove(&trace)?;
+                        Some((hit.start, (trace, places)))
+                    }));
+                }
+                best.add_hits(hits);
+                // A trace starts no later than any of its parts, so if a part is too old for the result, the whole trace is too.
+                parts.retain(|(start, _)| !best.reject_if_too_old(UnixNano(*start)));
+                let bytes = best.memory();
+                self.queue_split_traces(parts.into_iter().map(|(_, split)| split).collect());
+                self.result_lease
+                    .resize_waiting(bytes.saturating_mul(RESPONSE_EXPANSION))
+                    .await
+            }
+            (MergedResult::Merged(sum), partial_result) => {
+                sum.merge(partial_result);
+                if let PartialResult::Metrics(partials) = sum
+                    && let [partial] = &partials[..]
+                {
+                    self.input
+                        .handle
+                        .set_largest_kept_values(partial.comparison.largest_kept_values());
+                }
+                let bytes = sum.memory();
+                self.result_lease.resize_waiting(bytes).await
+            }
+            (MergedResult::Search(_), PartialResult::Metrics(_) | PartialResult::List(_)) => {
+                debug_assert!(false, "pieces of one query answer one question");
+                Ok(())
+            }
+        }
+    }
+
+    /// Updates the total job count and the memory reservation from the schedule.
+    async fn update_progress_from_schedule(
+        &mut self,
+        schedule: &ScanSchedule,
+    ) -> Result<(), QueryError> {
+        // A block counts as one job until the schedule has listed its stripes.
+        let (blocks, tasks) = schedule.remaining_blocks_and_tasks();
+        let jobs: usize = tasks
+            .iter()
+            .map(|task| self.job_row_groups(task).len())
+            .sum();
+        let waiting =
+            self.input.sources.recent.len() - self.started_live + self.splits.waiting.len();
+        let total = self.started_jobs + waiting + blocks + jobs;
+        self.progress.total_jobs = u32::try_from(total).unwrap_or(u32::MAX);
+        self.schedule_lease.resize_waiting(schedule.memory()).await
+    }
+
+    /// Starts jobs until the concurrency limit is reached.
+    async fn start_jobs(&mut self, schedule: &mut ScanSchedule) -> Result<(), QueryError> {
+        // In a cluster, all live jobs start regardless of the limit: each process evaluates its own segments, and none can be skipped.
+        while self.input.context.executor().peers().is_some()
+            && self.started_live < self.input.sources.recent.len()
+        {
+            self.start_live_job(schedule);
+        }
+        while self.in_flight.len() + self.splits.in_flight.len() < self.concurrency() {
+            if let Some(batch) = self.splits.waiting.pop_front() {
+                self.start_split_trace_job(batch, schedule);
+            } else if self.started_live < self.input.sources.recent.len() {
+                self.start_live_job(schedule);
+            } else if self.expects_to_stop_before(schedule) {
+                break;
+            } else if schedule.needs_more_tasks() {
+                Box::pin(schedule.schedule_next_blocks()).await;
+                self.update_progress_from_schedule(schedule).await?;
+            } else if let Some(task) = schedule.next_task() {
+                self.start_task(task, schedule);
+            } else {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a search will probably end when its running jobs have finished, because the other stripes are too old for its result.
+    fn expects_to_stop_before(&self, schedule: &ScanSchedule) -> bool {
+        let (MergedResult::Search(best), Some(newest)) =
+            (&self.result, schedule.newest_unread_time())
+        else {
+            return false;
+        };
+        !self.in_flight.is_empty() && best.can_skip_sources_before(newest)
+    }
+
+    /// Returns the maximum number of concurrent jobs.
+    fn concurrency(&self) -> usize {
+        let (context, settings) = (&self.input.context, self.input.context.settings());
+        match &self.result {
+            MergedResult::Search(best) if self.input.can_stop_early => {
+                let is_single_node = context.store().local_directory().is_some()
+                    && context.executor().peers().is_none();
+                let finished = self.progress.completed_jobs as usize;
+                let sources_to_fill = best.estimate_sources_to_fill(finished);
+                search_concurrency(settings, is_single_node, finished, sources_to_fill)
+            }
+            MergedResult::Search(_) | MergedResult::Merged(_) => settings.concurrent_blocks.max(1),
+        }
+    }
+
+    fn start_live_job(&mut self, schedule: &mut ScanSchedule) {
+        let source = SpanSourceId::try_from(self.started_live).expect("a query has few sources");
+        let skip = self.take_traces_to_skip(source, schedule);
+        let job = query_recent_segment(Arc::clone(&self.input), self.started_live, skip);
+        self.started_live += 1;
+        self.started_jobs += 1;
+        let kind = CompletedJobKind::Live;
+        let job = job.map_ok(|output| CompletedJob { output, kind });
+        self.in_flight.push_back(job.boxed());
+    }
+
+    fn start_task(&mut self, task: ScanTask, schedule: &mut ScanSchedule) {
+        let jobs = self.job_row_groups(&task);
+        let (source, rollup) = match task.work {
+            ScanAction::Scan(source) | ScanAction::FindSplits(source) => (Some(source), None),
+            ScanAction::Rollup(rollup) => (None, Some(rollup)),
+        };
+        let skip = source.map_or_else(Arc::default, |it| self.take_traces_to_skip(it, schedule));
+        let newest_left = schedule.newest_unread_time().unwrap_or(UnixNano::MIN);
+        let count = jobs.len();
+        self.started_jobs += count;
+        for (at, groups) in jobs.into_iter().enumerate() {
+            let job = BlockJob {
+                plan: Arc::clone(&self.input.plan),
+                meta: Arc::clone(&task.meta),
+                groups,
+                skip: Arc::clone(&skip),
+                rollup: rollup.clone(),
+            };
+            let kind = CompletedJobKind::Stored {
+                source,
+                newest_left: (at + 1 == count).then_some(newest_left),
+            };
+            let job = run_block_job(Arc::clone(&self.input), job);
+            let job = job.map_ok(|output| CompletedJob { output, kind });
+            self.in_flight.push_back(job.boxed());
+        }
+    }
+
+    /// Returns the row groups of each job of a task.
+    fn job_row_groups(&self, task: &ScanTask) -> Vec<Range<usize>> {
+        /// A smaller job would cost more to schedule than it gains.
+        const MIN_JOB_BYTES: u64 = 4 << 20;
+        let settings = self.input.context.settings();
+        let target = match task.work {
+            ScanAction::FindSplits(_) => return Vec::new(),
+            // A job reads its row groups one after another, so a block with several is divided among the workers.
+            ScanAction::Scan(_) => {
+                let share = task.meta.size / settings.workers.max(1) as u64;
+                settings.target_bytes_per_job.min(share.max(MIN_JOB_BYTES))
+            }
+            // A rollup covers all row groups.
+            ScanAction::Rollup(_) => u64::MAX,
+        };
+        split_row_groups(&task.meta, target)
+    }
+
+    /// Returns the sorted split traces that the scan of `source` must leave out. Queues those that the query reaches for the first
+    /// time for evaluation, or defers them until one of their parts matches.
+    fn take_traces_to_skip(
+        &mut self,
+        source: SpanSourceId,
+        schedule: &mut ScanSchedule,
+    ) -> Arc<Vec<TraceFingerprint>> {
+        let mut new = Vec::new();
+        let skip = schedule.splits.take(source, &mut new);
+        if self.input.plan.can_match_trace_fragments() {
+            // Defer a trace only if the scans cover all of its parts. Otherwise an unread part may be the one that matches.
+            let covered = new.extract_if(.., |(_, sources)| {
+                sources.iter().all(|it| schedule.scan_covers_source(*it))
+            });
+            self.splits.deferred.extend(covered);
+        }
+        self.queue_split_traces(new);
+        Arc::new(skip)
+    }
+
+    fn queue_split_traces(&mut self, splits: Vec<SplitTraceSources>) {
+        for batch in splits.chunks(gather::BATCH) {
+            self.splits.waiting.push_back(batch.to_vec());
+            self.splits.unfinished += 1;
+            self.progress.total_jobs += 1;
+        }
+    }
+
+    fn start_split_trace_job(&mut self, batch: Vec<SplitTraceSources>, schedule: &ScanSchedule) {
+        self.started_jobs += 1;
+        let (input, sources) = (Arc::clone(&self.input), Arc::clone(&schedule.sources().all));
+        let gathered = run_split_trace_job(input, sources, batch);
+        let queue = match &self.result {
+            MergedResult::Search(_) => &mut self.splits.in_flight,
+            // The scans' queue merges results in a fixed order, which keeps floating-point sums reproducible.
+            MergedResult::Merged(_) => &mut self.in_flight,
+        };
+        queue.push_back(gathered.boxed());
+    }
+}
+
+/// Divides the row groups of a block into runs of about `target` bytes.
+fn split_row_groups(meta: &BlockMeta, target: u64) -> Vec<Range<usize>> {
+    let groups = (meta.max_row_group_count() as usize).max(1);
+    let per_group = (meta.size / groups as u64).max(1);
+    let at_once = usize::try_from(target / per_group)
+        .unwrap_or(usize::MAX)
+        .max(1);
+    (0..groups)
+        .step_by(at_once)
+        .map(|first: usize| first..groups.min(first.saturating_add(at_once)))
+        .collect()
+}

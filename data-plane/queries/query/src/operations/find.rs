@@ -1,0 +1,210 @@
+//! Looks up one value, both as a trace ID and as the value of any attribute.
+
+use futures::future::{OptionFuture, join};
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use serde::Serialize;
+use takt_model::{TenantId, TraceId};
+use takt_traceql::Static;
+use takt_wire::tempopb::{SearchResponse, Span, TraceSearchMetadata};
+
+use super::search::search;
+use super::trace_by_id::find_trace;
+use crate::base::error::QueryError;
+use crate::base::request::{RequestWindow, SearchCriteria, TraceLookupRequest, TraceSearchRequest};
+use crate::base::response::{QueryResponse, extend_unique};
+use crate::executor::context::RequestContext;
+
+const SERVICE_NAME: &str = "service.name";
+
+/// A request to find a value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FindRequest {
+    pub value: String,
+    /// Limits the search of attributes. A trace ID is looked up in all stored data.
+    pub window: RequestWindow,
+    /// Maximum number of traces that match by an attribute.
+    pub limit: u32,
+    /// The token of the requested page, from the previous response.
+    pub page: Option<String>,
+}
+
+/// The traces in which a value was found, as the trace ID or in an attribute.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FindResponse {
+    /// The ID of the trace that the value identifies, if that trace exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trace_id: Option<String>,
+    /// The traces that have the value in an attribute, newest first.
+    traces: Vec<MatchingTrace>,
+    /// Whether `traces` were found among the traces that sampling dropped.
+    dropped: bool,
+    /// A TraceQL query that returns `traces`.
+    query: String,
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct MatchingTrace {
+    trace_id: String,
+    root_service_name: String,
+    root_trace_name: String,
+    /// The start time, as a string because JavaScript would round the number.
+    start_time_unix_nano: String,
+    duration_ms: u32,
+    /// The number of spans with the value. `spans` lists the first few.
+    matched: u32,
+    spans: Vec<MatchingSpan>,
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct MatchingSpan {
+    span_id: String,
+    service: String,
+    name: String,
+    /// The keys of the attributes that have the value.
+    attributes: Vec<String>,
+}
+
+/// Returns the trace that the value identifies, and the traces that have the value in any attribute.
+///
+/// # Errors
+/// When the trace lookup fails, or when the search fails and no trace has this ID.
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn find_value(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &FindRequest,
+) -> Result<QueryResponse<FindResponse>, QueryError> {
+    let id = parse_trace_id(&request.value);
+    let lookup = OptionFuture::from(id.map(|id| async move {
+        let window = RequestWindow::Everything;
+        let request = TraceLookupRequest { id, window };
+        Box::pin(find_trace(context, tenants, &request)).await
+    }));
+    let matches = Box::pin(search_attributes(context, tenants, request));
+    let (lookup, matches) = join(lookup, matches).await;
+    let lookup = lookup.transpose()?.unwrap_or_default();
+    let mut answer = match matches {
+        Ok(answer) => answer,
+        // A search can exceed limits that a lookup does not. The trace is still a useful result.
+        Err(failure) if lookup.is_found() => QueryResponse::new(
+            build_response(&request.value, SearchResponse::default(), false),
+            vec![format!("the search of attributes failed: {failure}")],
+        ),
+        Err(failure) => return Err(failure),
+    };
+    if lookup.is_found() {
+        answer.message.trace_id = id.map(|id| id.to_string());
+    } else {
+        extend_unique(&mut answer.partial_reasons, lookup.trace.partial_reasons);
+    }
+    Ok(answer)
+}
+
+/// Searches the kept traces. If none matches, searches the traces that sampling dropped.
+async fn search_attributes(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &FindRequest,
+) -> Result<QueryResponse<FindResponse>, QueryError> {
+    let filter = traceql_for_value(&request.value);
+    let query = TraceSearchRequest {
+        criteria: SearchCriteria::TraceQl(format!(
+            "{filter} | select(name, resource.{SERVICE_NAME})"
+        )),
+        window: request.window,
+        limit: request.limit,
+        spans_per_set: context.settings().search.default_spans_per_span_set,
+        page: request.page.clone(),
+    };
+    let mut found = search(context, tenants, &query).await?;
+    let mut dropped = false;
+    if found.message.traces.is_empty()
+        && let Some(context) = context.for_dropped_traces()
+    {
+        let kept = std::mem::replace(&mut found, search(&context, tenants, &query).await?);
+        extend_unique(&mut found.partial_reasons, kept.partial_reasons);
+        extend_unique(&mut found.warnings, kept.warnings);
+        dropped = !found.message.traces.is_empty();
+    }
+    Ok(found.map(|found| build_response(&request.value, found, dropped)))
+}
+
+/// Reads a value as a trace ID: either the ID itself, or a W3C `traceparent` header that contains it.
+fn parse_trace_id(value: &str) -> Option<TraceId> {
+    let fields: Vec<&str> = value.split('-').collect();
+    match fields[..] {
+        [id] => TraceId::parse(id).ok(),
+        ["00", id, parent, _flags] if id.len() == 32 && parent.len() == 16 => {
+            TraceId::parse(id).ok()
+        }
+        _ => None,
+    }
+}
+
+/// Returns the spanset filter for a value. It contains only comparisons that the value index supports.
+fn traceql_for_value(value: &str) -> String {
+    let text = Static::String(value.to_owned());
+    match value.parse::<i64>() {
+        // Only the canonical form counts as a number, so `007` and `+7` do not match the integer 7.
+        Ok(number) if number.to_string() == value => {
+            let number = Static::Int(number);
+            format!("{{ anyAttribute = {text} || anyAttribute = {number} }}")
+        }
+        _ => format!("{{ anyAttribute = {text} }}"),
+    }
+}
+
+fn build_response(value: &str, found: SearchResponse, dropped: bool) -> FindResponse {
+    let hint = if dropped { " with (dropped=true)" } else { "" };
+    let traces = found.traces.into_iter();
+    FindResponse {
+        trace_id: None,
+        traces: traces.map(|trace| matching_trace(value, trace)).collect(),
+        dropped,
+        query: traceql_for_value(value) + hint,
+    }
+}
+
+fn matching_trace(value: &str, trace: TraceSearchMetadata) -> MatchingTrace {
+    let matched = trace.span_sets.iter().map(|set| set.matched).sum();
+    let spans = trace.span_sets.into_iter().flat_map(|set| set.spans);
+    MatchingTrace {
+        trace_id: format!("{:0>32}", trace.trace_id),
+        root_service_name: trace.root_service_name,
+        root_trace_name: trace.root_trace_name,
+        start_time_unix_nano: trace.start_time_unix_nano.to_string(),
+        duration_ms: trace.duration_ms,
+        matched,
+        spans: spans.map(|span| matching_span(value, span)).collect(),
+    }
+}
+
+/// Converts a span of the result. The query selects `service.name` for every span, so it counts only if it equals `value`.
+fn matching_span(value: &str, span: Span) -> MatchingSpan {
+    let service = span.attributes.iter().rfind(|it| it.key == SERVICE_NAME);
+    let service = service
+        .and_then(string_value)
+        .unwrap_or_default()
+        .to_owned();
+    let attributes = span.attributes.into_iter();
+    let matching =
+        attributes.filter(|it| it.key != SERVICE_NAME || string_value(it) == Some(value));
+    MatchingSpan {
+        span_id: span.span_id,
+        service,
+        name: span.name,
+        attributes: matching.map(|attribute| attribute.key).collect(),
+    }
+}
+
+fn string_value(attribute: &KeyValue) -> Option<&str> {
+    if let Value::StringValue(text) = attribute.value.as_ref()?.value.as_ref()? {
+        Some(text)
+    } else {
+        None
+    }
+}

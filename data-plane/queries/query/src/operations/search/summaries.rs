@@ -1,0 +1,135 @@
+//! Loads the summary of each search result: the root, duration and services of the whole trace.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::{FutureExt as _, TryStreamExt as _};
+use takt_block::{BlockMeta, BlockReader, TraceFilter};
+use takt_engine::TraceHit;
+use takt_model::{TimeRange, TraceId, UnixNano};
+use takt_trace::{Column, Projection, TraceSummary};
+
+use crate::base::error::QueryError;
+use crate::base::work::{QueryHandle, buffered_in_order};
+use crate::executor::context::RequestContext;
+use crate::sources::gather;
+use crate::sources::recent::{RecentSegment, SegmentLocation};
+use crate::sources::source_table::SpanSource;
+
+/// Adds the missing summaries of `hits` to `summaries`, reading them from the sources in `places`.
+pub(crate) async fn load_summaries(
+    context: &RequestContext,
+    places: &[SpanSource],
+    hits: &[TraceHit],
+    mut summaries: BTreeMap<TraceId, TraceSummary>,
+    handle: &QueryHandle,
+) -> Result<BTreeMap<TraceId, TraceSummary>, QueryError> {
+    let lacks = |hit: &&TraceHit| !summaries.contains_key(&hit.trace);
+    let hits: Vec<&TraceHit> = hits.iter().filter(lacks).collect();
+    if hits.is_empty() {
+        return Ok(summaries);
+    }
+    let ids: Arc<Vec<TraceId>> = Arc::new(hits.iter().map(|hit| hit.trace).collect());
+    let near = TimeRange {
+        start: UnixNano(hits.iter().map(|hit| hit.start).min().unwrap_or(0)),
+        end: UnixNano(hits.iter().map(|hit| hit.end).max().unwrap_or(0)),
+    };
+    let mut stored = Vec::new();
+    for segment_location in places {
+        match segment_location {
+            SpanSource::Live(RecentSegment {
+                location: SegmentLocation::Remote(remote),
+                ..
+            }) => {
+                let numbers = ids.iter().map(|id| TraceFilter::fingerprint(*id));
+                stored.push(remote.summarize(numbers.collect(), handle).boxed());
+            }
+            SpanSource::Live(RecentSegment {
+                location: SegmentLocation::Local(segment),
+                ..
+            }) => {
+                let ids = Arc::clone(&ids);
+                let known = context
+                    .workers()
+                    .run_on_segment(segment, handle, move |columns, _| {
+                        let ordinals = ids.iter().filter_map(|id| columns.traces.find(*id));
+                        Ok(ordinals
+                            .map(|trace| columns.trace_summary(trace))
+                            .collect::<Vec<_>>())
+                    });
+                merge_summaries(&mut summaries, known.await?);
+            }
+            SpanSource::Block(meta) => {
+                if meta.overlaps(near) && ids.iter().any(|id| meta.may_contain(*id)) {
+                    let known = summaries_from_block(context, meta, Arc::clone(&ids), handle);
+                    stored.push(handle.job_tolerating_block_errors(meta.key(), known));
+                }
+            }
+        }
+    }
+    let mut stored = buffered_in_order(stored, context.settings().concurrent_blocks);
+    while let Some(known) = stored.try_next().await? {
+        merge_summaries(&mut summaries, known);
+    }
+    Ok(summaries)
+}
+
+async fn summaries_from_block(
+    context: &RequestContext,
+    meta: &Arc<BlockMeta>,
+    ids: Arc<Vec<TraceId>>,
+    handle: &QueryHandle,
+) -> Result<Vec<TraceSummary>, QueryError> {
+    let worker = |decode| context.workers().spawn(handle, decode);
+    let table = match context.store().read_trace_table(meta, worker).await? {
+        Some(table) => table,
+        None => {
+            let opened = context.store().open_cached(meta).await?;
+            match opened.as_native() {
+                Some(native) => Arc::clone(native.trace_table()),
+                None => return summaries_from_spans(context, meta, &opened, &ids, handle).await,
+            }
+        }
+    };
+    let work = move |_: &QueryHandle| Ok(table.summaries(&table.find_all(&ids))?);
+    context.workers().run(handle, work).await
+}
+
+/// Computes trace summaries from spans, for a block in Tempo's format, which stores no summaries.
+async fn summaries_from_spans(
+    context: &RequestContext,
+    meta: &Arc<BlockMeta>,
+    opened: &BlockReader,
+    ids: &[TraceId],
+    handle: &QueryHandle,
+) -> Result<Vec<TraceSummary>, QueryError> {
+    let here = || ids.iter().filter(|id| opened.find(**id).is_some());
+    let mut numbers: Vec<_> = here().map(|id| TraceFilter::fingerprint(*id)).collect();
+    if numbers.is_empty() {
+        return Ok(Vec::new());
+    }
+    numbers.sort_unstable();
+    let shown = Projection::only([
+        Column::Resource,
+        Column::Status,
+        Column::Name,
+        Column::Start,
+    ]);
+    let parts = gather::read_from_block(context, meta, &numbers, &shown, handle).await?;
+    let summary = |id: &TraceId| {
+        parts
+            .iter()
+            .find_map(|part| Some(part.trace_summary(part.traces.find(*id)?)))
+    };
+    Ok(here().filter_map(summary).collect())
+}
+
+/// Adds `known` to `summaries`, and merges the summaries of the same trace from different sources.
+fn merge_summaries(summaries: &mut BTreeMap<TraceId, TraceSummary>, known: Vec<TraceSummary>) {
+    for summary in known {
+        match summaries.get_mut(&summary.id) {
+            Some(whole) => whole.merge(summary),
+            None => drop(summaries.insert(summary.id, summary)),
+        }
+    }
+}

@@ -1,0 +1,468 @@
+//! Counts the spans or the rollup of one source for a service report.
+
+mod cache_key;
+mod timeline;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use hashbrown::HashMap;
+use takt_engine::{
+    EvalAborted, EvalContext, GroupStepValues, MetricsGroup, MetricsOptions, PartialMetrics,
+    SteppedTimeRange, Value,
+};
+use takt_model::TimeRange;
+use takt_trace::rollup::{
+    ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_in_rollup,
+    steps_keep_cells_whole, tally,
+};
+use takt_trace::services::{self, Node, NodeTable, SpanWorkKind, replace_ids};
+use takt_trace::span_groups::MINUTE;
+use takt_trace::{Dict, Projection, SpanColumns, SpanKind, SpanStatusCode, reorder};
+use takt_traceql::{Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
+
+use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId, ServiceReportKey};
+use crate::operations::services::{ServiceReportQuery, ServiceSelection};
+use crate::plan::hints::{
+    REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START, REPORT_TIMELINE,
+};
+
+/// Estimated peak memory for counting one span.
+const BYTES_PER_SPAN: usize = 192;
+
+/// Counts the spans or the rollup of one source for a service report. Times are minutes since the Unix epoch.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceSpanCounter {
+    filter: Filter,
+    selection: ServiceSelection,
+    previous_start: u64,
+    start: u64,
+    end: u64,
+    step: u64,
+    is_weighted: bool,
+    is_timeline: bool,
+}
+
+impl ServiceSpanCounter {
+    /// Returns the hints that turn `{ filter } | count_over_time()` into the query of a service report.
+    pub(crate) fn hints(request: ServiceReportQuery<'_>) -> Vec<Hint> {
+        let selection = request.selection;
+        let text = |value: &Option<String>| value.clone().map(Static::String);
+        let values = [
+            (REPORT_START, Some(Static::Int(request.start.into()))),
+            (
+                REPORT_TIMELINE,
+                request.is_timeline.then_some(Static::Bool(true)),
+            ),
+            (REPORT_SERVICE, text(&selection.service)),
+            (REPORT_NAMESPACE, text(&selection.namespace)),
+            (REPORT_ENVIRONMENT, text(&selection.environment)),
+        ];
+        let hint = |(name, value): (&str, Option<Static>)| {
+            let name = name.to_owned();
+            value.map(|value| Hint { name, value })
+        };
+        values.into_iter().filter_map(hint).collect()
+    }
+
+    /// Returns the counter for a query with the [hints](Self::hints) of a service report, or `None` for any other query.
+    pub(crate) fn from_query(
+        query: &Query,
+        interval: SteppedTimeRange,
+        options: MetricsOptions,
+    ) -> Option<Self> {
+        let (Static::Int(start), QueryBody::Metrics(MetricsExpr::Query(counted))) =
+            (query.hint(REPORT_START)?, &query.body)
+        else {
+            return None;
+        };
+        let [Stage::Spansets(SpansetExpr::Filter(filter))] = &counted.pipeline.stages[..] else {
+            return None;
+        };
+        let text = |name| match query.hint(name) {
+            Some(Static::String(text)) => Some(text.clone()),
+            _ => None,
+        };
+        Some(Self {
+            filter: filter.clone(),
+            selection: ServiceSelection {
+                service: text(REPORT_SERVICE),
+                namespace: text(REPORT_NAMESPACE),
+                environment: text(REPORT_ENVIRONMENT),
+            },
+            previous_start: interval.start / MINUTE,
+            start: u64::try_from(*start).ok()?,
+            end: interval.end / MINUTE,
+            step: interval.step.div_ceil(MINUTE),
+            is_weighted: options.extrapolate,
+            is_timeline: query.hint(REPORT_TIMELINE).is_some(),
+        })
+    }
+
+    /// Returns the resource attributes that a rollup needs for the filter, or `None` if the filter needs spans.
+    pub(crate) fn rollup_attributes(&self) -> Option<Vec<&str>> {
+        let mut fields = Vec::new();
+        if let Some(expr) = &self.filter.expr {
+            expr.for_each_field(&mut |field| fields.push(field));
+        }
+        takt_engine::metrics::resource_attributes(fields)
+    }
+
+    /// Whether a rollup with cells of `minutes` is fine enough for both periods, for spans that start within `starts`.
+    pub(crate) fn can_use_rollups(&self, minutes: u32, starts: TimeRange) -> bool {
+        let fits = |start: u64, step: u64, end: u64| {
+            steps_keep_cells_whole(
+                start * MINUTE,
+                step.max(1) * MINUTE,
+                end * MINUTE,
+                minutes,
+                starts,
+            )
+        };
+        fits(
+            self.previous_start,
+            self.start.saturating_sub(self.previous_start),
+            self.start,
+        ) && fits(self.start, self.step, self.end)
+    }
+
+    /// Returns the columns that [`count_spans`](Self::count_spans) reads, apart from those of the filter.
+    pub(crate) fn columns(&self) -> Projection {
+        match self.has_details() {
+            true => services::columns().union(services::error_columns()),
+            false => services::columns(),
+        }
+    }
+
+    /// Whether operations and error groups are counted.
+    fn has_details(&self) -> bool {
+        self.is_timeline || self.selection.service.is_some()
+    }
+
+    /// Counts the spans that match the filter, except those of the traces that the scope skips.
+    pub(crate) fn count_spans(
+        &self,
+        spans: &SpanColumns,
+        scope: &EvalContext<'_>,
+    ) -> Result<PartialMetrics, EvalAborted> {
+        let matching = takt_engine::filter_spans(spans, &self.filter, scope)?;
+        let (rows, uncountable): (Vec<u32>, Vec<u32>) = (0..)
+            .take(spans.len())
+            .partition(|row| can_count_in_rollup(spans, *row));
+        let copy_bytes = if uncountable.is_empty() {
+            0
+        } else {
+            spans.memory()
+        };
+        if !(scope.try_reserve)(copy_bytes + rows.len() * BYTES_PER_SPAN) {
+            return Err(EvalAborted::OverBudget);
+        }
+        let copy = (!uncountable.is_empty()).then(|| reorder::select_rows(spans, &rows));
+        let is_selected = |row: u32| matching.contains(rows[row as usize]);
+        let rollup = Rollup::from_selected_spans(
+            copy.as_ref().unwrap_or(spans),
+            &[],
+            usize::MAX,
+            is_selected,
+        );
+        let mut partial =
+            self.count_resources(&rollup.expect("all spans are countable"), &|_| true);
+
+        let is_in_periods = |row: u32| {
+            self.time_slot(spans.start[row as usize].div_ceil(MINUTE))
+                .is_some()
+        };
+        if uncountable
+            .into_iter()
+            .any(|row| matching.contains(row) && is_in_periods(row))
+        {
+            let marker =
+                to_metrics_group(ServiceReportKey::Uncountable.to_group_key(), vec![(0, 1.0)]);
+            partial.groups.insert(0, marker);
+        }
+        Ok(partial)
+    }
+
+    /// Counts what matches the filter in a rollup, which must have its full detail and the [filter's attributes](Self::rollup_attributes).
+    pub(crate) fn count_from_rollup(
+        &self,
+        rollup: &Rollup,
+        scope: &EvalContext<'_>,
+    ) -> Result<PartialMetrics, EvalAborted> {
+        let matching = takt_engine::filter_spans(&rollup.resource_rows(), &self.filter, scope)?;
+        Ok(self.count_resources(rollup, &|group| matching.contains(group)))
+    }
+
+    /// Counts the part of a rollup whose resource groups are selected.
+    fn count_resources(
+        &self,
+        rollup: &Rollup,
+        is_selected: &dyn Fn(u32) -> bool,
+    ) -> PartialMetrics {
+        let [names, labels] =
+            [&rollup.names, &rollup.activity.labels].map(|texts| match self.has_details() {
+                true => replace_ids_in_texts(texts),
+                false => Vec::new(),
+            });
+        let mut counts = CountsByReportKey {
+            counter: self,
+            is_selected,
+            cells: HashMap::new(),
+        };
+        if self.is_timeline {
+            counts.add_request_series(rollup, &names);
+            counts.add_activity_series(rollup, &labels);
+        } else {
+            counts.add_spans(rollup, &names);
+            counts.add_activity(rollup, &labels);
+        }
+        let sorted: BTreeMap<_, _> = counts
+            .cells
+            .into_iter()
+            .map(|(subject, cells)| (subject.to_group_key(), cells))
+            .collect();
+        PartialMetrics {
+            groups: sorted
+                .into_iter()
+                .map(|(key, cells)| to_metrics_group(key, Vec::from_iter(cells)))
+                .collect(),
+            ..PartialMetrics::default()
+        }
+    }
+
+    /// Returns the time slot (0 for the previous period, else the step) of `minute`, or `None` if it is outside both periods.
+    fn time_slot(&self, minute: u64) -> Option<u32> {
+        let slot = minute.saturating_sub(self.start).div_ceil(self.step);
+        let is_within = self.previous_start < minute && minute <= self.end;
+        u32::try_from(slot).ok().filter(|_| is_within)
+    }
+
+    /// Whether a key has a time slot for each step. In any other key, all steps share one slot.
+    fn has_series(&self, key: ServiceReportKey<'_>) -> bool {
+        match key {
+            ServiceReportKey::Uncountable => false,
+            _ if self.is_timeline => true,
+            ServiceReportKey::Requests(service) | ServiceReportKey::OtherSpans(service) => {
+                self.selection.includes(service.service_name())
+            }
+            ServiceReportKey::Operation { .. } | ServiceReportKey::Version(_) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether a node is in the selected environment. A node that names no environment is in all of them.
+    fn is_in_environment(&self, node: &Node) -> bool {
+        let selected = self.selection.environment.as_ref();
+        node.environment.is_empty() || selected.is_none_or(|it| *it == node.environment)
+    }
+
+    /// Whether an activity is in the selected environment. For a call, the caller decides, unless it names no environment.
+    fn counts_activity(&self, activity: ActivityKind, nodes: &NodeTable) -> bool {
+        self.is_in_environment(nodes.get(match activity {
+            ActivityKind::Calls { caller, callee, .. } => {
+                match nodes.get(caller).environment.is_empty() {
+                    true => callee,
+                    false => caller,
+                }
+            }
+            ActivityKind::QueueDelay { consumer, .. } => consumer,
+            ActivityKind::Address { service, .. }
+            | ActivityKind::Errors { service, .. }
+            | ActivityKind::Model { service, .. }
+            | ActivityKind::OwnTime { service, .. } => service,
+        }))
+    }
+
+    /// Whether a node's failures are also counted per environment, so that the report can look for their causes in each environment.
+    fn counts_by_environment(&self, node: &Node) -> bool {
+        self.selection.environment.is_none() && !node.environment.is_empty()
+    }
+
+    /// Whether the report is about a single service, and `node` is that service.
+    fn is_selected_service(&self, node: &Node) -> bool {
+        self.selection.service.is_some() && self.selection.includes(node.service_name())
+    }
+}
+
+fn replace_ids_in_texts(texts: &Dict) -> Vec<Cow<'_, str>> {
+    (0..)
+        .take(texts.len())
+        .map(|code| replace_ids(texts.text(code)))
+        .collect()
+}
+
+fn to_metrics_group(key: Vec<&str>, mut cells: Vec<(u32, f64)>) -> MetricsGroup {
+    cells.sort_unstable_by_key(|(index, _)| *index);
+    let key = key
+        .into_iter()
+        .map(|text| Some(Value::String(text.to_owned())));
+    MetricsGroup {
+        key: key.collect(),
+        cells: GroupStepValues::Counts(cells),
+    }
+}
+
+/// Accumulates the counts for each `ServiceReportKey`.
+///
+/// Calls and requests are counted for all services, even if the report is about one service. The addresses that belong to
+/// that service are known only after the counts of all sources are merged.
+struct CountsByReportKey<'a> {
+    counter: &'a ServiceSpanCounter,
+    /// Whether a resource group of the rollup is counted.
+    is_selected: &'a dyn Fn(u32) -> bool,
+    cells: HashMap<ServiceReportKey<'a>, HashMap<u32, f64>>,
+}
+
+impl<'a> CountsByReportKey<'a> {
+    /// Returns the time slot of a cell or activity entry, or `None` if it is not counted.
+    fn time_slot(&self, minute: u32, resource: u32) -> Option<u32> {
+        let slot = self.counter.time_slot(minute.into());
+        slot.filter(|_| (self.is_selected)(resource))
+    }
+
+    /// Counts a rollup's spans. `names` maps span names to operations, and is empty unless the report is about one service.
+    fn add_spans(&mut self, rollup: &'a Rollup, names: &'a [Cow<'_, str>]) {
+        let counter = self.counter;
+        for (key, cell) in &rollup.cells {
+            let Some(slot) = self.time_slot(key.minute, key.resource) else {
+                continue;
+            };
+            // In a key without a time series, all steps share one slot.
+            let period = slot.min(1);
+            for part in &cell.parts {
+                let (node, durations) = (rollup.activity.nodes.get(part.node), &part.durations);
+                let total = durations.total();
+                let environment = &node.environment;
+                if !environment.is_empty() {
+                    self.add_tallies(ServiceReportKey::Environment(environment), 0, &[total]);
+                }
+                if !counter.is_in_environment(node) {
+                    continue;
+                }
+                let errors = Some(total).filter(|_| key.status == SpanStatusCode::ERROR.0);
+                let service = ServiceMapNodeId::new(node);
+                let subject = match part.role {
+                    SpanWorkKind::Request => ServiceReportKey::Requests(service),
+                    SpanWorkKind::Other => ServiceReportKey::OtherSpans(service),
+                    SpanWorkKind::Background => ServiceReportKey::BackgroundSpans(service),
+                };
+                let has_series = counter.has_series(subject);
+                let service_slot = if has_series { slot } else { period };
+                self.add(subject, service_slot, durations, errors.as_slice());
+                if part.role == SpanWorkKind::Request && counter.counts_by_environment(node) {
+                    let key = ServiceReportKey::RequestsInEnvironment {
+                        service,
+                        environment,
+                    };
+                    self.add(key, period, durations, errors.as_slice());
+                }
+                if !counter.is_selected_service(node) {
+                    continue;
+                }
+                let kind = SpanKind::NAMES
+                    .get(usize::from(key.kind))
+                    .unwrap_or(&SpanKind::NAMES[0]);
+                let name = &names[key.name as usize];
+                let operation = ServiceReportKey::Operation { name, kind };
+                self.add(operation, slot, durations, errors.as_slice());
+                if part.role == SpanWorkKind::Request && !node.version.is_empty() {
+                    let version = ServiceReportKey::Version(&node.version);
+                    self.add(version, slot, durations, errors.as_slice());
+                }
+            }
+        }
+    }
+
+    /// Counts a rollup's calls, queue delays and errors. `operations` maps labels to operations, in a single-service report only.
+    fn add_activity(&mut self, rollup: &'a Rollup, operations: &'a [Cow<'_, str>]) {
+        let (counter, activity) = (self.counter, &rollup.activity);
+        let node = |code| activity.nodes.get(code);
+        let id = |code| ServiceMapNodeId::new(node(code));
+        for (key, measures) in &activity.entries {
+            let Some(slot) = self.time_slot(key.minute, key.resource) else {
+                continue;
+            };
+            if let (ActivityKind::Calls { caller, callee, .. }, 1..) = (key.subject, slot) {
+                self.add_affected_requests(node(caller), id(callee), &measures.tallies);
+            }
+            let subject = match key.subject {
+                ActivityKind::Model { service, model } => ServiceReportKey::Model {
+                    service: id(service),
+                    model: activity.labels.text(model),
+                },
+                ActivityKind::Errors {
+                    service,
+                    operation,
+                    description,
+                } if counter.is_selected_service(node(service)) => ServiceReportKey::Errors {
+                    operation: &operations[operation as usize],
+                    description: activity.labels.text(description),
+                },
+                other => match ServiceReportKey::from_edge(other, id) {
+                    Some(edge) => edge,
+                    None => continue,
+                },
+            };
+            if counter.counts_activity(key.subject, &activity.nodes) {
+                // The report shows no time series for these keys, so all steps share one slot.
+                self.add(subject, slot.min(1), &measures.durations, &measures.tallies);
+            }
+        }
+    }
+
+    /// Counts the failed requests of `caller` that were affected by its calls to `callee`. `tallies` are the counters of the calls.
+    fn add_affected_requests(
+        &mut self,
+        caller: &'a Node,
+        callee: ServiceMapNodeId<'a>,
+        tallies: &[WeightedCount],
+    ) {
+        if self.counter.counts_by_environment(caller) {
+            let key = ServiceReportKey::AffectedRequests {
+                caller: ServiceMapNodeId::new(caller),
+                callee,
+                environment: &caller.environment,
+            };
+            self.add_tallies(key, 0, &[tallies[tally::FAILED_REQUESTS]]);
+        }
+    }
+
+    fn add(
+        &mut self,
+        subject: ServiceReportKey<'a>,
+        slot: u32,
+        durations: &DurationHistogram,
+        tallies: &[WeightedCount],
+    ) {
+        let buckets = durations.buckets.iter().map(|it| {
+            let (count, weight) = (it.count.into(), it.weight);
+            (it.index.into(), WeightedCount { count, weight })
+        });
+        self.add_indexed_counts(subject, slot, buckets);
+        self.add_tallies(subject, slot, tallies);
+    }
+
+    fn add_tallies(&mut self, subject: ServiceReportKey<'a>, slot: u32, tallies: &[WeightedCount]) {
+        self.add_indexed_counts(subject, slot, (FIRST_TALLY..).zip(tallies.iter().copied()));
+    }
+
+    fn add_indexed_counts(
+        &mut self,
+        subject: ServiceReportKey<'a>,
+        slot: u32,
+        amounts: impl Iterator<Item = (u32, WeightedCount)>,
+    ) {
+        let is_weighted = self.counter.is_weighted;
+        let amounts = amounts.map(|(offset, it)| match is_weighted {
+            true => (offset, it.weight),
+            false => (offset, it.count as f64),
+        });
+        let mut amounts = amounts.filter(|(_, amount)| *amount > 0.0).peekable();
+        if amounts.peek().is_some() {
+            let cells = self.cells.entry(subject).or_default();
+            for (offset, amount) in amounts {
+                *cells.entry(slot * CELLS_PER_SLOT + offset).or_default() += amount;
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Counts a *timeline*: a time series for each service, endpoint, call, queue and error group (ADR 115).
+
+use std::borrow::Cow;
+
+use takt_trace::SpanStatusCode;
+use takt_trace::rollup::{
+    ActivityKind, DurationHistogram, Rollup, WeightedCount, coarse_bucket_index,
+};
+use takt_trace::services::SpanWorkKind;
+
+use super::CountsByReportKey;
+use crate::plan::services::report_key::{STORED_COUNT, ServiceMapNodeId, ServiceReportKey};
+
+impl<'a> CountsByReportKey<'a> {
+    /// Counts a rollup's requests. `names` maps span names to endpoints.
+    pub(super) fn add_request_series(&mut self, rollup: &'a Rollup, names: &'a [Cow<'_, str>]) {
+        for (key, cell) in &rollup.cells {
+            let Some(slot) = self.time_slot(key.minute, key.resource) else {
+                continue;
+            };
+            for part in &cell.parts {
+                let (node, durations) = (rollup.activity.nodes.get(part.node), &part.durations);
+                if part.role != SpanWorkKind::Request || !self.counter.is_in_environment(node) {
+                    continue;
+                }
+                let (service, name) = (ServiceMapNodeId::new(node), &*names[key.name as usize]);
+                let errors = (key.status == SpanStatusCode::ERROR.0).then(|| durations.total());
+                for subject in [
+                    ServiceReportKey::Requests(service),
+                    ServiceReportKey::Endpoint { service, name },
+                ] {
+                    self.add_to_series(subject, slot, durations, errors.as_slice());
+                }
+            }
+        }
+    }
+
+    /// Counts a rollup's calls, queue delays, own times and errors. `operations` maps labels to operations.
+    pub(super) fn add_activity_series(
+        &mut self,
+        rollup: &'a Rollup,
+        operations: &'a [Cow<'_, str>],
+    ) {
+        let activity = &rollup.activity;
+        let id = |code| ServiceMapNodeId::new(activity.nodes.get(code));
+        for (key, measures) in &activity.entries {
+            let Some(slot) = self.time_slot(key.minute, key.resource) else {
+                continue;
+            };
+            let subject = match key.subject {
+                ActivityKind::OwnTime { service, operation } => ServiceReportKey::OwnTime {
+                    service: id(service),
+                    name: &operations[operation as usize],
+                },
+                ActivityKind::Errors {
+                    service,
+                    operation,
+                    description,
+                } => ServiceReportKey::Failures {
+                    service: id(service),
+                    version: &activity.nodes.get(service).version,
+                    operation: &operations[operation as usize],
+                    description: activity.labels.text(description),
+                },
+                other => match ServiceReportKey::from_edge(other, id) {
+                    Some(edge) => edge,
+                    None => continue,
+                },
+            };
+            if self.counter.counts_activity(key.subject, &activity.nodes) {
+                self.add_to_series(subject, slot, &measures.durations, &measures.tallies);
+            }
+        }
+    }
+
+    fn add_to_series(
+        &mut self,
+        subject: ServiceReportKey<'a>,
+        slot: u32,
+        durations: &DurationHistogram,
+        tallies: &[WeightedCount],
+    ) {
+        let buckets = durations.buckets.iter().map(|it| {
+            let (count, weight) = (it.count.into(), it.weight);
+            let index = coarse_bucket_index(it.index).into();
+            (index, WeightedCount { count, weight })
+        });
+        let count = durations.count();
+        let weight = count as f64;
+        let stored = (STORED_COUNT, WeightedCount { count, weight });
+        self.add_indexed_counts(subject, slot, buckets.chain([stored]));
+        self.add_tallies(subject, slot, tallies);
+    }
+}

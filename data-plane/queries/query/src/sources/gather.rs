@@ -1,0 +1,234 @@
+//! Assembles split traces from all their sources, and evaluates the query on the whole traces.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::future::try_join_all;
+use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _};
+use takt_block::{BlockMeta, RowSelector};
+use takt_model::TimeRange;
+use takt_trace::{Column, Projection, SpanColumns, reorder};
+
+use super::recent;
+use super::source_table::{SpanSource, SpanSourceId};
+use super::split_traces::SplitTraceSources;
+use super::stripes::TraceFingerprint;
+use crate::base::error::QueryError;
+use crate::base::work::{MemoryLease, QueryHandle, buffered_in_order};
+use crate::executor::context::RequestContext;
+use crate::jobs::job::{self, JobOutput, PartialResult, QueryCost, trace_ordinals};
+use crate::jobs::schedule::ScheduleInput;
+use crate::merge::{CompletedJob, CompletedJobKind};
+use crate::operations::services::negate_counts;
+use crate::plan::{CompiledMetrics, QueryPlan};
+
+/// Number of split traces that one job assembles.
+pub(crate) const BATCH: usize = 512;
+
+/// Maximum number of traces that are read one by one from a row group, so that each is cached separately for later queries.
+const MAX_SINGLE_READS: usize = 4;
+
+/// Number of sources read concurrently. Each may hold a row group in memory.
+const CONCURRENT_SOURCES: usize = 4;
+
+/// Assembles a batch of split traces, and evaluates the query on them.
+pub(crate) async fn query_split_traces(
+    input: &ScheduleInput,
+    places: &[SpanSource],
+    traces: &[SplitTraceSources],
+) -> Result<CompletedJob, QueryError> {
+    let (context, plan, handle) = (&input.context, Arc::clone(&input.plan), &input.handle);
+    let mut columns = plan
+        .columns()
+        .union(Projection::only(reorder::IDENTITY_COLUMNS));
+    if !plan.evaluates_spans_independently() {
+        columns = columns.union(Projection::only([Column::ParentId]));
+    }
+    let parts = read_fragments(context, places, traces, &columns, handle).await?;
+    let is_counted = parts.sources.iter().map(|it| match &places[*it as usize] {
+        SpanSource::Block(meta) => input.sources.rolled_up.contains(&meta.key()),
+        SpanSource::Live(_) => false,
+    });
+    let is_counted = Vec::from_iter(is_counted);
+    context
+        .workers()
+        .run(handle, move |handle| {
+            // A rollup has counted each of its block's parts as a whole trace. Subtract those counts.
+            let mut correction = PartialResult::empty(&plan);
+            for (part, _) in parts.fragments.iter().zip(is_counted).filter(|it| it.1) {
+                let counted = job::evaluate_columns(&plan, part, &[], handle)?;
+                correction.merge(negate_counts(counted));
+            }
+            let mut whole = reorder::join(&parts.fragments);
+            if let QueryPlan::Metrics(CompiledMetrics {
+                access_filter: Some(seen),
+                ..
+            }) = &*plan
+            {
+                // Remove hidden spans before duplicates. Otherwise a hidden copy could replace a visible span.
+                let rows = job::with_eval_context(TimeRange::ALL, None, handle, |scope| {
+                    takt_engine::filter_spans(&whole, seen, scope)
+                })?;
+                whole = reorder::select_rows(&whole, &rows.iter().collect::<Vec<u32>>());
+            }
+            let whole = reorder::dedup_spans(whole);
+            let cost = QueryCost {
+                bytes: parts.memory() as u64,
+                spans: whole.len() as u64,
+                traces: whole.traces.len() as u64,
+            };
+            drop(parts.fragments);
+            let mut result = job::evaluate_columns(&plan, &whole, &[], handle)?;
+            result.merge(correction);
+            let summaries = match &result {
+                PartialResult::Search(hits) => {
+                    let traces = hits.iter().filter_map(|hit| whole.traces.find(hit.trace));
+                    traces.map(|trace| whole.trace_summary(trace)).collect()
+                }
+                PartialResult::Metrics(_) | PartialResult::List(_) => Vec::new(),
+            };
+            drop(parts.lease);
+            Ok(CompletedJob {
+                output: JobOutput { result, cost },
+                kind: CompletedJobKind::Gathered(summaries),
+            })
+        })
+        .await
+}
+
+/// The parts of a set of traces, as read from several sources.
+pub(crate) struct TraceFragments {
+    fragments: Vec<SpanColumns>,
+    /// The source of each fragment.
+    sources: Vec<SpanSourceId>,
+    lease: MemoryLease,
+}
+
+impl TraceFragments {
+    /// Returns the size of the columns that were read.
+    pub(crate) fn memory(&self) -> usize {
+        self.fragments.iter().map(SpanColumns::memory).sum()
+    }
+
+    /// Merges the spans of all sources, and removes duplicates.
+    pub(crate) fn merge_deduplicated(&self) -> SpanColumns {
+        reorder::dedup_spans(reorder::join(&self.fragments))
+    }
+}
+
+/// Reads the parts of each trace from the sources that are listed with it.
+pub(crate) async fn read_fragments(
+    context: &RequestContext,
+    places: &[SpanSource],
+    traces: &[SplitTraceSources],
+    projection: &Projection,
+    handle: &QueryHandle,
+) -> Result<TraceFragments, QueryError> {
+    let mut by_place = BTreeMap::<SpanSourceId, Vec<TraceFingerprint>>::new();
+    for (trace, places) in traces {
+        for place in places {
+            by_place.entry(*place).or_default().push(*trace);
+        }
+    }
+    let mut parts = TraceFragments {
+        fragments: Vec::new(),
+        sources: Vec::new(),
+        lease: handle.new_memory_lease(),
+    };
+    // Read the sources in order of arrival, because deduplication keeps the first copy of a span.
+    let mut by_place: Vec<(SpanSourceId, Vec<TraceFingerprint>)> =
+        by_place.into_iter().rev().collect();
+    by_place.sort_by_key(|(place, _)| match &places[*place as usize] {
+        SpanSource::Live(_) => (true, None),
+        SpanSource::Block(meta) => (false, Some(meta.arrival_sort_key())),
+    });
+    let each = by_place.into_iter().map(|(place, mut traces)| {
+        traces.sort_unstable();
+        let read = read_from_source(context, &places[place as usize], traces, projection, handle);
+        read.map_ok(move |read| (place, read)).boxed()
+    });
+    let mut each = buffered_in_order(each.collect(), CONCURRENT_SOURCES);
+    while let Some((source, fragments)) = each.try_next().await? {
+        parts.fragments.extend(fragments);
+        parts.sources.resize(parts.fragments.len(), source);
+        let bytes = parts.memory();
+        parts.lease.resize(bytes)?;
+    }
+    Ok(parts)
+}
+
+/// Reads the spans of `traces` from one source.
+async fn read_from_source(
+    context: &RequestContext,
+    place: &SpanSource,
+    traces: Vec<TraceFingerprint>,
+    projection: &Projection,
+    handle: &QueryHandle,
+) -> Result<Vec<SpanColumns>, QueryError> {
+    let live = match place {
+        SpanSource::Live(recent) => &recent.location,
+        SpanSource::Block(meta) => {
+            let stored = read_from_block(context, meta, &traces, projection, handle);
+            return handle.job_tolerating_block_errors(meta.key(), stored).await;
+        }
+    };
+    let spans = match live {
+        recent::SegmentLocation::Remote(remote) => {
+            remote.fetch_spans(context, traces, handle).await?
+        }
+        recent::SegmentLocation::Local(segment) => {
+            let select = move |all: &SpanColumns, _: &QueryHandle| Ok(select_traces(all, &traces));
+            let selected = context.workers().run_on_segment(segment, handle, select);
+            selected.await?
+        }
+    };
+    Ok(vec![spans])
+}
+
+fn select_traces(columns: &SpanColumns, traces: &[TraceFingerprint]) -> SpanColumns {
+    reorder::select_traces(columns, &trace_ordinals(columns, traces))
+}
+
+/// Reads the spans of `traces` from a block.
+pub(crate) async fn read_from_block(
+    context: &RequestContext,
+    meta: &Arc<BlockMeta>,
+    traces: &[TraceFingerprint],
+    projection: &Projection,
+    handle: &QueryHandle,
+) -> Result<Vec<SpanColumns>, QueryError> {
+    let store = context.store();
+    let opened = store.open_cached(meta).await?;
+    let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
+    for (_, located) in opened.find_by_fingerprints(traces) {
+        by_group
+            .entry(located.group)
+            .or_default()
+            .push(located.rows);
+    }
+    let mut fragments = Vec::new();
+    let read = |group, rows| {
+        let worker = |decode| context.workers().spawn(handle, decode);
+        store.read_columns(&opened, group, projection, rows, worker)
+    };
+    for (group, each) in by_group {
+        if each.len() <= MAX_SINGLE_READS {
+            let each: Vec<_> = each
+                .into_iter()
+                .map(|rows| read(group, RowSelector::Ranges(vec![rows])))
+                .collect();
+            let each = try_join_all(each).await?;
+            fragments.extend(each.into_iter().map(Arc::unwrap_or_clone));
+        } else if let Some(all) = store.cached_columns(&opened, group, projection).await {
+            fragments.push(select_traces(&all, traces));
+        } else if opened.as_native().is_none() {
+            let all = read(group, RowSelector::All).await?;
+            fragments.push(select_traces(&all, traces));
+        } else {
+            let selected = read(group, RowSelector::Ranges(each)).await?;
+            fragments.push(Arc::unwrap_or_clone(selected));
+        }
+    }
+    Ok(fragments)
+}

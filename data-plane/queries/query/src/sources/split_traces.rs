@@ -1,0 +1,89 @@
+//! Tracks the split traces of a query. Each is left out of the scans of its sources, and evaluated once as a whole.
+
+use std::collections::{HashMap, HashSet};
+
+use takt_block::BlockKey;
+
+use super::source_table::{SpanSourceId, SpanSourceTable};
+use super::stripes::TraceFingerprint;
+
+/// A trace and all sources that have a part of it.
+pub(crate) type SplitTraceSources = (TraceFingerprint, Vec<SpanSourceId>);
+
+/// The split traces that a query has found so far. All of a source's split traces must be added before that source is scanned.
+#[derive(Debug, Default)]
+pub(crate) struct SplitTraceTracker {
+    /// The sources of each split trace. An entry is removed when the query reaches the first of its sources.
+    pending: HashMap<TraceFingerprint, Vec<SpanSourceId>>,
+    /// The number of sources of each split trace that the query has reached.
+    taken: HashMap<TraceFingerprint, usize>,
+    /// The split traces of each source that the query has not reached yet.
+    by_source: HashMap<SpanSourceId, Vec<TraceFingerprint>>,
+}
+
+impl SplitTraceTracker {
+    /// Adds split traces. A trace that is added twice gets the sources of both entries.
+    pub(crate) fn add(&mut self, splits: Vec<SplitTraceSources>) {
+        for (trace, sources) in splits
+            .into_iter()
+            .filter(|it| !self.taken.contains_key(&it.0))
+        {
+            let known = self.pending.entry(trace).or_default();
+            for source in sources {
+                if !known.contains(&source) {
+                    known.push(source);
+                    self.by_source.entry(source).or_default().push(trace);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn has_split_traces_in(&self, source: SpanSourceId) -> bool {
+        self.by_source.contains_key(&source)
+    }
+
+    /// Returns the blocks that have split traces in a stripe that the query has not reached yet.
+    pub(crate) fn blocks_with_split_traces(&self, table: &SpanSourceTable) -> HashSet<BlockKey> {
+        let stripes = self.by_source.keys().filter_map(|it| table.stripe(*it));
+        stripes.map(|meta| meta.key()).collect()
+    }
+
+    /// Returns the sorted traces that the scan of `source` must skip. Also appends those that no earlier call returned to `new`.
+    pub(crate) fn take(
+        &mut self,
+        source: SpanSourceId,
+        new: &mut Vec<SplitTraceSources>,
+    ) -> Vec<TraceFingerprint> {
+        let mut skip = self.by_source.remove(&source).unwrap_or_default();
+        skip.sort_unstable();
+        for trace in &skip {
+            if let Some(sources) = self.pending.remove(trace) {
+                self.taken.insert(*trace, sources.len());
+                new.push((*trace, sources));
+            }
+        }
+        skip
+    }
+
+    /// Returns the sources of a split trace that the query has not reached yet, and no sources for any other trace.
+    pub(crate) fn pending_sources(&self, trace: TraceFingerprint) -> &[SpanSourceId] {
+        self.pending.get(&trace).map_or(&[][..], Vec::as_slice)
+    }
+
+    /// Records that a trace was evaluated without its spans, so that [`take`](Self::take) does not return it as new.
+    pub(crate) fn mark_evaluated(&mut self, trace: TraceFingerprint) {
+        if let Some(sources) = self.pending.remove(&trace) {
+            self.taken.insert(trace, sources.len());
+        }
+    }
+
+    /// Returns the number of sources from which the query has read a trace that it has reached.
+    pub(crate) fn source_count(&self, trace: TraceFingerprint) -> usize {
+        self.taken.get(&trace).copied().unwrap_or(1)
+    }
+
+    /// Returns the approximate memory used, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        100 * self.pending.len() + 40 * self.taken.len()
+    }
+}
