@@ -9,3 +9,6 @@ pub(crate) mod response;
 pub(crate) mod settings;
 pub(crate) mod slow_queries;
 pub mod work;
+
+/// The [fingerprint](takt_block::TraceFilter::fingerprint) of a trace ID.
+pub(crate) type TraceFingerprint = u64;

@@ -3,7 +3,11 @@
 //! The later stages use it through the [`context`] of a request. It stores their state, and does not call them.
 
 pub(crate) mod context;
+pub(crate) mod filtered_block_cache;
+pub(crate) mod job_cache;
+pub(crate) mod non_random_id_cache;
 pub(crate) mod queriers;
+pub(crate) mod restored_trace_cache;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +21,11 @@ use takt_peers::{LocalOrPeer, LossRegistry, Peers};
 use takt_recent::{ReadMeter, ReadUsage, RecentSpanLocator, RejectedSpanLog};
 use takt_store_reader::CatalogueReader;
 
-use self::queriers::QuerierClient;
+use self::filtered_block_cache::FilteredBlockCache;
+use self::job_cache::JobCache;
+use self::non_random_id_cache::NonRandomIdCache;
+use self::queriers::{QuerierClient, QuerierPool};
+use self::restored_trace_cache::RestoredTraceCache;
 use crate::base::bill::UsageRecorder;
 use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::limits::QueryLimits;
@@ -25,10 +33,6 @@ use crate::base::metrics::Metrics;
 use crate::base::settings::Settings;
 use crate::base::slow_queries::SlowQuery;
 use crate::base::work::{AdmissionControl, WorkerPool};
-use crate::jobs::dispatch::JobDispatcher;
-use crate::sources::access_filter::FilteredBlockCache;
-use crate::sources::dropped::pending_restore::RestoredTraceCache;
-use crate::sources::non_random_ids::NonRandomIdCache;
 
 /// Concurrent trace lookups per worker for callers with a label policy. The number is low enough that each lookup ends long before
 /// [`not_found_after`](crate::base::settings::TraceById).
@@ -74,7 +78,8 @@ pub(crate) struct ExecutorState {
     pub(crate) admission: AdmissionControl,
     /// The memory budget of all queries.
     pub(crate) memory: FairBudget,
-    pub(crate) dispatch: JobDispatcher,
+    pub(crate) queriers: QuerierPool,
+    pub(crate) job_cache: JobCache,
     pub(crate) visible_blocks: FilteredBlockCache,
     pub(crate) restored_traces: RestoredTraceCache,
     pub(crate) non_random_ids: NonRandomIdCache,
@@ -103,7 +108,8 @@ impl Executor {
             lookups: WorkerPool::new(settings.workers * LOOKUPS_PER_WORKER),
             admission: AdmissionControl::new(settings.max_outstanding_per_tenant, metrics.clone()),
             memory,
-            dispatch: JobDispatcher::new(settings, queriers, metrics.clone()),
+            queriers: QuerierPool::new(settings, queriers, metrics),
+            job_cache: JobCache::new(settings.job_cache_bytes),
             visible_blocks: FilteredBlockCache::new(settings.visible_cache_bytes),
             restored_traces: RestoredTraceCache::default(),
             non_random_ids: NonRandomIdCache::default(),

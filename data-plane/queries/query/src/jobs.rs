@@ -4,7 +4,7 @@
 
 pub(crate) mod candidates;
 mod corrections;
-pub(crate) mod dispatch;
+mod dispatch;
 pub(crate) mod job;
 pub(crate) mod job_cache;
 pub(crate) mod rollups;

@@ -18,7 +18,7 @@ mod operations;
 mod plan;
 mod sources;
 
-pub use base::error::{InvalidRequest, QueryError};
+pub use base::error::{InvalidRequest, QueryError, TraceDiffError};
 pub use base::limits::QueryLimits;
 pub use base::metrics::Metrics;
 pub use base::response::{
@@ -31,14 +31,12 @@ pub use base::settings::{
 pub use base::slow_queries::SlowQuery;
 pub use base::{request, work};
 pub use executor::context::{CellScope, RequestContext};
-pub use executor::queriers::QuerierService;
 pub use executor::{DroppedSpanStores, Executor, ExecutorDeps};
 pub use operations::find::{FindRequest, FindResponse, find_value};
+pub use operations::querier_service::QuerierService;
 pub use operations::recent_service::RecentSpansService;
 pub use operations::scan;
 pub use operations::search::{SearchRun, plan_search, search};
 pub use operations::series::{MetricsRun, plan_metrics, query_instant, query_range, to_instant};
 pub use operations::tags::{TagNamesResult, tag_names, tag_values_v1, tag_values_v2};
-pub use operations::trace_by_id::{
-    TraceDiffError, TraceResult, find_trace, trace_diff, trace_view,
-};
+pub use operations::trace_by_id::{TraceResult, find_trace, trace_diff, trace_view};

@@ -26,17 +26,20 @@ use takt_model::{TenantId, TraceId, UnixNano};
 use takt_trace::TraceSummary;
 
 use self::concurrency::search_concurrency;
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::slow_queries::QueryTimer;
 use crate::base::work::{MemoryLease, QueryHandle, RunningQuery};
 use crate::executor::context::RequestContext;
-use crate::jobs::job::{BlockJob, JobOutput, PartialResult, QueryCost};
-use crate::jobs::run_jobs::{query_recent_segment, run_block_job, run_split_trace_job};
+use crate::jobs::job::{BlockJob, JobOutput, QueryCost};
+use crate::jobs::run_jobs::{
+    CompletedJob, CompletedJobKind, query_recent_segment, run_block_job, run_split_trace_job,
+};
 use crate::jobs::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
 use crate::plan::QueryPlan;
+use crate::plan::partial_result::PartialResult;
 use crate::sources::source_table::{SpanSource, SpanSourceId};
 use crate::sources::split_traces::SplitTraceSources;
-use crate::sources::stripes::TraceFingerprint;
 use crate::sources::{QuerySources, gather, list_sources_for_plan};
 
 pub use row_groups::RowGroup;
@@ -86,24 +89,6 @@ struct SplitTraceQueue {
 
 type InFlightJobs = FuturesOrdered<BoxFuture<'static, Result<CompletedJob, QueryError>>>;
 
-/// The output of a finished job, and the kind of source that it read.
-pub(crate) struct CompletedJob {
-    pub(crate) output: JobOutput,
-    pub(crate) kind: CompletedJobKind,
-}
-
-/// The kind of source that a finished job read.
-pub(crate) enum CompletedJobKind {
-    Live,
-    Stored {
-        /// The scanned stripe, or `None` if the job read a rollup.
-        source: Option<SpanSourceId>,
-        /// The latest timestamp that a later job can find. Set only for the last job of a stripe.
-        newest_left: Option<UnixNano>,
-    },
-    Gathered(Vec<TraceSummary>),
-}
-
 /// The result of a query so far.
 #[derive(Debug)]
 pub(crate) enum MergedResult {
@@ -150,7 +135,7 @@ impl QueryExecution {
         tenants: &[TenantId],
         plan: QueryPlan,
     ) -> Result<Self, QueryError> {
-        let timer = (context.executor().metrics().slowest).start_timer(tenants, &plan);
+        let timer = (context.executor().metrics().slowest).start_timer(tenants, plan.text());
         let listed = list_sources_for_plan(context, tenants, &plan).await?;
         let blocks = listed.0.blocks_that_may_match(&plan);
         let plan = Arc::new(plan.with_exemplar_pages_for(&blocks));

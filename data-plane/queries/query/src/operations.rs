@@ -5,10 +5,11 @@
 mod cells;
 pub(crate) mod dropped;
 pub(crate) mod find;
+pub(crate) mod querier_service;
 pub(crate) mod recent_service;
 pub mod scan;
 pub(crate) mod search;
 pub(crate) mod series;
-pub(crate) mod services;
+mod services;
 pub(crate) mod tags;
 pub(crate) mod trace_by_id;

@@ -1,6 +1,8 @@
 //! Plans a query. It is compiled once into a [`QueryPlan`], which is then evaluated on every source. This stage does no I/O.
 
+pub(crate) mod access_filter;
 pub(crate) mod hints;
+pub(crate) mod partial_result;
 pub(crate) mod prune;
 pub(crate) mod services;
 pub(crate) mod tag_list;
@@ -21,8 +23,8 @@ use self::hints::{EXEMPLAR_PAGES, EXTRAPOLATE, RANKING};
 use self::services::ServiceSpanCounter;
 use self::tag_list::{TagListQuery, TagListTarget};
 use crate::base::error::{InvalidRequest, QueryError};
+use crate::base::settings::Settings;
 use crate::base::work::QueryHandle;
-use crate::executor::context::RequestContext;
 
 /// Approximate number of pages from which a query takes exemplars, unless it reads more stripes than that.
 const EXEMPLAR_PAGES_PER_QUERY: u64 = 32;
@@ -123,11 +125,11 @@ pub(crate) fn metrics_options(
 
 /// Compiles a metrics query that needs no exemplars.
 pub(crate) fn compile_without_exemplars(
-    context: &RequestContext,
+    settings: &Settings,
     query: &Query,
     interval: SteppedTimeRange,
 ) -> Result<QueryPlan, QueryError> {
-    let options = metrics_options(query, 0, context.settings().metrics.max_groups);
+    let options = metrics_options(query, 0, settings.metrics.max_groups);
     CompiledMetrics::new(query, interval, options).map(QueryPlan::Metrics)
 }
 
@@ -317,6 +319,15 @@ impl QueryPlan {
         match self {
             Self::Metrics(metrics) => metrics.services.as_deref(),
             Self::Search(_) | Self::List(_) => None,
+        }
+    }
+
+    /// Returns the canonical TraceQL, or `None` for a tag list.
+    pub(crate) fn text(&self) -> Option<&str> {
+        match self {
+            Self::Search(search) => Some(search.text.as_str()),
+            Self::Metrics(metrics) => Some(metrics.text.as_str()),
+            Self::List(_) => None,
         }
     }
 

@@ -2,7 +2,8 @@
 //!
 //! This stage also applies the caller's label policy to the sources, and locates and reads the parts of split traces.
 
-pub(crate) mod access_filter;
+mod access_filter;
+pub(crate) mod columns;
 pub(crate) mod dropped;
 pub(crate) mod gather;
 pub(crate) mod locate;
@@ -11,6 +12,7 @@ pub(crate) mod recent;
 pub(crate) mod source_table;
 pub(crate) mod split_traces;
 pub(crate) mod stripes;
+pub(crate) mod trace_fragments;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -23,7 +25,7 @@ use takt_peers::{JournalTracker, Peers};
 use takt_store_reader::splits::SplitScope;
 use takt_trace::Segment;
 
-use self::access_filter::VisibleScope;
+use self::access_filter::{VisibleScope, filter_sources};
 use self::dropped::pending_restore::sources_with_pending_restores;
 use self::locate::BYTES_PER_NEW_TRACE;
 use self::non_random_ids::check_estimates;
@@ -268,7 +270,10 @@ async fn visible_sources(
     for (tenant, sources) in tenants.iter().zip(&mut each) {
         match context.access_filter().zip(scope.as_ref()) {
             Some((filter, scope)) => {
-                Box::pin(filter.filter_sources(context, tenant, sources, scope, handle)).await?
+                Box::pin(filter_sources(
+                    filter, context, tenant, sources, scope, handle,
+                ))
+                .await?
             }
             None if !sources.recent.is_empty() => running.record_recent_spans_read(),
             None => {}

@@ -6,9 +6,8 @@ use http::StatusCode;
 use takt_kit::budget::BudgetExhausted;
 use takt_kit::fair_budget::FairShareScope;
 use takt_kit::{ApiError, ErrorCode};
+use takt_trace_view::diff;
 use tonic::metadata::AsciiMetadataValue;
-
-use crate::operations::trace_by_id::TraceDiffError;
 
 /// The gRPC metadata key for the limit of [`QueryError::QueryTooLarge`], which shares its status
 /// code with invalid requests.
@@ -30,6 +29,26 @@ impl InvalidRequest {
     pub fn message(text: impl Into<String>) -> Self {
         Self(text.into())
     }
+}
+
+/// The reason why two traces cannot be compared.
+#[derive(Debug, thiserror::Error)]
+pub enum TraceDiffError {
+    #[error("Not Found")]
+    NotFound,
+    /// One trace is partial, so its missing spans would look like differences.
+    #[error("fetch {side} trace: trace {id}: partial traces cannot be diffed: {why}")]
+    Partial {
+        side: &'static str,
+        id: String,
+        why: String,
+    },
+    #[error(
+        "trace diff input too large: combined trace size {bytes} bytes exceeds limit {limit} bytes"
+    )]
+    TooLarge { bytes: u64, limit: u64 },
+    #[error("the spans of the traces are nested too deeply to be compared")]
+    TooDeep,
 }
 
 /// The reason why a query failed.
@@ -130,6 +149,15 @@ impl From<takt_trace_view::Error> for QueryError {
         match error {
             takt_trace_view::Error::Stopped(stopped) => stopped.into(),
             takt_trace_view::Error::Encoding(_) => Self::Internal(error.to_string()),
+        }
+    }
+}
+
+impl From<diff::DiffError> for QueryError {
+    fn from(error: diff::DiffError) -> Self {
+        match error {
+            diff::DiffError::TooDeep => TraceDiffError::TooDeep.into(),
+            diff::DiffError::Json(_) => Self::Internal(error.to_string()),
         }
     }
 }

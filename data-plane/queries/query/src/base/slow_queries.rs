@@ -8,8 +8,6 @@ use serde::{Deserialize, Serialize};
 use takt_model::TenantId;
 use tokio::time::Instant;
 
-use crate::plan::QueryPlan;
-
 const MAX_QUERIES: usize = 10;
 const RETENTION: Duration = Duration::from_secs(300);
 const MAX_QUERY_CHARS: usize = 500;
@@ -40,15 +38,11 @@ pub(crate) struct QueryTimer {
 }
 
 impl SlowQueryLog {
-    pub(crate) fn start_timer(&self, tenants: &[TenantId], plan: &QueryPlan) -> QueryTimer {
+    pub(crate) fn start_timer(&self, tenants: &[TenantId], text: Option<&str>) -> QueryTimer {
         QueryTimer {
             slowest: self.clone(),
             tenants: tenants.to_vec(),
-            text: match plan {
-                QueryPlan::Search(search) => Some(search.text.clone()),
-                QueryPlan::Metrics(metrics) => Some(metrics.text.clone()),
-                QueryPlan::List(_) => None,
-            },
+            text: text.map(str::to_owned),
             began: Instant::now(),
         }
     }

@@ -8,6 +8,7 @@ mod memory;
 mod partial_reasons;
 mod threads;
 
+use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,7 +19,9 @@ use futures::future::BoxFuture;
 use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
 use takt_engine::metrics::LargestKeptValues;
+use takt_engine::{Bitmap, EvalAborted, EvalContext};
 use takt_kit::clock::thread_cpu_time;
+use takt_model::TimeRange;
 use takt_recent::ReadUsage;
 use takt_trace::{Segment, SpanColumns};
 use tokio::runtime::Handle;
@@ -235,6 +238,33 @@ impl QueryHandle {
     pub(crate) fn set_largest_kept_values(&self, cutoffs: LargestKeptValues) {
         *self.query.cutoffs.lock() = Arc::new(cutoffs);
     }
+}
+
+/// Calls `work` with an `EvalContext` for this query, and converts an abort into a memory or cancellation error.
+pub(crate) fn with_eval_context<T>(
+    window: TimeRange,
+    skip: Option<&Bitmap>,
+    handle: &QueryHandle,
+    work: impl FnOnce(&EvalContext<'_>) -> Result<T, EvalAborted>,
+) -> Result<T, QueryError> {
+    let refused = RefCell::new(None);
+    let lease = RefCell::new(handle.new_memory_lease());
+    let result = work(&EvalContext {
+        window,
+        skip,
+        keep_going: &|| handle.should_continue(),
+        try_reserve: &|bytes| match lease.borrow_mut().resize(bytes) {
+            Ok(()) => true,
+            Err(failure) => {
+                *refused.borrow_mut() = Some(failure);
+                false
+            }
+        },
+    });
+    result.map_err(|stopped| match stopped {
+        EvalAborted::OverBudget => refused.take().unwrap_or(QueryError::Cancelled),
+        EvalAborted::Cancelled => QueryError::Cancelled,
+    })
 }
 
 /// The owner of a running query. Dropping it cancels the query.

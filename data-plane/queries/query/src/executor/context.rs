@@ -14,8 +14,8 @@ use super::Executor;
 use crate::base::error::QueryError;
 use crate::base::settings::Settings;
 use crate::base::work::{QueryMemory, QueryPermit, RunningQuery, WorkerPool};
+use crate::plan::access_filter::CompiledAccessFilter;
 use crate::plan::hints::DROPPED;
-use crate::sources::access_filter::CompiledAccessFilter;
 
 /// The state of one request. Every operation of this crate takes it as its first argument.
 #[derive(Debug, Clone)]

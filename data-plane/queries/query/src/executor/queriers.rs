@@ -1,26 +1,52 @@
-//! The gRPC client and server that run jobs on remote queriers (`takt.query.v1`).
+//! The gRPC clients that run jobs on remote queriers (`takt.query.v1`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use takt_kit::Hedger;
 use takt_policy::secret::TokenSecret;
 use takt_wire::takt::query::v1 as proto;
 use takt_wire::takt::query::v1::querier_service_client::QuerierServiceClient;
-use takt_wire::takt::query::v1::querier_service_server;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
-use super::Executor;
-use super::context::RequestContext;
 use crate::base::error::{InvalidRequest, MEMORY_LIMIT_KEY, QueryError, STORE_UNAVAILABLE_KEY};
+use crate::base::metrics::Metrics;
+use crate::base::settings::Settings;
 use crate::base::work::QueryHandle;
-use crate::jobs::job::{BlockJob, JobOutput};
-use crate::jobs::wire;
 
 /// Largest message between frontend and querier, in bytes.
 pub(crate) const MAX_MESSAGE: usize = 256 << 20;
+
+/// The configured queriers, and the state that spreads jobs over them.
+#[derive(Debug)]
+pub(crate) struct QuerierPool {
+    pub(crate) clients: Vec<QuerierClient>,
+    next: AtomicUsize,
+    pub(crate) hedger: Hedger,
+}
+
+impl QuerierPool {
+    pub(crate) fn new(settings: &Settings, clients: Vec<QuerierClient>, metrics: &Metrics) -> Self {
+        Self {
+            clients,
+            next: AtomicUsize::new(0),
+            hedger: Hedger::new(settings.hedge_jobs_at, metrics.job_hedges.clone()),
+        }
+    }
+
+    /// Returns the index of the least loaded querier other than `not`. Ties are broken round-robin.
+    pub(crate) fn least_loaded_querier(&self, not: Option<usize>) -> Option<usize> {
+        let count = self.clients.len();
+        let first = self.next.fetch_add(1, Ordering::Relaxed);
+        (0..count)
+            .map(|step| first.wrapping_add(step) % count)
+            .filter(|at| Some(*at) != not)
+            .min_by_key(|at| self.clients[*at].load_score())
+    }
+}
 
 /// A client for a remote querier.
 #[derive(Debug)]
@@ -82,13 +108,14 @@ impl QuerierClient {
         self.missed.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Runs an encoded job, and adds its CPU time to the query.
     pub(crate) async fn run(
         &self,
-        job: &BlockJob,
+        job: proto::RunRequest,
         handle: &QueryHandle,
-    ) -> Result<JobOutput, QueryError> {
+    ) -> Result<proto::RunResponse, QueryError> {
         let _in_flight = Arc::clone(&self.in_flight);
-        let mut request = Request::new(wire::encode_job(job));
+        let mut request = Request::new(job);
         request.set_timeout(self.timeout);
         if let Some(header) = &self.authorization {
             request
@@ -105,7 +132,7 @@ impl QuerierClient {
         let reply = reply.into_inner();
         let cpu = reply.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
         handle.add_cpu_time(Duration::from_nanos(cpu));
-        wire::decode_output(reply, &job.plan)
+        Ok(reply)
     }
 }
 
@@ -123,75 +150,5 @@ pub(crate) fn error_from_status(status: Status) -> QueryError {
         }
         tonic::Code::DataLoss => QueryError::Unreadable(status.message().to_owned()),
         _ => QueryError::Querier(format!("{}: {}", status.code(), status.message())),
-    }
-}
-
-/// Returns the status that makes a frontend of any version skip the job's block.
-fn block_error_status(failure: &QueryError) -> Status {
-    let mut status = Status::data_loss(failure.to_string());
-    if let QueryError::StoreUnavailable(_) = failure {
-        status
-            .metadata_mut()
-            .insert(STORE_UNAVAILABLE_KEY, 1.into());
-    }
-    status
-}
-
-/// The gRPC service that runs jobs for remote query frontends.
-#[derive(Debug, Clone)]
-pub struct QuerierService(Executor);
-
-impl QuerierService {
-    #[must_use]
-    pub fn new(executor: Executor) -> Self {
-        Self(executor)
-    }
-
-    /// Wraps the service in a gRPC server.
-    #[must_use]
-    pub fn into_server(self) -> querier_service_server::QuerierServiceServer<Self> {
-        querier_service_server::QuerierServiceServer::new(self)
-            .max_decoding_message_size(MAX_MESSAGE)
-            .max_encoding_message_size(MAX_MESSAGE)
-    }
-
-    async fn run_job(&self, request: proto::RunRequest) -> Result<proto::RunResponse, QueryError> {
-        let job = wire::decode_job(request)?;
-        let context = RequestContext::new(&self.0);
-        let running = context.begin_subquery(&job.meta.tenant);
-        let handle = job.plan.job_query_handle(running.handle());
-        let plan = Arc::clone(&job.plan);
-        let output = job.run(&context, &handle).await?;
-        Ok(wire::encode_output(output, &plan, handle.cpu_nanoseconds()))
-    }
-}
-
-#[tonic::async_trait]
-impl querier_service_server::QuerierService for QuerierService {
-    async fn run(
-        &self,
-        request: Request<proto::RunRequest>,
-    ) -> Result<Response<proto::RunResponse>, Status> {
-        match self.run_job(request.into_inner()).await {
-            Ok(reply) => Ok(Response::new(reply)),
-            Err(failure) if failure.is_block_error() => Err(block_error_status(&failure)),
-            Err(failure) => Err(failure.to_grpc()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_frontend_tells_a_queriers_unavailable_store_from_a_damaged_block() {
-        let unavailable = QueryError::from(takt_store_reader::Error::Timeout);
-        let damaged = QueryError::Unreadable("wrong checksum".to_owned());
-        for (failure, status) in [(unavailable, 503), (damaged, 500)] {
-            let received = error_from_status(block_error_status(&failure));
-            assert!(received.is_block_error());
-            assert_eq!(received.status(), status);
-        }
     }
 }

@@ -11,12 +11,13 @@ use takt_model::TimeRange;
 use takt_store_reader::PartitionReader;
 use takt_trace::rollup::Rollup;
 
-use super::job::{JobOutput, PartialResult, with_eval_context};
+use super::job::JobOutput;
 use super::schedule::ScheduleInput;
 use crate::base::error::QueryError;
-use crate::base::work::QueryHandle;
-use crate::operations::services::negate_counts;
+use crate::base::work::{QueryHandle, with_eval_context};
 use crate::plan::QueryPlan;
+use crate::plan::partial_result::PartialResult;
+use crate::plan::services::negate_counts;
 use crate::sources::source_table::SpanSourceTable;
 use crate::sources::split_traces::SplitTraceTracker;
 use crate::sources::stripes::IndexPartitionsByTenant;

@@ -1,30 +1,25 @@
 //! Jobs, the units of work of a query. A job evaluates some row groups of one block, or spans that are already in memory.
 
-use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use takt_block::{BlockMeta, BlockReader, RowSelector, TraceFilter};
+use takt_block::{BlockMeta, BlockReader, RowSelector};
 use takt_engine::metrics::compute_partial_with_cutoffs;
-use takt_engine::{
-    self as engine, Bitmap, EvalContext, MetricsPlan, PartialMetrics, SearchOptions, SearchPlan,
-    TraceHit,
-};
-use takt_model::{TimeRange, TraceId};
-use takt_trace::{Projection, SpanColumns};
+use takt_engine::{self as engine, Bitmap, PartialMetrics, SearchOptions, SearchPlan, TraceHit};
+use takt_model::TimeRange;
+use takt_trace::SpanColumns;
 
 use super::rollups::EncodedRollup;
 use super::span_scan;
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
-use crate::base::work::{MemoryLease, QueryHandle};
+use crate::base::work::{QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
+use crate::plan::partial_result::PartialResult;
 use crate::plan::tag_list::TagListResult;
 use crate::plan::{CompiledMetrics, QueryPlan, prune};
-use crate::sources::stripes::TraceFingerprint;
-
-/// Estimated bytes of memory per fetched byte of a row group, whose pages are compressed.
-pub(crate) const EXPANSION: usize = 6;
+use crate::sources::columns::{load_columns, trace_ordinals};
 
 /// A job that evaluates a query on a range of row groups of one block.
 #[derive(Debug, Clone)]
@@ -83,54 +78,6 @@ impl JobOutput {
         Self {
             result: PartialResult::empty(plan),
             cost: QueryCost::default(),
-        }
-    }
-}
-
-#[derive(Debug, Clone)]
-pub(crate) enum PartialResult {
-    Search(Vec<TraceHit>),
-    /// One partial result for each metrics query of the expression, from left to right.
-    Metrics(Vec<PartialMetrics>),
-    List(TagListResult),
-}
-
-impl PartialResult {
-    /// Returns an empty result of the kind that `plan` produces.
-    pub(crate) fn empty(plan: &QueryPlan) -> Self {
-        match plan {
-            QueryPlan::Search(_) => Self::Search(Vec::new()),
-            QueryPlan::Metrics(metrics) => Self::Metrics(
-                metrics
-                    .plans
-                    .iter()
-                    .map(MetricsPlan::empty_partial)
-                    .collect(),
-            ),
-            QueryPlan::List(list) => Self::List(list.empty_result()),
-        }
-    }
-
-    /// Merges the result of another job into this one.
-    pub(crate) fn merge(&mut self, other: Self) {
-        match (self, other) {
-            (Self::Search(mine), Self::Search(theirs)) => mine.extend(theirs),
-            (Self::Metrics(mine), Self::Metrics(theirs)) => {
-                for (mine, theirs) in mine.iter_mut().zip(theirs) {
-                    mine.append(theirs);
-                }
-            }
-            (Self::List(mine), Self::List(theirs)) => mine.merge(theirs),
-            _ => debug_assert!(false, "pieces of one query answer one question"),
-        }
-    }
-
-    /// Returns the memory used, in bytes.
-    pub(crate) fn memory(&self) -> usize {
-        match self {
-            Self::Search(hits) => hits.iter().map(TraceHit::memory).sum(),
-            Self::Metrics(partials) => partials.iter().map(PartialMetrics::memory).sum(),
-            Self::List(listed) => listed.memory(),
         }
     }
 }
@@ -204,51 +151,12 @@ fn match_split_traces(
     ))
 }
 
-/// Calls `work` with an `EvalContext` for this query, and converts an abort into a memory or cancellation error.
-pub(crate) fn with_eval_context<T>(
-    window: TimeRange,
-    skip: Option<&Bitmap>,
-    handle: &QueryHandle,
-    work: impl FnOnce(&EvalContext<'_>) -> Result<T, engine::EvalAborted>,
-) -> Result<T, QueryError> {
-    let refused = RefCell::new(None);
-    let lease = RefCell::new(handle.new_memory_lease());
-    let result = work(&EvalContext {
-        window,
-        skip,
-        keep_going: &|| handle.should_continue(),
-        try_reserve: &|bytes| match lease.borrow_mut().resize(bytes) {
-            Ok(()) => true,
-            Err(failure) => {
-                *refused.borrow_mut() = Some(failure);
-                false
-            }
-        },
-    });
-    result.map_err(|stopped| match stopped {
-        engine::EvalAborted::OverBudget => refused.take().unwrap_or(QueryError::Cancelled),
-        engine::EvalAborted::Cancelled => QueryError::Cancelled,
-    })
-}
-
 pub(super) fn skip_bitmap(columns: &SpanColumns, traces: &[TraceFingerprint]) -> Option<Bitmap> {
     let mut skipped = Bitmap::zeros(columns.traces.len());
     for ordinal in trace_ordinals(columns, traces) {
         skipped.insert(ordinal);
     }
     (!skipped.is_empty()).then_some(skipped)
-}
-
-/// Returns the ordinals in `columns` of the traces whose fingerprints are in `traces`, which must be sorted.
-pub(crate) fn trace_ordinals(columns: &SpanColumns, traces: &[TraceFingerprint]) -> Vec<u32> {
-    if traces.is_empty() {
-        return Vec::new();
-    }
-    let all = (0..).zip(&columns.traces.id);
-    let among = |id: &TraceId| traces.binary_search(&TraceFilter::fingerprint(*id)).is_ok();
-    all.filter(|(_, id)| among(id))
-        .map(|(trace, _)| trace)
-        .collect()
 }
 
 impl BlockJob {
@@ -446,37 +354,4 @@ fn sparse_row_selector(
         .collect();
     let rows: usize = each.iter().map(Range::len).sum();
     (rows <= opened.group_span_count(group) as usize / PART).then_some(RowSelector::Ranges(each))
-}
-
-/// Reserves memory in `lease`, then reads the projected columns of the selected rows of a row group.
-pub(crate) async fn load_columns(
-    context: &RequestContext,
-    opened: &Arc<BlockReader>,
-    group: usize,
-    rows: RowSelector,
-    projection: &Projection,
-    handle: &QueryHandle,
-    lease: &mut MemoryLease,
-) -> Result<Arc<SpanColumns>, QueryError> {
-    let store = context.store();
-    // Cached columns need no decoding, so the larger estimate below must not make their query fail.
-    if rows == RowSelector::All
-        && let Some(columns) = store.cached_columns(opened, group, projection).await
-    {
-        lease.resize(columns.memory())?;
-        return Ok(columns);
-    }
-    let fetched: u64 = opened
-        .byte_ranges(group, projection, &rows)?
-        .iter()
-        .map(|range| range.end - range.start)
-        .sum();
-    let room = usize::try_from(fetched).unwrap_or(usize::MAX);
-    lease.resize(room.saturating_mul(EXPANSION))?;
-    let worker = |decode| context.workers().spawn(handle, decode);
-    let columns = store
-        .read_columns(opened, group, projection, rows, worker)
-        .await?;
-    lease.resize(columns.memory())?;
-    Ok(columns)
 }

@@ -1,65 +1,28 @@
-//! Caches the results of jobs. A key has only as much of the query's time range as affects the result, so that a query whose
-//! range has moved still finds the results for most of its blocks.
+//! Caches the results of jobs, in this process and in the cache that processes share. A key has only as much of the query's time
+//! range as affects the result, so that a query whose range has moved still finds the results for most of its blocks.
 
 use std::collections::HashSet;
-use std::ops::Range;
 use std::sync::Arc;
 
-use moka::future::Cache;
-use moka::policy::EvictionPolicy;
 use prost::Message as _;
-use takt_block::partition::PartitionId;
-use takt_block::{BlockKey, BlockMeta, StripeKey};
+use takt_block::{BlockKey, BlockMeta};
 use takt_model::{BlockFormat, TimeRange};
 use takt_store_reader::shared::{CacheRole, SharedCacheKey};
 
-use super::job::{BlockJob, JobOutput, PartialResult, QueryCost};
+use super::job::{BlockJob, JobOutput, QueryCost};
 use super::rollups::choose_block_rollup;
 use super::wire;
-use crate::base::metrics::Metrics;
 use crate::executor::context::RequestContext;
+use crate::executor::job_cache::{JobCacheKey, JobInput, SplitTracePart};
+use crate::plan::partial_result::PartialResult;
 use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::sources::QuerySources;
 use crate::sources::source_table::SpanSource;
 use crate::sources::split_traces::SplitTraceSources;
-use crate::sources::stripes::{IndexPartitionsByTenant, TraceFingerprint};
+use crate::sources::stripes::IndexPartitionsByTenant;
 
 /// A service report divides its time range into about this many parts or fewer, and caches the sum of the rollups of each.
 const ROLLUP_GROUPS: u64 = 16;
-
-/// The results of jobs, in this process and in the cache that processes share.
-#[derive(Debug)]
-pub(crate) struct JobCache {
-    results: Cache<JobCacheKey, Arc<PartialResult>>,
-    max_bytes: usize,
-    metrics: Metrics,
-}
-
-/// All inputs that determine a job's result.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct JobCacheKey {
-    query: String,
-    input: JobInput,
-}
-
-/// The stored data that a job reads. The size of a stripe detects a block that Tempo rewrote under the same ID.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum JobInput {
-    RowGroups {
-        stripe: (StripeKey, u64),
-        groups: Range<usize>,
-        skip: Arc<Vec<TraceFingerprint>>,
-    },
-    Rollups(Vec<(BlockKey, PartitionId)>),
-    SplitTraces(Vec<SplitTracePart>),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct SplitTracePart {
-    trace: TraceFingerprint,
-    stripe: (StripeKey, u64),
-    is_rolled_up: bool,
-}
 
 /// The entry of the job cache for one job of one query, whether or not it has a result yet.
 #[derive(Debug)]
@@ -72,92 +35,56 @@ pub(crate) struct JobCacheEntry<'a> {
     block: Option<&'a BlockMeta>,
 }
 
-impl JobCache {
-    pub(crate) fn new(max_bytes: usize, metrics: Metrics) -> Self {
-        let results = Cache::builder()
-            // The default policy would keep the results of blocks that have been merged or indexed since, and reject new ones.
-            .eviction_policy(EvictionPolicy::lru())
-            .max_capacity(max_bytes as u64)
-            .weigher(|key: &JobCacheKey, result: &Arc<PartialResult>| {
-                u32::try_from(key.memory() + result.memory()).unwrap_or(u32::MAX)
-            })
-            .build();
-        Self {
-            results,
-            max_bytes,
-            metrics,
-        }
-    }
-
-    /// Returns a job's output, if it is cached. It reports no cost, because no data is read.
-    pub(crate) async fn get(
-        &self,
-        context: &RequestContext,
-        entry: &JobCacheEntry<'_>,
-    ) -> Option<JobOutput> {
-        let cached = match self.results.get(&entry.key).await {
+impl JobCacheEntry<'_> {
+    /// Returns the job's output, if it is cached. It reports no cost, because no data is read.
+    pub(crate) async fn get(&self, context: &RequestContext) -> Option<JobOutput> {
+        let cache = &context.executor().state().job_cache;
+        let metrics = context.executor().metrics();
+        let cached = match cache.results.get(&self.key).await {
             Some(cached) => Some(cached),
-            None => Box::pin(self.get_shared(context, entry)).await,
+            None => Box::pin(self.get_shared(context)).await,
         };
         let Some(cached) = cached else {
-            self.metrics.job_cache_misses.inc();
+            metrics.job_cache_misses.inc();
             return None;
         };
-        self.metrics.job_cache_hits.inc();
+        metrics.job_cache_hits.inc();
         let mut result = PartialResult::clone(&cached);
-        entry.map_steps(&mut result, |step| step + entry.skipped_steps);
+        self.map_steps(&mut result, |step| step + self.skipped_steps);
         let cost = QueryCost::default();
         Some(JobOutput { result, cost })
     }
 
-    async fn get_shared(
-        &self,
-        context: &RequestContext,
-        entry: &JobCacheEntry<'_>,
-    ) -> Option<Arc<PartialResult>> {
-        let key = entry.shared_key()?;
+    async fn get_shared(&self, context: &RequestContext) -> Option<Arc<PartialResult>> {
+        let key = self.shared_key()?;
         let encoded = context.store().shared_caches().get(&key).await?;
         let response = prost::Message::decode(encoded).ok()?;
-        let cached = Arc::new(wire::decode_output(response, entry.plan).ok()?.result);
-        let key = entry.key.clone();
-        self.results.insert(key, Arc::clone(&cached)).await;
+        let cached = Arc::new(wire::decode_output(response, self.plan).ok()?.result);
+        let cache = &context.executor().state().job_cache;
+        let key = self.key.clone();
+        cache.results.insert(key, Arc::clone(&cached)).await;
         Some(cached)
     }
 
-    pub(crate) async fn insert(
-        &self,
-        context: &RequestContext,
-        entry: JobCacheEntry<'_>,
-        output: &JobOutput,
-    ) {
+    pub(crate) async fn insert(self, context: &RequestContext, output: &JobOutput) {
         let to_cached_form = || {
             let mut output = output.clone();
-            entry.map_steps(&mut output.result, |step| {
-                step.saturating_sub(entry.skipped_steps)
+            self.map_steps(&mut output.result, |step| {
+                step.saturating_sub(self.skipped_steps)
             });
             output
         };
-        if let Some(key) = entry.shared_key() {
+        if let Some(key) = self.shared_key() {
             context.store().shared_caches().put(key, || {
-                let response = wire::encode_output(to_cached_form(), entry.plan, 0);
+                let response = wire::encode_output(to_cached_form(), self.plan, 0);
                 response.encode_to_vec().into()
             });
         }
-        if output.result.memory() < self.max_bytes {
+        let cache = &context.executor().state().job_cache;
+        if output.result.memory() < cache.max_bytes {
             let result = Arc::new(to_cached_form().result);
-            Box::pin(self.results.insert(entry.key, result)).await;
+            Box::pin(cache.results.insert(self.key, result)).await;
         }
-    }
-}
-
-impl JobCacheKey {
-    fn memory(&self) -> usize {
-        let input = match &self.input {
-            JobInput::RowGroups { skip, .. } => size_of_val(&skip[..]),
-            JobInput::Rollups(blocks) => size_of_val(&blocks[..]),
-            JobInput::SplitTraces(parts) => size_of_val(&parts[..]),
-        };
-        size_of::<Self>() + self.query.len() + input
     }
 }
 

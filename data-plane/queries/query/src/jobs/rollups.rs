@@ -24,9 +24,9 @@ use takt_trace::rollup::Rollup;
 use takt_trace::span_groups::MINUTE;
 use takt_traceql::MetricsQuery;
 
-use super::job::{JobOutput, with_eval_context};
+use super::job::JobOutput;
 use crate::base::error::QueryError;
-use crate::base::work::QueryHandle;
+use crate::base::work::{QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
 use crate::plan::QueryPlan;
 use crate::sources::stripes::IndexPartitionsByTenant;

@@ -1,24 +1,47 @@
 //! Runs the three kinds of jobs of a query: on a block, on a batch of split traces, and on a live segment.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt as _;
-use takt_trace::Segment;
+use takt_model::{TimeRange, UnixNano};
+use takt_trace::{Column, Projection, Segment, TraceSummary, reorder};
+use takt_wire::takt::query::v1::ask_request::Ask;
+use takt_wire::takt::query::v1::ask_response::Answer;
 
 use super::job::{self, BlockJob, JobOutput, QueryCost};
 use super::job_cache::JobCacheEntry;
 use super::schedule::ScheduleInput;
+use super::{dispatch, wire};
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
-use crate::base::work::QueryHandle;
+use crate::base::work::{QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
-use crate::merge::{CompletedJob, CompletedJobKind};
-use crate::operations::services::remove_zero_counts;
-use crate::plan::QueryPlan;
+use crate::plan::partial_result::PartialResult;
+use crate::plan::services::{negate_counts, remove_zero_counts};
+use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::sources::gather;
-use crate::sources::recent::SegmentLocation;
-use crate::sources::source_table::SpanSource;
+use crate::sources::recent::{RemoteSegment, SegmentLocation};
+use crate::sources::source_table::{SpanSource, SpanSourceId};
 use crate::sources::split_traces::SplitTraceSources;
-use crate::sources::stripes::TraceFingerprint;
+
+/// The output of a finished job, and the kind of source that it read.
+pub(crate) struct CompletedJob {
+    pub(crate) output: JobOutput,
+    pub(crate) kind: CompletedJobKind,
+}
+
+/// The kind of source that a finished job read.
+pub(crate) enum CompletedJobKind {
+    Live,
+    Stored {
+        /// The scanned stripe, or `None` if the job read a rollup.
+        source: Option<SpanSourceId>,
+        /// The latest timestamp that a later job can find. Set only for the last job of a stripe.
+        newest_left: Option<UnixNano>,
+    },
+    Gathered(Vec<TraceSummary>),
+}
 
 /// Runs a job on stored spans. If its block cannot be read, returns an empty output and marks the query as partial.
 pub(crate) async fn run_block_job(
@@ -26,8 +49,7 @@ pub(crate) async fn run_block_job(
     job: BlockJob,
 ) -> Result<JobOutput, QueryError> {
     let (context, handle) = (&input.context, &input.handle);
-    let dispatch = &context.executor().state().dispatch;
-    let run = || dispatch.run(context, job.clone(), handle).boxed();
+    let run = || dispatch::run(context, job.clone(), handle).boxed();
     let output = handle.retry_for_memory(run).await;
     let output = handle.tolerate_block_error(job.meta.key(), output)?;
     Ok(output.unwrap_or_else(|| JobOutput::empty(&job.plan)))
@@ -40,23 +62,87 @@ pub(crate) async fn run_split_trace_job(
     batch: Vec<SplitTraceSources>,
 ) -> Result<CompletedJob, QueryError> {
     let (context, handle, rolled_up) = (&input.context, &input.handle, &input.sources.rolled_up);
-    let cache = &context.executor().state().dispatch.cache;
     let entry = JobCacheEntry::for_split_traces(&input.plan, &batch, &sources, rolled_up);
     if let Some(entry) = &entry
-        && let Some(output) = cache.get(context, entry).await
+        && let Some(output) = entry.get(context).await
     {
         let kind = CompletedJobKind::Gathered(Vec::new());
         return Ok(CompletedJob { output, kind });
     }
-    let gather = || gather::query_split_traces(&input, &sources, &batch).boxed();
+    let gather = || query_split_traces(&input, &sources, &batch).boxed();
     let mut job = handle.retry_for_memory(gather).await?;
     if let Some(entry) = entry
         && !handle.has_skipped_blocks()
     {
         remove_zero_counts(&mut job.output.result);
-        cache.insert(context, entry, &job.output).await;
+        entry.insert(context, &job.output).await;
     }
     Ok(job)
+}
+
+/// Assembles a batch of split traces, and evaluates the query on them.
+async fn query_split_traces(
+    input: &ScheduleInput,
+    places: &[SpanSource],
+    traces: &[SplitTraceSources],
+) -> Result<CompletedJob, QueryError> {
+    let (context, plan, handle) = (&input.context, Arc::clone(&input.plan), &input.handle);
+    let mut columns = plan
+        .columns()
+        .union(Projection::only(reorder::IDENTITY_COLUMNS));
+    if !plan.evaluates_spans_independently() {
+        columns = columns.union(Projection::only([Column::ParentId]));
+    }
+    let parts = gather::read_fragments(context, places, traces, &columns, handle).await?;
+    let is_counted = parts.sources.iter().map(|it| match &places[*it as usize] {
+        SpanSource::Block(meta) => input.sources.rolled_up.contains(&meta.key()),
+        SpanSource::Live(_) => false,
+    });
+    let is_counted = Vec::from_iter(is_counted);
+    context
+        .workers()
+        .run(handle, move |handle| {
+            // A rollup has counted each of its block's parts as a whole trace. Subtract those counts.
+            let mut correction = PartialResult::empty(&plan);
+            for (part, _) in parts.fragments.iter().zip(is_counted).filter(|it| it.1) {
+                let counted = job::evaluate_columns(&plan, part, &[], handle)?;
+                correction.merge(negate_counts(counted));
+            }
+            let mut whole = reorder::join(&parts.fragments);
+            if let QueryPlan::Metrics(CompiledMetrics {
+                access_filter: Some(seen),
+                ..
+            }) = &*plan
+            {
+                // Remove hidden spans before duplicates. Otherwise a hidden copy could replace a visible span.
+                let rows = with_eval_context(TimeRange::ALL, None, handle, |scope| {
+                    takt_engine::filter_spans(&whole, seen, scope)
+                })?;
+                whole = reorder::select_rows(&whole, &rows.iter().collect::<Vec<u32>>());
+            }
+            let whole = reorder::dedup_spans(whole);
+            let cost = QueryCost {
+                bytes: parts.memory() as u64,
+                spans: whole.len() as u64,
+                traces: whole.traces.len() as u64,
+            };
+            drop(parts.fragments);
+            let mut result = job::evaluate_columns(&plan, &whole, &[], handle)?;
+            result.merge(correction);
+            let summaries = match &result {
+                PartialResult::Search(hits) => {
+                    let traces = hits.iter().filter_map(|hit| whole.traces.find(hit.trace));
+                    traces.map(|trace| whole.trace_summary(trace)).collect()
+                }
+                PartialResult::Metrics(_) | PartialResult::List(_) => Vec::new(),
+            };
+            drop(parts.lease);
+            Ok(CompletedJob {
+                output: JobOutput { result, cost },
+                kind: CompletedJobKind::Gathered(summaries),
+            })
+        })
+        .await
 }
 
 /// Evaluates a query on its live segment with the index `at`, in the process that has the segment.
@@ -72,7 +158,9 @@ pub(crate) async fn query_recent_segment(
             let (plan, skip) = (Arc::clone(plan), Arc::clone(&skip));
             query_local_segment(context, segment, plan, skip, handle).boxed()
         }
-        SegmentLocation::Remote(remote) => remote.run_query(plan, &skip, handle).boxed(),
+        SegmentLocation::Remote(remote) => {
+            query_remote_segment(remote, plan, &skip, handle).boxed()
+        }
     };
     handle.retry_for_memory(query).await
 }
@@ -98,4 +186,22 @@ pub(crate) async fn query_local_segment(
             })
         })
         .await
+}
+
+/// Evaluates a query on a live segment of another process, except for the traces in `skip`.
+async fn query_remote_segment(
+    remote: &RemoteSegment,
+    plan: &QueryPlan,
+    skip: &[TraceFingerprint],
+    handle: &QueryHandle,
+) -> Result<JobOutput, QueryError> {
+    let request = wire::encode_plan(plan, skip);
+    match remote.send_request(Ask::Run(request), handle).await? {
+        Some(Answer::Run(found)) => {
+            let cpu = found.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
+            handle.add_cpu_time(Duration::from_nanos(cpu));
+            wire::decode_output(found, plan)
+        }
+        _ => Ok(JobOutput::empty(plan)),
+    }
 }

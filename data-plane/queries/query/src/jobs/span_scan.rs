@@ -23,11 +23,13 @@ use takt_model::TimeRange;
 use takt_trace::{Column, ResourceTable};
 use takt_traceql::{Field, FieldKind, Filter, Scope};
 
-use super::job::{BlockJob, EXPANSION, JobOutput, PartialResult, QueryCost, with_eval_context};
+use super::job::{BlockJob, JobOutput, QueryCost};
 use crate::base::error::QueryError;
-use crate::base::work::{MemoryLease, QueryHandle};
+use crate::base::work::{MemoryLease, QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
 use crate::plan::QueryPlan;
+use crate::plan::partial_result::PartialResult;
+use crate::sources::columns::EXPANSION;
 
 /// Estimated memory for the decoded columns of one row, in addition to what the size of the fetched pages suggests.
 const ROW_BYTES: usize = 24;

@@ -10,15 +10,17 @@ use takt_engine::{
     PartialMetrics, SamplingStats, SearchOptions, SpanHit, SpansetHit, SteppedTimeRange, TagLimits,
     TagScope, TagValue, TagValueType, TraceHit, Value, WeightedSum,
 };
-use takt_model::{SpanId, TimeRange, TraceId, UnixNano};
+use takt_model::{SpanId, TimeRange, UnixNano};
 use takt_traceql::Filter;
 use takt_wire::takt::query::v1::{self as proto, list_question, run_request, run_response, value};
 
-use super::job::{BlockJob, JobOutput, PartialResult, QueryCost};
+use super::job::{BlockJob, JobOutput, QueryCost};
+use crate::base::TraceFingerprint;
 use crate::base::error::{InvalidRequest, QueryError};
+use crate::plan::partial_result::PartialResult;
 use crate::plan::tag_list::{TagListQuery, TagListTarget};
 use crate::plan::{self, QueryPlan};
-use crate::sources::stripes::TraceFingerprint;
+use crate::sources::recent::wire::decode_trace_id;
 
 /// Encodes a job as a request to a querier.
 pub(crate) fn encode_job(job: &BlockJob) -> proto::RunRequest {
@@ -565,11 +567,6 @@ fn decode_exemplar(message: proto::Candidate) -> ExemplarCandidate {
         key: decode_group_key(message.key),
         labels: message.labels.into_iter().map(decode_attribute).collect(),
     }
-}
-
-/// Decodes a trace ID. Bytes of the wrong length become the all-zero ID, which no trace has.
-pub(crate) fn decode_trace_id(bytes: &[u8]) -> TraceId {
-    TraceId(bytes.try_into().unwrap_or_default())
 }
 
 fn decode_span_id(bytes: &[u8]) -> SpanId {

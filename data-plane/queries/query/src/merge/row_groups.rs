@@ -13,8 +13,9 @@ use crate::base::error::QueryError;
 use crate::base::work::buffered_in_order;
 use crate::executor::context::RequestContext;
 use crate::jobs::candidates::CandidateStripes;
-use crate::jobs::job::{BlockJob, JobOutput, PartialResult};
+use crate::jobs::job::{BlockJob, JobOutput};
 use crate::jobs::run_jobs::{query_recent_segment, run_block_job};
+use crate::plan::partial_result::PartialResult;
 use crate::sources::stripes::list_stripes;
 
 /// Assumed size of a row group in a block that Tempo wrote, whose metadata has no span count.

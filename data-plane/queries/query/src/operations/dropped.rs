@@ -3,16 +3,17 @@
 use std::collections::HashSet;
 
 use takt_model::{TenantId, TraceId};
-use takt_policy::trace_state::{RecordedDecision, RestoreTrigger};
+use takt_policy::trace_state::RestoreTrigger;
 use takt_trace::{Projection, SpanColumns, reorder};
 
-use super::trace_by_id::{oldest_first, read_fragments};
 use crate::base::error::QueryError;
 use crate::base::request::{RequestWindow, TraceLookupRequest};
 use crate::executor::context::RequestContext;
-use crate::sources::dropped::overlap::LOOK_BACK;
+use crate::executor::restored_trace_cache::LOOK_BACK;
+use crate::sources::dropped::recorded_sampling_decisions;
 use crate::sources::list_sources;
 use crate::sources::recent::{SamplerTraceStatus, collect_ingest_report};
+use crate::sources::trace_fragments::{oldest_first, read_fragments};
 
 /// The message for a trace that is partial because sampling kept one part and dropped another.
 pub const PARTLY_DROPPED_NOTICE: &str = "this trace was sampled in two parts and one part was dropped. Takt will restore the dropped part if it retains dropped traces and no drop policy matched that part";
@@ -140,15 +141,4 @@ pub async fn read_trace(
         has_buffered_spans: sources.trace.has_buffered_spans,
         spans: spans.map(reorder::dedup_spans),
     })
-}
-
-/// Returns the decision that the sampler recorded in each span of a trace.
-pub fn recorded_sampling_decisions(
-    columns: &SpanColumns,
-    trace: u32,
-) -> impl Iterator<Item = RecordedDecision> {
-    let codes = columns
-        .trace_rows(trace)
-        .filter_map(|row| columns.trace_state.get(row));
-    codes.filter_map(|code| RecordedDecision::from_trace_state(columns.trace_states.text(code)))
 }

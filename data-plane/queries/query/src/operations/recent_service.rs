@@ -19,8 +19,8 @@ use crate::executor::Executor;
 use crate::executor::context::RequestContext;
 use crate::executor::queriers::MAX_MESSAGE;
 use crate::jobs;
-use crate::jobs::job::trace_ordinals;
 use crate::jobs::run_jobs::query_local_segment;
+use crate::sources::columns::trace_ordinals;
 use crate::sources::recent::{
     RecentSnapshot, SegmentLocation, local_ingest_report, local_snapshot, trace_fingerprints, wire,
 };

@@ -25,11 +25,11 @@ use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::request;
 use crate::base::request::parameters::Parameters;
 use crate::base::response::extend_unique;
-use crate::base::work::{MemoryLease, QueryHandle};
+use crate::base::work::{MemoryLease, QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
-use crate::jobs::job::{PartialResult, with_eval_context};
 use crate::merge::{MergedResult, QueryExecution};
 use crate::plan::hints::{self, EXTRAPOLATE};
+use crate::plan::partial_result::PartialResult;
 use crate::plan::{self, CompiledMetrics, QueryPlan};
 
 /// The hint that selects the lower or upper bound of the confidence interval.

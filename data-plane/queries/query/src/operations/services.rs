@@ -11,23 +11,24 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::{BlockKey, BlockMeta};
-use takt_engine::{GroupStepValues, PartialMetrics, SteppedTimeRange};
+use takt_engine::{GroupStepValues, PartialMetrics};
 use takt_model::{TenantId, TimeRange};
 use takt_trace::rollup::RollupDetailLevel;
-use takt_trace::services::ServiceName;
-use takt_trace::span_groups::MINUTE;
-use takt_traceql::{Filter, Query};
 
 use super::series::{prepare_extrapolation, route_metrics};
 use crate::base::error::QueryError;
 use crate::base::response::QueryResponse;
-use crate::base::work::{QueryHandle, buffered_in_order};
+use crate::base::work::{QueryHandle, buffered_in_order, with_eval_context};
 use crate::executor::context::RequestContext;
-use crate::jobs::job::{JobOutput, PartialResult, with_eval_context};
+use crate::jobs::job::JobOutput;
 use crate::jobs::job_cache::{JobCacheEntry, group_blocks_with_rollups};
 use crate::jobs::rollups::{EncodedRollup, read_block_rollups};
 use crate::merge::{MergedResult, QueryExecution};
-use crate::plan::services::ServiceSpanCounter;
+use crate::plan::partial_result::PartialResult;
+use crate::plan::services::{
+    ServiceReportQuery, ServiceSpanCounter, build_count_query, remove_cancelled_counts,
+    remove_zero_counts,
+};
 use crate::plan::{self, QueryPlan};
 use crate::sources::stripes::IndexPartitionsByTenant;
 use crate::sources::{QuerySources, list_sources_for_plan};
@@ -36,68 +37,6 @@ use crate::sources::{QuerySources, list_sources_for_plan};
 const CONCURRENT_GROUPS: usize = 4;
 /// Maximum number of blocks of a group whose rollups are in memory together.
 const ROLLUP_BATCH: usize = 16;
-
-/// Minimum count to report. Smaller counts are rounding errors from subtracting split traces, because a span weighs at least 1.
-const MIN_COUNT: f64 = 0.01;
-
-/// The services that a report is about. The default selects all.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ServiceSelection {
-    /// Limits the report to the services with this name, and adds their operations, versions and error groups.
-    pub service: Option<String>,
-    /// Limits the report to this namespace. An empty string selects the services without a namespace.
-    pub namespace: Option<String>,
-    /// Limits the report to this environment. Spans without an environment belong to every environment.
-    pub environment: Option<String>,
-}
-
-impl ServiceSelection {
-    /// Whether the name and the namespace of a service are selected.
-    #[must_use]
-    pub fn includes(&self, service: ServiceName<'_>) -> bool {
-        self.service.as_deref().is_none_or(|it| it == service.name)
-            && self
-                .namespace
-                .as_deref()
-                .is_none_or(|it| it == service.namespace)
-    }
-}
-
-/// The spans that [`count_spans_by_service`] counts. Times are minutes since the Unix epoch.
-#[derive(Debug, Clone, Copy)]
-pub struct ServiceReportQuery<'a> {
-    pub selection: &'a ServiceSelection,
-    /// A spanset filter in TraceQL.
-    pub filter: Option<&'a str>,
-    /// Start of the previous period, which ends at `start`.
-    pub previous_start: u32,
-    pub start: u32,
-    pub end: u32,
-    pub step: u32,
-    /// Whether to count a *timeline*: a time series for each service, endpoint, call, queue and error group, in coarse
-    /// duration buckets. The selection's service and namespace have no effect on it.
-    pub is_timeline: bool,
-}
-
-impl ServiceReportQuery<'_> {
-    /// Checks the filter without reading any spans.
-    ///
-    /// # Errors
-    /// When the filter is invalid.
-    pub fn validate(self) -> Result<(), QueryError> {
-        build_count_query(self).map(drop)
-    }
-
-    /// Returns the steps of both periods.
-    fn interval(self) -> SteppedTimeRange {
-        let nanos = |minutes: u32| u64::from(minutes) * MINUTE;
-        SteppedTimeRange {
-            start: nanos(self.previous_start),
-            end: nanos(self.end),
-            step: nanos(self.step),
-        }
-    }
-}
 
 /// The merged counts of all sources, with one group for each [`ServiceReportKey`](plan::services::report_key::ServiceReportKey).
 #[derive(Debug)]
@@ -155,10 +94,10 @@ pub async fn count_spans_by_service(
     let mut query = build_count_query(request)?;
     let mut warnings = prepare_extrapolation(context, tenants, &mut query, &routes)?;
     warnings.extend(request.filter.into_iter().flat_map(takt_traceql::warnings));
-    let plan = plan::compile_without_exemplars(context, &query, request.interval())?;
+    let plan = plan::compile_without_exemplars(context.settings(), &query, request.interval())?;
     let plan = Arc::new(plan);
 
-    let timer = executor.metrics().slowest.start_timer(tenants, &plan);
+    let timer = executor.metrics().slowest.start_timer(tenants, plan.text());
     let (mut sources, running) = Box::pin(list_sources_for_plan(context, tenants, &plan)).await?;
     let stored = count_spans_in_rollups(context, &plan, &mut sources, running.handle());
     let stored = Box::pin(stored).await?;
@@ -180,17 +119,6 @@ pub async fn count_spans_by_service(
         ..QueryResponse::new(partial, missing)
     };
     Ok(ServiceReportCounts { counts, run })
-}
-
-fn build_count_query(request: ServiceReportQuery<'_>) -> Result<Query, QueryError> {
-    let filter = match request.filter {
-        Some(text) => takt_traceql::parse_filter(text)
-            .map_err(|error| QueryError::Query(error.explain(text)))?,
-        None => Filter { expr: None },
-    };
-    let (mut query, _) = plan::parse_query(&format!("{filter} | count_over_time()"))?;
-    query.hints = ServiceSpanCounter::hints(request);
-    Ok(query)
 }
 
 /// Counts the blocks that have a readable rollup, and adds them to [`QuerySources::rolled_up`].
@@ -230,8 +158,7 @@ async fn count_block_group(
     let (Some(counter), Some(entry)) = (plan.service_counter(), entry) else {
         return Ok((total, counted));
     };
-    let cache = &context.executor().state().dispatch.cache;
-    if let Some(cached) = cache.get(context, &entry).await {
+    if let Some(cached) = entry.get(context).await {
         return Ok((cached, blocks.iter().map(|meta| meta.key()).collect()));
     }
     let mut lease = handle.new_memory_lease();
@@ -271,47 +198,9 @@ async fn count_block_group(
     }
     remove_zero_counts(&mut total.result);
     if counted.len() == blocks.len() {
-        cache.insert(context, entry, &total).await;
+        entry.insert(context, &total).await;
     }
     Ok((total, counted))
-}
-
-/// Returns a result that cancels the counts of `result` when the two are merged.
-pub(crate) fn negate_counts(mut result: PartialResult) -> PartialResult {
-    if let PartialResult::Metrics(partials) = &mut result {
-        for group in partials.iter_mut().flat_map(|it| &mut it.groups) {
-            if let GroupStepValues::Counts(cells) = &mut group.cells {
-                cells.iter_mut().for_each(|(_, count)| *count = -*count);
-            }
-        }
-    }
-    result
-}
-
-/// Removes the cells and groups whose counts were [cancelled](negate_counts).
-fn remove_cancelled_counts(partial: &mut PartialMetrics) {
-    retain_counts(partial, |count| count >= MIN_COUNT);
-}
-
-/// Makes a result small for the job cache. Most counts of a split trace cancel those of its parts.
-pub(crate) fn remove_zero_counts(result: &mut PartialResult) {
-    if let PartialResult::Metrics(partials) = result {
-        for partial in partials {
-            retain_counts(partial, |count| count != 0.0);
-        }
-    }
-}
-
-/// Adds up the counts of each cell, and keeps the cells whose count passes `keep`.
-fn retain_counts(partial: &mut PartialMetrics, keep: impl Fn(f64) -> bool) {
-    partial.normalize();
-    partial.groups.retain_mut(|group| match &mut group.cells {
-        GroupStepValues::Counts(cells) => {
-            cells.retain(|(_, count)| keep(*count));
-            !cells.is_empty()
-        }
-        _ => true,
-    });
 }
 
 /// Counts one rollup. Returns `None` if it is undecodable or lacks service data; the query then reads the block's spans.

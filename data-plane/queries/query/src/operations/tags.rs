@@ -15,9 +15,9 @@ use crate::base::request::parameters::escape_path_segment;
 use crate::base::request::{self, TagScopeParam};
 use crate::base::response::QueryResponse;
 use crate::executor::context::RequestContext;
-use crate::jobs::job::PartialResult;
 use crate::merge::{MergedResult, QueryExecution};
 use crate::plan::QueryPlan;
+use crate::plan::partial_result::PartialResult;
 use crate::plan::tag_list::{TagListQuery, TagListResult, TagListTarget};
 
 /// The tag names that a query found, convertible to a v1 or v2 API response.

@@ -1,4 +1,4 @@
-//! Assembles split traces from all their sources, and evaluates the query on the whole traces.
+//! Assembles split traces from all their sources.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,21 +7,16 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _};
 use takt_block::{BlockMeta, RowSelector};
-use takt_model::TimeRange;
-use takt_trace::{Column, Projection, SpanColumns, reorder};
+use takt_trace::{Projection, SpanColumns, reorder};
 
+use super::columns::trace_ordinals;
 use super::recent;
 use super::source_table::{SpanSource, SpanSourceId};
 use super::split_traces::SplitTraceSources;
-use super::stripes::TraceFingerprint;
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{MemoryLease, QueryHandle, buffered_in_order};
 use crate::executor::context::RequestContext;
-use crate::jobs::job::{self, JobOutput, PartialResult, QueryCost, trace_ordinals};
-use crate::jobs::schedule::ScheduleInput;
-use crate::merge::{CompletedJob, CompletedJobKind};
-use crate::operations::services::negate_counts;
-use crate::plan::{CompiledMetrics, QueryPlan};
 
 /// Number of split traces that one job assembles.
 pub(crate) const BATCH: usize = 512;
@@ -32,77 +27,12 @@ const MAX_SINGLE_READS: usize = 4;
 /// Number of sources read concurrently. Each may hold a row group in memory.
 const CONCURRENT_SOURCES: usize = 4;
 
-/// Assembles a batch of split traces, and evaluates the query on them.
-pub(crate) async fn query_split_traces(
-    input: &ScheduleInput,
-    places: &[SpanSource],
-    traces: &[SplitTraceSources],
-) -> Result<CompletedJob, QueryError> {
-    let (context, plan, handle) = (&input.context, Arc::clone(&input.plan), &input.handle);
-    let mut columns = plan
-        .columns()
-        .union(Projection::only(reorder::IDENTITY_COLUMNS));
-    if !plan.evaluates_spans_independently() {
-        columns = columns.union(Projection::only([Column::ParentId]));
-    }
-    let parts = read_fragments(context, places, traces, &columns, handle).await?;
-    let is_counted = parts.sources.iter().map(|it| match &places[*it as usize] {
-        SpanSource::Block(meta) => input.sources.rolled_up.contains(&meta.key()),
-        SpanSource::Live(_) => false,
-    });
-    let is_counted = Vec::from_iter(is_counted);
-    context
-        .workers()
-        .run(handle, move |handle| {
-            // A rollup has counted each of its block's parts as a whole trace. Subtract those counts.
-            let mut correction = PartialResult::empty(&plan);
-            for (part, _) in parts.fragments.iter().zip(is_counted).filter(|it| it.1) {
-                let counted = job::evaluate_columns(&plan, part, &[], handle)?;
-                correction.merge(negate_counts(counted));
-            }
-            let mut whole = reorder::join(&parts.fragments);
-            if let QueryPlan::Metrics(CompiledMetrics {
-                access_filter: Some(seen),
-                ..
-            }) = &*plan
-            {
-                // Remove hidden spans before duplicates. Otherwise a hidden copy could replace a visible span.
-                let rows = job::with_eval_context(TimeRange::ALL, None, handle, |scope| {
-                    takt_engine::filter_spans(&whole, seen, scope)
-                })?;
-                whole = reorder::select_rows(&whole, &rows.iter().collect::<Vec<u32>>());
-            }
-            let whole = reorder::dedup_spans(whole);
-            let cost = QueryCost {
-                bytes: parts.memory() as u64,
-                spans: whole.len() as u64,
-                traces: whole.traces.len() as u64,
-            };
-            drop(parts.fragments);
-            let mut result = job::evaluate_columns(&plan, &whole, &[], handle)?;
-            result.merge(correction);
-            let summaries = match &result {
-                PartialResult::Search(hits) => {
-                    let traces = hits.iter().filter_map(|hit| whole.traces.find(hit.trace));
-                    traces.map(|trace| whole.trace_summary(trace)).collect()
-                }
-                PartialResult::Metrics(_) | PartialResult::List(_) => Vec::new(),
-            };
-            drop(parts.lease);
-            Ok(CompletedJob {
-                output: JobOutput { result, cost },
-                kind: CompletedJobKind::Gathered(summaries),
-            })
-        })
-        .await
-}
-
 /// The parts of a set of traces, as read from several sources.
 pub(crate) struct TraceFragments {
-    fragments: Vec<SpanColumns>,
+    pub(crate) fragments: Vec<SpanColumns>,
     /// The source of each fragment.
-    sources: Vec<SpanSourceId>,
-    lease: MemoryLease,
+    pub(crate) sources: Vec<SpanSourceId>,
+    pub(crate) lease: MemoryLease,
 }
 
 impl TraceFragments {

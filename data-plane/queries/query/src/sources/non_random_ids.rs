@@ -4,22 +4,21 @@
 //! the affected minutes with their daily counts. A running sampler reports its own counts, and the
 //! object store has those of stopped samplers and earlier days.
 
-use std::hash::Hash;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
-use moka::future::Cache;
 use takt_model::{TenantId, TimeRange};
-use takt_sampling::{MinuteSet, SamplerCounts};
+use takt_sampling::SamplerCounts;
 use takt_store_reader::decision_counts::CountsKey;
 use tokio::time::timeout;
 
 use super::recent::collect_ingest_report;
 use crate::base::work::{QueryHandle, join_in_order};
 use crate::executor::context::{KeptOrDropped, RequestContext};
+use crate::executor::non_random_id_cache::RunningSamplers;
 
 const DISTORTED: &str = "some trace IDs in this time range are not random, so sampling has kept too many or too few traces, and the estimates may be wrong; make the senders generate random IDs, or count only the stored spans with the hint `extrapolate=false`";
 const UNCHECKED: &str = "Takt could not read all records of the samplers, so it has not checked that the trace IDs are suitable for estimates";
@@ -27,26 +26,9 @@ const UNCHECKED: &str = "Takt could not read all records of the samplers, so it 
 /// Time limit for the whole check. It equals a query's wait for a new list of blocks.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 const CONCURRENT_READS: usize = 32;
-const MAX_CACHE_ENTRIES: u64 = 10_000;
 /// How long after the start of its day an object can have minutes: the day itself, and an hour for
 /// senders whose clocks are ahead.
 const OBJECT_REACH_SECONDS: u64 = 25 * 3600;
-
-/// Caches the samplers' records, so that most queries need no request for them.
-#[derive(Debug)]
-pub(crate) struct NonRandomIdCache {
-    running: Cache<TenantId, Arc<RunningSamplers>>,
-    listings: Cache<TenantId, Arc<Vec<CountsKey>>>,
-    /// The minutes in each saved object, by its tenant, day and ID.
-    saved: Cache<(TenantId, u64, u64), MinuteSet>,
-}
-
-#[derive(Debug)]
-struct RunningSamplers {
-    counts: Vec<SamplerCounts>,
-    /// Whether every process has responded.
-    is_complete: bool,
-}
 
 /// The verdict on a time range's trace IDs. Of several findings, the greatest applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,29 +49,6 @@ impl Finding {
             Self::NotRandom => Some(DISTORTED.to_owned()),
         }
     }
-}
-
-impl Default for NonRandomIdCache {
-    fn default() -> Self {
-        Self {
-            running: cache_for(Duration::from_secs(2)),
-            // A sampler creates its object with its first decision, usually long before it stops.
-            listings: cache_for(Duration::from_secs(30)),
-            // An object is read only if no sampler reports it, and then it rarely changes.
-            saved: cache_for(Duration::from_secs(600)),
-        }
-    }
-}
-
-fn cache_for<K, V>(lifetime: Duration) -> Cache<K, V>
-where
-    K: Hash + Eq + Send + Sync + 'static,
-    V: Clone + Send + Sync + 'static,
-{
-    Cache::builder()
-        .max_capacity(MAX_CACHE_ENTRIES)
-        .time_to_live(lifetime)
-        .build()
 }
 
 /// Finds out whether `tenants`, whose counts a query estimates, have trace IDs in `window` that are

@@ -28,7 +28,7 @@ use self::partitions::kafka_snapshot;
 pub(crate) use self::remote::RemoteSegment;
 use self::remote::peer_snapshot;
 use self::sampler_lag::excessive_sampler_lag;
-use super::stripes::TraceFingerprint;
+use crate::base::TraceFingerprint;
 use crate::base::work::QueryHandle;
 use crate::executor::context::{KeptOrDropped, RequestContext};
 

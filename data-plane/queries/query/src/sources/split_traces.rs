@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use takt_block::BlockKey;
 
 use super::source_table::{SpanSourceId, SpanSourceTable};
-use super::stripes::TraceFingerprint;
+use crate::base::TraceFingerprint;
 
 /// A trace and all sources that have a part of it.
 pub(crate) type SplitTraceSources = (TraceFingerprint, Vec<SpanSourceId>);

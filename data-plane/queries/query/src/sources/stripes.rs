@@ -21,9 +21,6 @@ const FILTER_READS: usize = 8;
 /// Approximate size of a trace filter per trace, including the sampling decisions.
 const FILTER_PART_BYTES_PER_TRACE: u64 = 6;
 
-/// The [fingerprint](TraceFilter::fingerprint) of a trace ID.
-pub(crate) type TraceFingerprint = u64;
-
 /// Whether a block is native but too old to have a trace filter.
 pub(crate) fn lacks_trace_filter(meta: &BlockMeta) -> bool {
     !meta.has_trace_filter() && meta.block_format() == BlockFormat::Native

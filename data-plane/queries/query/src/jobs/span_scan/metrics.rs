@@ -12,8 +12,8 @@ use takt_traceql::{Filter, Pipeline};
 
 use super::{Rows, SpanScan};
 use crate::base::error::QueryError;
-use crate::base::work::QueryHandle;
-use crate::jobs::job::{BlockJob, skip_bitmap, with_eval_context};
+use crate::base::work::{QueryHandle, with_eval_context};
+use crate::jobs::job::{BlockJob, skip_bitmap};
 use crate::plan::CompiledMetrics;
 
 impl SpanScan<'_> {

@@ -10,8 +10,9 @@ use takt_trace::{Column, Projection};
 
 use super::{Rows, SpanScan};
 use crate::base::error::QueryError;
-use crate::base::work::QueryHandle;
-use crate::jobs::job::{BlockJob, PartialResult, evaluate_columns, with_eval_context};
+use crate::base::work::{QueryHandle, with_eval_context};
+use crate::jobs::job::{BlockJob, evaluate_columns};
+use crate::plan::partial_result::PartialResult;
 use crate::plan::{CompiledSearch, QueryPlan};
 
 impl SpanScan<'_> {

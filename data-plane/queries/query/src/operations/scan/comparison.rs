@@ -10,12 +10,12 @@ use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::response::QueryResponse;
 use crate::base::work::QueryHandle;
 use crate::executor::context::RequestContext;
-use crate::jobs::job::PartialResult;
 use crate::merge::{MergedResult, QueryExecution, RowGroup};
 use crate::operations::cells::route_to_cells;
 use crate::operations::series::prepare_extrapolation;
 use crate::plan;
 use crate::plan::hints::{self, DROPPED, EXTRAPOLATE, RANKING};
+use crate::plan::partial_result::PartialResult;
 
 /// A request to compare selected spans with the baseline, which is the rest of the spans that a search matches.
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +58,7 @@ impl SpanComparisonRun {
         let step = end - start;
         let interval = SteppedTimeRange { start, end, step };
         let query = takt_traceql::optimise(query);
-        let plan = plan::compile_without_exemplars(context, &query, interval)?;
+        let plan = plan::compile_without_exemplars(context.settings(), &query, interval)?;
         Ok(Self {
             run: QueryExecution::start(context, &routes.local, plan).await?,
             skips_other_cells: !routes.remote.is_empty(),

@@ -107,7 +107,7 @@ impl<'a> TraceReader<'a> {
     ) -> Result<Vec<TraceTimes>, QueryError> {
         let (context, tenants) = (&self.context, &self.tenants);
         let plan = Arc::new(compile_search(&self.query, range, limit)?);
-        let timer = (context.executor().metrics().slowest).start_timer(tenants, &plan);
+        let timer = (context.executor().metrics().slowest).start_timer(tenants, plan.text());
         let listed = (self.sources.clone(), context.begin_query(tenants));
         let mut run = QueryExecution::from_sources(context, tenants, plan, listed, timer);
         while run.advance().await? {}

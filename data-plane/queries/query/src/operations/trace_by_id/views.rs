@@ -5,30 +5,10 @@ use takt_model::TenantId;
 use takt_trace_view::{TraceTransform, decode_trace, diff};
 
 use super::{TraceResult, find_trace};
-use crate::base::error::QueryError;
+use crate::base::error::{QueryError, TraceDiffError};
 use crate::base::request::{TraceDiffRequest, TraceLookupRequest};
 use crate::base::response::{EncodedTrace, QueryResponse, extend_unique};
 use crate::executor::context::RequestContext;
-
-/// The reason why two traces cannot be compared.
-#[derive(Debug, thiserror::Error)]
-pub enum TraceDiffError {
-    #[error("Not Found")]
-    NotFound,
-    /// One trace is partial, so its missing spans would look like differences.
-    #[error("fetch {side} trace: trace {id}: partial traces cannot be diffed: {why}")]
-    Partial {
-        side: &'static str,
-        id: String,
-        why: String,
-    },
-    #[error(
-        "trace diff input too large: combined trace size {bytes} bytes exceeds limit {limit} bytes"
-    )]
-    TooLarge { bytes: u64, limit: u64 },
-    #[error("the spans of the traces are nested too deeply to be compared")]
-    TooDeep,
-}
 
 /// Memory reserved per encoded byte to decode a trace, whose structs and strings are much larger than the wire format.
 const DECODE_EXPANSION: usize = 5;
@@ -117,13 +97,4 @@ async fn find_complete_trace(
     }
     let (id, why) = (request.id.to_string(), missing.join("; "));
     Err(TraceDiffError::Partial { side, id, why }.into())
-}
-
-impl From<diff::DiffError> for QueryError {
-    fn from(error: diff::DiffError) -> Self {
-        match error {
-            diff::DiffError::TooDeep => TraceDiffError::TooDeep.into(),
-            diff::DiffError::Json(_) => Self::Internal(error.to_string()),
-        }
-    }
 }

@@ -22,7 +22,7 @@ use takt_trace::{Dict, Projection, SpanColumns, SpanKind, SpanStatusCode, reorde
 use takt_traceql::{Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
 
 use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId, ServiceReportKey};
-use crate::operations::services::{ServiceReportQuery, ServiceSelection};
+use super::{ServiceReportQuery, ServiceSelection};
 use crate::plan::hints::{
     REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START, REPORT_TIMELINE,
 };
@@ -45,7 +45,7 @@ pub(crate) struct ServiceSpanCounter {
 
 impl ServiceSpanCounter {
     /// Returns the hints that turn `{ filter } | count_over_time()` into the query of a service report.
-    pub(crate) fn hints(request: ServiceReportQuery<'_>) -> Vec<Hint> {
+    pub(super) fn hints(request: ServiceReportQuery<'_>) -> Vec<Hint> {
         let selection = request.selection;
         let text = |value: &Option<String>| value.clone().map(Static::String);
         let values = [

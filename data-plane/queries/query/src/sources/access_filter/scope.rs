@@ -7,12 +7,12 @@ use takt_block::{BlockMeta, StripeKey};
 use takt_model::{TimeRange, TraceId};
 use takt_store_reader::splits::SplitScope;
 
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::QueryHandle;
 use crate::executor::context::RequestContext;
 use crate::sources::QuerySources;
 use crate::sources::locate::SplitTraceLocator;
-use crate::sources::stripes::TraceFingerprint;
 
 /// The spans to which a label policy is applied.
 #[derive(Debug)]

@@ -3,17 +3,14 @@
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::sync::Arc;
-use std::time::Duration;
 
 use hashbrown::HashTable;
 use takt_block::{BlockMeta, TraceFilter};
 use takt_model::UnixNano;
 
+use crate::base::TraceFingerprint;
+use crate::executor::restored_trace_cache::LOOK_BACK;
 use crate::sources::source_table::{SpanSource, SpanSourceId};
-use crate::sources::stripes::TraceFingerprint;
-
-/// Maximum age of the blocks that are searched for partly kept traces. Samplers forget their decisions within this time.
-pub(crate) const LOOK_BACK: Duration = Duration::from_hours(2);
 
 /// A trace with both kept and dropped spans, and the indices of the kept and dropped sources that contain it.
 #[derive(Debug)]

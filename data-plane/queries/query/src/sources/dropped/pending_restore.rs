@@ -14,23 +14,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use moka::sync::Cache;
 use takt_block::{BlockKey, BlockMeta, TraceFilter};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_trace::{Projection, Segment, SpanColumns, reorder};
 use tokio::time::Instant;
 
-use super::overlap::{
-    LOOK_BACK, PartlyKeptTrace, find_partly_kept_traces, is_recent, last_arrival,
-};
+use super::overlap::{PartlyKeptTrace, find_partly_kept_traces, is_recent, last_arrival};
 use super::restore_reason::RestoreReason;
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, RunningQuery};
 use crate::executor::context::RequestContext;
 use crate::sources::recent::{RecentSegment, SegmentLocation, last_repair_time};
 use crate::sources::source_table::SpanSource;
 use crate::sources::split_traces::SplitTraceSources;
-use crate::sources::stripes::{TraceFingerprint, list_stripes, load_trace_filters};
+use crate::sources::stripes::{list_stripes, load_trace_filters};
 use crate::sources::{QuerySources, gather, sources_by_tenant};
 
 /// Maximum number of partly kept traces whose kept and dropped spans one query compares.
@@ -39,57 +37,9 @@ const MAX_TRACES: usize = 4096;
 const MAX_WAIT: Duration = Duration::from_millis(500);
 /// Time from the arrival of a block's last span until the background repair can normally list the block.
 const FLUSH_TIME: Duration = Duration::from_mins(2);
-/// Maximum size of [`RestoredTraceCache`].
-const RESTORED_CACHE_BYTES: u64 = 16 << 20;
 
 const INCOMPLETE: &str = "some traces were sampled in two parts, of which one was kept and one was dropped; these traces may be missing spans until the dropped part is restored";
 const NOT_REPAIRED: &str = "the traces that the background repair has not checked yet exceed a quarter of `query.trace_index_bytes`";
-
-/// Remembers, for each block of dropped spans, which partly kept traces have nothing left to restore, and when that was found.
-///
-/// A restored trace stays among the dropped ones. Without this cache every query would compare its parts again.
-#[derive(Debug)]
-pub(crate) struct RestoredTraceCache(Cache<BlockKey, Arc<BTreeMap<TraceFingerprint, Instant>>>);
-
-impl Default for RestoredTraceCache {
-    fn default() -> Self {
-        let weight = |_: &BlockKey, traces: &Arc<BTreeMap<TraceFingerprint, Instant>>| {
-            u32::try_from(512 + 48 * traces.len()).unwrap_or(u32::MAX)
-        };
-        let cache = Cache::builder().max_capacity(RESTORED_CACHE_BYTES);
-        Self(cache.time_to_idle(LOOK_BACK).weigher(weight).build())
-    }
-}
-
-impl RestoredTraceCache {
-    /// Whether `trace` was known to be fully restored before the query `began`. A query that started before the restore may lack the new block.
-    fn contains(&self, dropped: &SpanSource, trace: TraceFingerprint, began: Instant) -> bool {
-        let SpanSource::Block(meta) = dropped else {
-            return false;
-        };
-        let traces = self.0.get(&meta.key());
-        traces.is_some_and(|traces| traces.get(&trace).is_some_and(|since| *since <= began))
-    }
-
-    fn add<'a>(&self, dropped: &[SpanSource], traces: impl Iterator<Item = &'a PartlyKeptTrace>) {
-        let now = Instant::now();
-        let mut by_block = BTreeMap::<BlockKey, Vec<TraceFingerprint>>::new();
-        for overlap in traces {
-            for place in &overlap.dropped {
-                if let SpanSource::Block(meta) = &dropped[*place as usize] {
-                    by_block.entry(meta.key()).or_default().push(overlap.trace);
-                }
-            }
-        }
-        for (block, traces) in by_block {
-            let mut known = Arc::unwrap_or_clone(self.0.get(&block).unwrap_or_default());
-            for trace in traces {
-                known.entry(trace).or_insert(now);
-            }
-            self.0.insert(block, Arc::new(known));
-        }
-    }
-}
 
 /// The recent sources of one tenant's kept or dropped spans, and the context that reads them.
 struct KeptOrDroppedSources {
@@ -296,7 +246,10 @@ impl PendingRestoreFinder<'_> {
             let mut traces = find_partly_kept_traces(&kept, &dropped);
             traces.retain(|overlap| {
                 let mut sources = overlap.dropped.iter().map(|at| &dropped[*at as usize]);
-                !sources.all(|source| settled.contains(source, overlap.trace, began))
+                !sources.all(|source| match source {
+                    SpanSource::Block(meta) => settled.contains(&meta.key(), overlap.trace, began),
+                    SpanSource::Live(_) => false,
+                })
             });
             Ok(traces)
         };
@@ -320,7 +273,7 @@ impl PendingRestoreFinder<'_> {
                     ids.map(|id| TraceFilter::fingerprint(*id)).collect();
                 let settled = batch.iter().filter(|it| !open.contains(&it.trace));
                 let cache = &context.executor().state().restored_traces;
-                cache.add(&self.dropped.sources, settled);
+                cache.add(group_by_dropped_block(&self.dropped.sources, settled));
             }
             pending.push(spans);
             lease.resize(2 * pending.iter().map(SpanColumns::memory).sum::<usize>())?;
@@ -359,4 +312,20 @@ impl PendingRestoreFinder<'_> {
         };
         self.kept.context.workers().run(handle, compare).await
     }
+}
+
+/// Groups `traces` by the blocks that have their dropped spans.
+fn group_by_dropped_block<'a>(
+    dropped: &[SpanSource],
+    traces: impl Iterator<Item = &'a PartlyKeptTrace>,
+) -> BTreeMap<BlockKey, Vec<TraceFingerprint>> {
+    let mut by_block = BTreeMap::<BlockKey, Vec<TraceFingerprint>>::new();
+    for overlap in traces {
+        for place in &overlap.dropped {
+            if let SpanSource::Block(meta) = &dropped[*place as usize] {
+                by_block.entry(meta.key()).or_default().push(overlap.trace);
+            }
+        }
+    }
+    by_block
 }

@@ -8,7 +8,7 @@ use takt_sampling::SamplingDecision;
 use takt_trace::dict::Dict;
 use takt_trace::{SpanColumns, reorder};
 
-use crate::operations::dropped::recorded_sampling_decisions;
+use super::recorded_sampling_decisions;
 
 /// The reason why dropped spans are restored.
 #[derive(Debug)]

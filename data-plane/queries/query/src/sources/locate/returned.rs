@@ -11,10 +11,11 @@ use takt_store_reader::IndexPartitions;
 use takt_trace::TraceSummary;
 
 use super::SplitTraceLocator;
+use crate::base::TraceFingerprint;
 use crate::base::work::join_in_order;
 use crate::sources::source_table::SpanSourceId;
 use crate::sources::split_traces::{SplitTraceSources, SplitTraceTracker};
-use crate::sources::stripes::{SMALL_READS, TraceFingerprint};
+use crate::sources::stripes::SMALL_READS;
 
 /// Maximum number of index buckets, of about 2 KB each, that one round of lookups reads.
 const MAX_BUCKETS: usize = 2 * SMALL_READS;

@@ -17,13 +17,12 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use super::{LaneProgress, LiveTraceState, RecentSegment, RecentSnapshot, SegmentLocation, wire};
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::QueryHandle;
 use crate::executor::context::{KeptOrDropped, RequestContext};
 use crate::executor::queriers::MAX_MESSAGE;
-use crate::jobs::job::{EXPANSION, JobOutput};
-use crate::plan::QueryPlan;
-use crate::sources::stripes::TraceFingerprint;
+use crate::sources::columns::EXPANSION;
 
 /// Time allowed for a peer to open a snapshot, in addition to the journal wait.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -150,24 +149,6 @@ fn decode_lane(lane: &proto::Lane) -> Option<LaneProgress> {
 }
 
 impl RemoteSegment {
-    /// Evaluates a query on the remote segment, except for the traces in `skip`.
-    pub(crate) async fn run_query(
-        &self,
-        plan: &QueryPlan,
-        skip: &[TraceFingerprint],
-        handle: &QueryHandle,
-    ) -> Result<JobOutput, QueryError> {
-        let request = crate::jobs::wire::encode_plan(plan, skip);
-        match self.send_request(Ask::Run(request), handle).await? {
-            Some(Answer::Run(found)) => {
-                let cpu = found.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
-                handle.add_cpu_time(Duration::from_nanos(cpu));
-                crate::jobs::wire::decode_output(found, plan)
-            }
-            _ => Ok(JobOutput::empty(plan)),
-        }
-    }
-
     /// Fetches the spans of `traces` from the remote segment.
     pub(crate) async fn fetch_spans(
         &self,
@@ -207,7 +188,7 @@ impl RemoteSegment {
     }
 
     /// Sends a request. If the peer is gone, marks the query as partial and returns `None`. A rejection by the peer is an error.
-    async fn send_request(
+    pub(crate) async fn send_request(
         &self,
         ask: Ask,
         handle: &QueryHandle,

@@ -1,6 +1,6 @@
 //! Converts spans, trace summaries and the progress of lanes to and from `takt.query.v1` messages.
 
-use takt_model::BlockId;
+use takt_model::{BlockId, TraceId};
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::{SpanColumns, TraceSummary, encode};
 use takt_wire::takt::query::v1 as proto;
@@ -8,7 +8,6 @@ use uuid::Uuid;
 
 use super::LaneProgress;
 use crate::base::error::QueryError;
-use crate::jobs::wire::decode_trace_id;
 
 /// Encodes the spans of the traces with the given ordinals.
 pub(crate) fn encode_spans(columns: &SpanColumns, traces: &[u32]) -> proto::Spans {
@@ -87,6 +86,11 @@ pub(crate) fn encode_lane(lane: &LaneProgress) -> proto::Lane {
         behind: !lane.is_caught_up,
         lag_nanoseconds: u64::try_from(lane.lag.as_nanos()).unwrap_or(u64::MAX),
     }
+}
+
+/// Decodes a trace ID. Bytes of the wrong length become the all-zero ID, which no trace has.
+pub(crate) fn decode_trace_id(bytes: &[u8]) -> TraceId {
+    TraceId(bytes.try_into().unwrap_or_default())
 }
 
 pub(super) fn decode_block_id(bytes: &[u8]) -> Option<BlockId> {
