@@ -8,6 +8,8 @@
 mod portability;
 #[path = "layers/process_inputs.rs"]
 mod process_inputs;
+#[path = "layers/query_stages.rs"]
+mod query_stages;
 #[path = "layers/queues.rs"]
 mod queues;
 #[path = "layers/sources.rs"]

@@ -162,7 +162,10 @@ const OTHER_USES: &[(&str, usize)] = &[
     ("data-plane/queries/query-api/src/streaming.rs", 3),
     ("data-plane/queries/query/src/merge.rs", 1),
     ("data-plane/queries/query/src/jobs/schedule.rs", 1),
-    ("data-plane/queries/query/src/base/work/fair_semaphore.rs", 2),
+    (
+        "data-plane/queries/query/src/base/work/fair_semaphore.rs",
+        2,
+    ),
     ("data-plane/queries/trace-view/src/filter.rs", 1),
     ("data-plane/storage/store-reader/src/groups.rs", 1),
     // The order of data that a live store or sampler holds. Further spans wait in the journal.
