@@ -8,6 +8,9 @@
 //! takes the context. Start reading at [`plan_search`]. It compiles a request into a `QueryPlan`, for which `jobs::schedule` chooses
 //! the stripes to read. `takt-query-api` serves the operations over HTTP and gRPC.
 //!
+//! The modules are stages. Each imports only from those before it, which `tests/layers.rs` checks:
+//! `base`, `plan`, `executor`, `sources`, `jobs`, `merge`, `operations`.
+//!
 //! `docs/adr/0011-read-path.md` explains where results differ from Tempo's.
 
 mod base;
