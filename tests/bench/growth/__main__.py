@@ -24,7 +24,6 @@ different build has filled. The exit status is 1 if a result is wrong or a limit
 import argparse
 import io
 import json
-import signal
 import sys
 from pathlib import Path
 
@@ -39,7 +38,7 @@ from scans import SCAN_TRACES, compare_scans
 from services import service_queries
 from simulate import simulate
 from slow_s3 import Bucket
-from takt import BenchmarkError, Binary
+from takt import BenchmarkError, Binary, executable, interrupt_on_signals
 
 DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
 # Each of these is about 100 million spans.
@@ -75,12 +74,6 @@ def setting(text: str) -> tuple[str, object]:
         return key, json.loads(value)
     except json.JSONDecodeError:
         return key, value
-
-
-def executable(text: str) -> Path:
-    if not Path(text).is_file():
-        raise argparse.ArgumentTypeError(f"{text} is not a file")
-    return Path(text).resolve()
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -215,9 +208,7 @@ class Benchmark:
 def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
-    # Like Ctrl-C, these signals raise an exception, which stops the child processes on its way out.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    interrupt_on_signals()
     benchmark = Benchmark(parse_arguments())
     try:
         benchmark.run()
@@ -226,11 +217,8 @@ def main() -> int:
         return 2
     except KeyboardInterrupt:
         return 130
-    failures = benchmark.report.failures
-    print(f"\nFailed checks: {len(failures)}" if failures else "\nAll checks passed.")
-    for failure in failures:
-        print(f"- {failure}")
-    return 1 if failures else 0
+    benchmark.report.print_failures()
+    return 1 if benchmark.report.failures else 0
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """Loads a store's spans into ClickHouse, and runs statements in a new process. That process executes this file."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from pathlib import Path
 import duckdb
 
 from fill import Store
-from takt import BenchmarkError
+from takt import BenchmarkError, bytes_read_by
 
 # The usual layout for OpenTelemetry spans.
 CREATE_TABLE = """
@@ -43,7 +44,23 @@ type Rows = list[list[str]]
 @dataclass(frozen=True)
 class Execution:
     seconds: float
-    rows: Rows
+    cpu_seconds: float
+    bytes_read: int
+    output: str
+
+    @property
+    def rows(self) -> Rows:
+        """Splits output in the format `TSVRaw`."""
+        return [line.split("\t") for line in self.output.splitlines()]
+
+
+def run_statements(directory: Path, threads: int, output_format: str, *statements: str) -> list[Execution]:
+    """Runs the statements in one new process. The times exclude its start-up."""
+    command = [sys.executable, __file__, str(directory), str(threads), output_format, *statements]
+    process = subprocess.run(command, capture_output=True, text=True)
+    if process.returncode != 0:
+        raise BenchmarkError(f"ClickHouse exited with status {process.returncode}: {process.stderr.strip()}")
+    return [Execution(**json.loads(line)) for line in process.stdout.splitlines()]
 
 
 def attribute_map(row: str, columns: list[str], prefix: str) -> str:
@@ -112,19 +129,14 @@ class ClickHouse:
             raise BenchmarkError(f"{self.directory} has {loaded:,} of {store.dataset.spans:,} spans; use --refill")
 
     def run(self, *statements: str) -> list[Execution]:
-        """Runs the statements in one new process. The times exclude its start-up."""
-        command = [sys.executable, __file__, str(self.directory), str(self.threads), *statements]
-        process = subprocess.run(command, capture_output=True, text=True)
-        if process.returncode != 0:
-            raise BenchmarkError(f"ClickHouse exited with status {process.returncode}: {process.stderr.strip()}")
-        return [Execution(**json.loads(line)) for line in process.stdout.splitlines()]
+        return run_statements(self.directory, self.threads, "TSVRaw", *statements)
 
 
 def main() -> None:
     # Only the child process loads the library.
     from chdb.session.state import Session
 
-    directory, threads, *statements = sys.argv[1:]
+    directory, threads, output_format, *statements = sys.argv[1:]
     with Session(directory) as session:
         session.query("CREATE DATABASE IF NOT EXISTS otel")
         session.query("USE otel")
@@ -132,10 +144,11 @@ def main() -> None:
         # This statement waits until ClickHouse has loaded the table's metadata, which is part of the start-up.
         session.query("SELECT count() FROM system.parts")
         for statement in statements:
-            started = time.monotonic()
-            text = str(session.query(statement, "TSVRaw"))
-            seconds = time.monotonic() - started
-            print(json.dumps(asdict(Execution(seconds, [line.split("\t") for line in text.splitlines()]))))
+            bytes_before, cpu_before, started = bytes_read_by(os.getpid()), time.process_time(), time.monotonic()
+            result = session.query(statement, output_format)
+            seconds, cpu_seconds = time.monotonic() - started, time.process_time() - cpu_before
+            bytes_read = bytes_read_by(os.getpid()) - bytes_before
+            print(json.dumps(asdict(Execution(seconds, cpu_seconds, bytes_read, str(result)))))
 
 
 if __name__ == "__main__":

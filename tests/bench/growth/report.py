@@ -44,6 +44,11 @@ class Report:
     def fail(self, message: str) -> None:
         self.failures.append(f"{self.title}: {message}")
 
+    def print_failures(self) -> None:
+        print(f"\nFailed checks: {len(self.failures)}" if self.failures else "\nAll checks passed.")
+        for failure in self.failures:
+            print(f"- {failure}")
+
     def at_most(self, what: str, value: float, limit: float, show: Callable[[float], str] = str) -> str:
         """Checks a value against its limit, and returns a table cell with both."""
         if value <= limit:

@@ -1,11 +1,13 @@
 """Runs a Takt process and calls it over HTTP."""
 
+import argparse
 import functools
 import hashlib
 import http.client
 import json
 import os
 import re
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
@@ -28,6 +30,18 @@ type Settings = dict[str, object]
 
 class BenchmarkError(Exception):
     """The benchmark cannot continue."""
+
+
+def executable(text: str) -> Path:
+    if not Path(text).is_file():
+        raise argparse.ArgumentTypeError(f"{text} is not a file")
+    return Path(text).resolve()
+
+
+def interrupt_on_signals() -> None:
+    """Makes SIGTERM and SIGHUP raise the exception of Ctrl-C, which stops the child processes."""
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
 
 
 @dataclass(frozen=True)
@@ -68,18 +82,19 @@ class Response:
         return dict(json.loads(self.body))
 
 
-def call(port: int, path: str, protobuf: bytes | None = None) -> Response:
+def call(port: int, path: str, protobuf: bytes | None = None, token: str | None = None) -> Response:
     """Sends a GET request, or a POST request if there is a body. The time excludes connecting."""
+    headers = {"Authorization": f"Bearer {token}"} if token else {}
     connection = http.client.HTTPConnection(HOST, port, timeout=TIMEOUT_SECONDS)
     try:
         connection.connect()
         started = time.monotonic()
         if protobuf is None:
-            connection.request("GET", path)
+            connection.request("GET", path, headers=headers)
         else:
             # Takt can reject a request and close the connection before it has read the body.
             with suppress(BrokenPipeError, ConnectionResetError):
-                connection.request("POST", path, protobuf, {"Content-Type": "application/x-protobuf"})
+                connection.request("POST", path, protobuf, headers | {"Content-Type": "application/x-protobuf"})
         response = connection.getresponse()
         body = response.read()
         return Response(response.status, response.headers, body, started, time.monotonic())
@@ -97,6 +112,12 @@ def nest(settings: Settings) -> Json:
         *sections, name = key.split(".")
         functools.reduce(lambda parent, section: parent.setdefault(section, {}), sections, config)[name] = value
     return config
+
+
+def bytes_read_by(pid: int) -> int:
+    """Returns the bytes that a process has read with system calls, also from the page cache."""
+    counters = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+    return int(counters["rchar"])
 
 
 class Takt:
@@ -161,6 +182,11 @@ class Takt:
         user, system = after_name[11:13]
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
+    def precise_cpu_seconds(self) -> float:
+        """Reads the CPU clock of the running process. `cpu_seconds` counts only whole ticks."""
+        # Linux derives the clock's ID from the process ID, as in `clock_getcpuclockid`.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
+
     def peak_memory(self) -> int:
         """Returns the peak resident memory in bytes. After the process has exited, returns the last value seen."""
         if self.process.returncode is None:
@@ -170,27 +196,29 @@ class Takt:
         return self.known_peak
 
     def bytes_read(self) -> int:
-        """Returns the bytes that the process has read with system calls, including those from the page cache."""
-        counters = dict(line.split(": ") for line in Path(f"/proc/{self.process.pid}/io").read_text().splitlines())
-        return int(counters["rchar"])
+        return bytes_read_by(self.process.pid)
 
-    def get(self, path: str) -> Response:
-        return call(self.http_port, path)
+    def get(self, path: str, token: str | None = None) -> Response:
+        return call(self.http_port, path, token=token)
 
     def metric(self, name: str) -> int:
         """Returns the sum of all series of one of Takt's own metrics."""
         values = re.findall(rf"^{name}(?:{{.*}})? (\S+)$", self.get("/metrics").body.decode(), re.MULTILINE)
         return round(sum(map(float, values)))
 
-    def jobs(self, *states: str) -> list[Json]:
-        command = [str(self.binary.path), "ctl", "job", "list", "--output", "json"]
+    def ctl(self, *arguments: str) -> Json:
+        """Runs `takt ctl` with the admin token, and returns its output."""
+        command = [str(self.binary.path), "ctl", "--output", "json"]
         command += ["--endpoint", f"http://{HOST}:{self.http_port}"]
         command += ["--token-file", str(self.data_dir / "control/admin.token")]
-        command += [f"--states={state}" for state in states]
-        listed = subprocess.run(command, capture_output=True, text=True, env=self.environment, timeout=TIMEOUT_SECONDS)
-        if listed.returncode != 0:
-            raise self.failure(f"did not list its jobs: {listed.stderr.strip()}")
-        return list(json.loads(listed.stdout).get("jobs", []))
+        command += arguments
+        result = subprocess.run(command, capture_output=True, text=True, env=self.environment, timeout=TIMEOUT_SECONDS)
+        if result.returncode != 0:
+            raise self.failure(f"did not run `ctl {' '.join(arguments)}`: {result.stderr.strip()}")
+        return dict(json.loads(result.stdout))
+
+    def jobs(self, *states: str) -> list[Json]:
+        return list(self.ctl("job", "list", *(f"--states={state}" for state in states)).get("jobs", []))
 
 
 @contextmanager
