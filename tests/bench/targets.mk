@@ -3,9 +3,11 @@
 # docs/developers/benchmarks.md has the methods.
 
 BENCH_BINARY := $(or $(BINARY),$(RELEASE_DIR)/takt)
+INSTALL_CLICKHOUSE := $(TOOLS)/bench-python/bin/python -m pip install --quiet --no-compile \
+	--disable-pip-version-check --requirement tests/bench/growth/requirements-clickhouse.txt
 
-.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-growth bench-sampling \
-	bench-generator bench-root-cause compare-imports
+.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-growth bench-company \
+	bench-sampling bench-generator bench-root-cause compare-imports
 
 bench: ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
 	$(BUILD_RELEASE) $(if $(BINARY),,--bin takt) --bin takt-bench
@@ -32,10 +34,15 @@ bench-blocks: ## Measure lookups among 100,000 blocks of 1,000 tenants, with a s
 
 bench-growth: $(BENCH_PYTHON) ## Measure queries on 100 million traces, and compare with DuckDB and ClickHouse (BENCH_ARGS=--help, BINARY, BEFORE)
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
-	$(TOOLS)/bench-python/bin/python -m pip install --quiet --disable-pip-version-check --no-compile \
-		--requirement tests/bench/growth/requirements-clickhouse.txt
+	$(INSTALL_CLICKHOUSE)
 	$(TOOLS)/bench-python/bin/python tests/bench/growth --takt $(BENCH_BINARY) \
 		--dir $(CARGO_TARGET_DIR)/bench-growth $(BEFORE:%=--before %) $(BENCH_ARGS)
+
+bench-company: $(BENCH_PYTHON) ## Compare queries on the traffic of 300 services with ClickHouse (BENCH_ARGS=--help, BINARY)
+	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
+	$(INSTALL_CLICKHOUSE)
+	$(TOOLS)/bench-python/bin/python tests/bench/growth/company.py --takt $(BENCH_BINARY) \
+		--dir $(CARGO_TARGET_DIR)/bench-company $(BENCH_ARGS)
 
 bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## Measure sampling decisions, and which faults of the Nezha data set are kept (NEZHA=DIR)
 	$(BUILD_RELEASE) --bin takt --example sampling
