@@ -25,7 +25,14 @@ const QUOTES: [(char, &str); 10] = [
     ('『', "』"),
 ];
 /// The pairs of brackets that can enclose a value with spaces.
-const BRACKETS: [(char, char); 4] = [('[', ']'), ('(', ')'), ('{', '}'), ('<', '>')];
+const BRACKETS: [(char, char); 6] = [
+    ('[', ']'),
+    ('(', ')'),
+    ('{', '}'),
+    ('<', '>'),
+    ('（', '）'),
+    ('【', '】'),
+];
 /// The prefixes of string literals in Python and SQL, as in `b'…'`.
 const LITERAL_PREFIXES: [&str; 7] = ["b", "u", "r", "f", "x", "N", "E"];
 /// The endings of keys whose unquoted value is masked after `=` or `:`.
@@ -223,12 +230,21 @@ fn secret_length(before: &str, rest: &str) -> Option<usize> {
         return None;
     }
 
-    // A list ends at its closing bracket. Other brackets may be only the start of a password.
+    // Parsers report `unexpected token: < in JSON`.
+    let is_symbol = !word.contains(char::is_alphanumeric);
+    let group = group_length(rest);
+    if assigned.is_none() && ends_with_any(key, &[" token"]) && is_symbol && group.is_none() {
+        return None;
+    }
+    // A list ends at its closing bracket, unless it is only the start of a password.
+    if let Some(list) = group.filter(|_| rest.starts_with('['))
+        && rest[list..].starts_with([' ', ',', ';', ')', ']', '}', '>'])
+    {
+        return Some(list);
+    }
+
     let bracketed = bracketed_length(rest);
     let tail = &rest[bracketed..];
-    if rest.starts_with('[') && !tail.starts_with(is_word_character) {
-        return Some(bracketed);
-    }
     if ends_with_any(key, &["authorization", "cookie"]) {
         // These headers have several words.
         return Some(rest.len());
@@ -254,18 +270,36 @@ fn first_word(text: &str) -> Option<&str> {
     Some(word.trim_end_matches([',', ';', ')', ']', '}', '>'])).filter(|it| !it.is_empty())
 }
 
-/// Returns the length of `text` up to and including the bracket that closes its first character, or
-/// 0 if that is not an opening bracket. A bracket that is not closed extends to the end of the line.
-fn bracketed_length(text: &str) -> usize {
-    let Some(&(opening, closing)) = BRACKETS.iter().find(|(it, _)| text.starts_with(*it)) else {
-        return 0;
-    };
+/// Returns the length of a value up to its last closing bracket, or 0 if it has no brackets. Spaces
+/// within brackets do not end the value, as in `Some(a b)`. A value that starts with a bracket and
+/// does not close it extends to the end of the line.
+fn bracketed_length(value: &str) -> usize {
+    let is_opening = |it: char| BRACKETS.iter().any(|(opening, _)| *opening == it);
+    let ends_search = |it: char| is_opening(it) || it.is_whitespace() || matches!(it, '"' | '\'');
+
+    let mut length = 0;
+    while let Some(offset) = value[length..].find(ends_search)
+        && let Some(group) = group_length(&value[length + offset..])
+    {
+        length += offset + group;
+    }
+    if length == 0 && value.starts_with(is_opening) {
+        return value.len();
+    }
+    length
+}
+
+/// Returns the length of `text` up to and including the bracket that closes its first character.
+/// Returns `None` if that is not an opening bracket, or is never closed.
+fn group_length(text: &str) -> Option<usize> {
+    let &(opening, closing) = BRACKETS.iter().find(|(it, _)| text.starts_with(*it))?;
 
     let mut depth = 0_usize;
     let mut position = 0;
-    while let Some(next) = text[position..].chars().next() {
+    loop {
         // Brackets within a quoted string do not count.
         let (before, rest) = text.split_at(position);
+        let next = rest.chars().next()?;
         position += quoted_length(before, rest).unwrap_or_else(|| next.len_utf8());
         if next == opening {
             depth += 1;
@@ -273,10 +307,9 @@ fn bracketed_length(text: &str) -> usize {
             depth -= 1;
         }
         if depth == 0 {
-            break;
+            return Some(position);
         }
     }
-    position
 }
 
 /// Whether `word` is short and in lower case, and is not a scheme of the `Authorization` header.
@@ -403,6 +436,13 @@ mod tests {
             (r#"["a] b", 'c] d']"#, "? here"),
             ("[a b]c", "? here"),
             ("(a b)!c", "? here"),
+            ("[a]-b", "? here"),
+            ("Some(a b)", "? here"),
+            ("[]string{a b}", "? here"),
+            ("map[a:b c:d]", "? here"),
+            ("（a b）", "? here"),
+            ("【a b】", "? here"),
+            ("a(b", "? here"),
             ("[[a] b", "?"),
             ("((a) b", "?"),
             ("{{a} b", "?"),
@@ -416,6 +456,8 @@ mod tests {
         assert_patterns(&[
             ("map[Cookie:[[a] b] Via:[c]]", "map[Cookie:? Via:[c]]"),
             ("sent Cookie: (a) b", "sent Cookie: ?"),
+            ("bad token: { a b } here", "bad token: ? here"),
+            ("(user=ada,password=Some(a b)) here", "(user=?) here"),
             ("(pwd=[a],user=[b c])", "(pwd=?,user=?)"),
             ("Server=db;Pwd={a;b};Pool=on", "Server=db;Pwd=?;Pool=on"),
         ]);
@@ -424,6 +466,9 @@ mod tests {
     #[test]
     fn prose_is_not_masked() {
         for message in [
+            "unexpected token: < in JSON",
+            "unexpected token: <= in filter clause",
+            "Unexpected token: { expected identifier",
             "can't read the users' list, it's locked",
             "l'utilisateur n'existe pas",
             "invalid token: expired",
