@@ -109,6 +109,7 @@ fn may_have_secret(text: &str) -> bool {
         "@",
         "://",
         "?",
+        ";",
         "url",
         "hook",
     ];

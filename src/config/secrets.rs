@@ -121,7 +121,11 @@ impl Value for PublicAddress {
     const UNIT: &'static str = "location";
 
     fn parse(text: &str) -> Result<Self, String> {
-        String::parse(text).map(|address| Self(public_address(&address)))
+        let address = public_address(&String::parse(text)?);
+        if address.contains(';') && address.contains('=') {
+            return Err("must be only a name or an address, not a connection string; use this section's fields for credentials".to_owned());
+        }
+        Ok(Self(address))
     }
 
     fn print(&self) -> String {
@@ -141,9 +145,11 @@ impl Value for PublicAddresses {
     const IS_LIST: bool = true;
 
     fn parse(text: &str) -> Result<Self, String> {
-        let addresses = <Vec<String> as Value>::parse(text)?;
-        let addresses = addresses.iter().map(String::as_str);
-        Ok(Self(addresses.map(public_address).collect()))
+        let mut addresses = Vec::new();
+        for address in split_addresses(text) {
+            addresses.push(PublicAddress::parse(address)?.0);
+        }
+        Ok(Self(addresses))
     }
 
     fn print(&self) -> String {
@@ -151,8 +157,37 @@ impl Value for PublicAddresses {
     }
 
     fn drops_credentials(text: &str) -> bool {
-        text.split(',').any(PublicAddress::drops_credentials)
+        split_addresses(text)
+            .into_iter()
+            .any(PublicAddress::drops_credentials)
     }
+}
+
+/// Splits a list of addresses at its commas, except those within a password.
+fn split_addresses(mut list: &str) -> Vec<&str> {
+    let mut addresses = Vec::new();
+    while !list.is_empty() {
+        let first = list.split_once(',').map_or(list, |(first, _)| first);
+        let host = list.find('@').filter(|_| has_invalid_port(first));
+        let host = host.unwrap_or(0);
+        let end = list[host..].find(',').map_or(list.len(), |at| host + at);
+
+        addresses.push(list[..end].trim());
+        list = list.get(end + 1..).unwrap_or_default();
+    }
+    addresses.retain(|address| !address.is_empty());
+    addresses
+}
+
+/// Whether the text in the place of the port is not a number, and so may be part of a password.
+fn has_invalid_port(address: &str) -> bool {
+    let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let Some((_, port)) = rest.rsplit_once(':') else {
+        return false;
+    };
+    let port = port.split_once(['/', '?']).map_or(port, |(port, _)| port);
+    let is_end_of_ipv6_address = port.ends_with(']');
+    port.trim().parse::<u16>().is_err() && !is_end_of_ipv6_address
 }
 
 /// A local path, which is kept as it is, or a URL, which is read as a [`PublicAddress`].

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use reqwest::Url;
-use takt_model::{ByteSize, TenantId, format_duration, parse_duration};
+use takt_model::{ByteSize, TenantId, format_duration, parse_duration, public_address};
 
 use crate::input::scalar;
 
@@ -174,6 +174,7 @@ impl Value for SocketAddr {
             None => text.to_owned(),
         };
         address.parse().map_err(|_| {
+            let text = public_address(text);
             format!(
                 "`{text}` is not an address: write an IP address and a port, such as `0.0.0.0:4317`"
             )

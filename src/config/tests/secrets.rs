@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{definition, problems, read};
+use crate::config::secrets::PublicAddresses;
+use crate::config::value::Value as _;
 
 /// The types whose values have a fixed form. So have the types that list their values.
 const FIXED_FORMS: &[&str] = &[
@@ -303,6 +305,44 @@ fn an_address_with_credentials_is_used_without_them_and_causes_a_warning() {
         );
         assert!(printed.contains(address), "{printed}");
         assert!(!printed.contains("hunter2"), "{printed}");
+    }
+}
+
+#[test]
+fn a_password_with_a_comma_is_dropped_from_a_list_of_addresses() {
+    for (list, expected) in [
+        ("u:hunter2,x,y@a:1", &["a:1"][..]),
+        ("a:1, u:hunter2,x@b:2, c:3", &["a:1", "b:2", "c:3"]),
+        ("a, [::1], u:hunter2@b:2,", &["a", "[::1]", "b:2"]),
+        (
+            "http://a:1/, http://u:hunter2,x@b",
+            &["http://a:1/", "http://b"],
+        ),
+    ] {
+        assert_eq!(PublicAddresses::parse(list).unwrap().0, expected);
+        assert!(PublicAddresses::drops_credentials(list), "{list}");
+    }
+}
+
+#[test]
+fn a_rejected_address_is_reported_without_its_credentials() {
+    for (text, expected) in [
+        (
+            "storage: { azure: { storage_account_name: 'AccountKey=hunter2;AccountName=a' } }",
+            "not a connection string",
+        ),
+        (
+            "control: { addresses: 'a:1;Key=hunter2' }",
+            "not a connection string",
+        ),
+        (
+            "control: { listen_address: 'u:hunter2@127.0.0.1:1' }",
+            "is not an address",
+        ),
+    ] {
+        let error = problems(text);
+        assert!(error.contains(expected), "{error}");
+        assert!(!error.contains("hunter2"), "{error}");
     }
 }
 
