@@ -1,4 +1,5 @@
-//! Types that every stage uses: requests, responses, errors, settings, metrics, and the resources of a running query ([`work`]).
+//! Types that every stage uses: requests, responses, errors, settings, metrics, and the resources
+//! of a running query ([`work`]).
 
 pub(crate) mod bill;
 pub(crate) mod error;

@@ -1,6 +1,7 @@
 //! The long-lived query service: the caches, workers and limits that all requests share.
 //!
-//! The later stages use it through the [`context`] of a request. It stores their state, and does not call them.
+//! The later stages use it through the [`context`] of a request. It stores their state, and does
+//! not call them.
 
 pub(crate) mod context;
 pub(crate) mod filtered_block_cache;

@@ -1,6 +1,8 @@
-//! Runs the jobs of a query. A job evaluates the plan on a part of one block, on a live segment, or on a batch of split traces.
+//! Runs the jobs of a query. A job evaluates the plan on a part of one block, on a live segment, or
+//! on a batch of split traces.
 //!
-//! [`schedule`] chooses the stripes and rollups to read. [`run_jobs`] runs one job, in this process or in another.
+//! [`schedule`] chooses the stripes and rollups to read. [`run_jobs`] runs one job, in this process
+//! or in another.
 
 pub(crate) mod candidates;
 mod corrections;

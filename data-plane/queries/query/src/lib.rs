@@ -4,9 +4,10 @@
 //! - A result contains every span that was acknowledged before the query, or is marked as partial.
 //! - A query uses a limited share of memory and CPU, and stops when its client disconnects.
 //!
-//! [`Executor`] is the long-lived service, and [`RequestContext`] is the state of one request. Each operation is a function that
-//! takes the context. Start reading at [`plan_search`]. It compiles a request into a `QueryPlan`, for which `jobs::schedule` chooses
-//! the stripes to read. `takt-query-api` serves the operations over HTTP and gRPC.
+//! [`Executor`] is the long-lived service, and [`RequestContext`] is the state of one request. Each
+//! operation is a function that takes the context. Start reading at [`plan_search`]. It compiles a
+//! request into a `QueryPlan`, for which `jobs::schedule` chooses the stripes to read.
+//! `takt-query-api` serves the operations over HTTP and gRPC.
 //!
 //! The modules are stages. Each imports only from those before it, which `tests/layers.rs` checks:
 //! `base`, `plan`, `executor`, `sources`, `jobs`, `merge`, `operations`.

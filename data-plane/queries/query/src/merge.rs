@@ -1,8 +1,11 @@
-//! Merges the results of a query's jobs. [`QueryExecution`] starts jobs for several sources at a time, newest first, and merges
-//! their results in that order. The caller can read the result so far after every step.
+//! Merges the results of a query's jobs. [`QueryExecution`] starts jobs for several sources at a
+//! time, newest first, and merges their results in that order. The caller can read the result so
+//! far after every step.
 //!
-//! The result does not depend on where the parts of a trace are stored. The query [locates](crate::sources::locate) its split traces,
-//! [leaves them out](crate::sources::split_traces) of each scan, and evaluates each of them once as a whole ([`gather`]):
+//! The result does not depend on where the parts of a trace are stored. The query
+//! [locates](crate::sources::locate) its split traces,
+//! [leaves them out](crate::sources::split_traces) of each scan, and evaluates each of them once as
+//! a whole ([`gather`]):
 //!
 //! - A query about whole traces assembles all split traces.
 //! - A search that tests each span separately assembles the split traces that have a matching part, because its sort order and time

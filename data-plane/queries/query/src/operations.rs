@@ -1,6 +1,8 @@
-//! The entry points of the crate: one module for each kind of request, and the services that other processes call.
+//! The entry points of the crate: one module for each kind of request, and the services that other
+//! processes call.
 //!
-//! An operation plans its query, drives the earlier stages, adds the results of other [`cells`], and builds the response.
+//! An operation plans its query, drives the earlier stages, adds the results of other [`cells`],
+//! and builds the response.
 
 mod cells;
 pub(crate) mod dropped;

@@ -1,4 +1,5 @@
-//! Plans a query. It is compiled once into a [`QueryPlan`], which is then evaluated on every source. This stage does no I/O.
+//! Plans a query. It is compiled once into a [`QueryPlan`], which is then evaluated on every
+//! source. This stage does no I/O.
 
 pub(crate) mod access_filter;
 pub(crate) mod hints;

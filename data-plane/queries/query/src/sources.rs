@@ -1,6 +1,8 @@
-//! Finds the sources of a query: the live segments and blocks of its tenants. Start reading at [`list_sources_for_plan`].
+//! Finds the sources of a query: the live segments and blocks of its tenants. Start reading at
+//! [`list_sources_for_plan`].
 //!
-//! This stage also applies the caller's label policy to the sources, and locates and reads the parts of split traces.
+//! This stage also applies the caller's label policy to the sources, and locates and reads the
+//! parts of split traces.
 
 mod access_filter;
 pub(crate) mod columns;

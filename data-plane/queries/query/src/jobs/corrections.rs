@@ -1,4 +1,5 @@
-//! Counts the split traces of a service report from their stored corrections (ADR 111). The query [assembles](crate::sources::gather) the others.
+//! Counts the split traces of a service report from their stored corrections (ADR 111). The query
+//! [assembles](crate::sources::gather) the others.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! Caches the results of jobs, in this process and in the cache that processes share. A key has only as much of the query's time
-//! range as affects the result, so that a query whose range has moved still finds the results for most of its blocks.
+//! Caches the results of jobs, in this process and in the cache that processes share. A key has
+//! only as much of the query's time range as affects the result, so that a query whose range has
+//! moved still finds the results for most of its blocks.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The server side of `takt.query.v1.QuerierService`, through which other processes run jobs in this one.
+//! The server side of `takt.query.v1.QuerierService`, through which other processes run jobs in
+//! this one.
 
 use std::sync::Arc;
 

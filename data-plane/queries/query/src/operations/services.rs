@@ -38,7 +38,8 @@ const CONCURRENT_GROUPS: usize = 4;
 /// Maximum number of blocks of a group whose rollups are in memory together.
 const ROLLUP_BATCH: usize = 16;
 
-/// The merged counts of all sources, with one group for each [`ServiceReportKey`](plan::services::report_key::ServiceReportKey).
+/// The merged counts of all sources, with one group for each
+/// [`ServiceReportKey`](plan::services::report_key::ServiceReportKey).
 #[derive(Debug)]
 pub struct ServiceReportCounts {
     counts: QueryResponse<PartialMetrics>,

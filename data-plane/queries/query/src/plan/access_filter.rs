@@ -1,4 +1,5 @@
-//! Compiles a caller's label policy, which restricts the spans that the caller may see, to TraceQL filters.
+//! Compiles a caller's label policy, which restricts the spans that the caller may see, to TraceQL
+//! filters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The query of a service report, the counter that evaluates it, and arithmetic on its counts (ADR 111).
+//! The query of a service report, the counter that evaluates it, and arithmetic on its counts (ADR
+//! 111).
 
 mod count;
 pub(crate) mod report_key;
@@ -39,7 +40,8 @@ impl ServiceSelection {
     }
 }
 
-/// The spans that [`count_spans_by_service`](crate::scan::count_spans_by_service) counts. Times are minutes since the Unix epoch.
+/// The spans that [`count_spans_by_service`](crate::scan::count_spans_by_service) counts. Times are
+/// minutes since the Unix epoch.
 #[derive(Debug, Clone, Copy)]
 pub struct ServiceReportQuery<'a> {
     pub selection: &'a ServiceSelection,
