@@ -20,6 +20,7 @@ SAMPLING_RULES = {
 }
 SEND_ATTEMPTS = 120
 MAX_IDLE_CORES = 0.02
+PROGRESS_SECONDS = 300
 STARTUP_SECONDS = 1
 
 
@@ -78,6 +79,8 @@ def wait_until_idle(takt: Takt, seconds: int) -> float:
     while len(used) <= seconds or used[-1] - used[-seconds] > MAX_IDLE_CORES * seconds:
         time.sleep(1)
         used.append(takt.precise_cpu_seconds())
+        if len(used) % PROGRESS_SECONDS == 0:
+            print(f"Takt still uses over {MAX_IDLE_CORES:.0%} of a core. A debug build may never become idle.")
     return used[-seconds]
 
 
