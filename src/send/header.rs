@@ -46,7 +46,7 @@ fn parse_header(text: &OsStr) -> Result<(String, String), &'static str> {
 }
 
 /// Removes an unexpected word from `error` if `arguments` has a header flag. The word may be a part
-/// of a header that was not put in quotes.
+/// of an unquoted header.
 pub(crate) fn hide_stray_argument(
     mut error: clap::Error,
     arguments: impl IntoIterator<Item = OsString>,

@@ -82,7 +82,7 @@ class CompanyClickHouse:
     """A database that has each span once, so its results are the expected ones."""
 
     def __init__(self, corpus: Corpus) -> None:
-        """Fills the database, unless an earlier run has filled it."""
+        """Fills the database, unless it is already filled."""
         self.corpus, self.directory = corpus, corpus.directory / "clickhouse"
         self.fill_record: Json = cached(self.directory / "fill.json", self.fill)
 
