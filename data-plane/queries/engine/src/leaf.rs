@@ -66,6 +66,13 @@ impl ColumnEvaluator<'_> {
         match scope {
             Scope::Any => self.match_unscoped_attribute(key, test),
             Scope::Span => of(&columns.attrs, columns.len()),
+            // A reader may omit the spans' resources or scopes if none of them has the key.
+            Scope::Resource if columns.resources.attrs.column(key).is_none() => {
+                Ok(self.empty_bitmap())
+            }
+            Scope::Instrumentation if columns.scopes.attrs.column(key).is_none() => {
+                Ok(self.empty_bitmap())
+            }
             Scope::Resource => {
                 let resources = of(&columns.resources.attrs, columns.resources.service.len())?;
                 self.rows_referencing(&columns.resource, &resources)
@@ -159,7 +166,8 @@ impl ColumnEvaluator<'_> {
                 )))
             }),
             Intrinsic::NestedSetParent if leaf.matches_only_roots() => {
-                self.filter(candidates, |row| columns.parent_id[row as usize].is_zero())
+                self.guard
+                    .filter_by_value(candidates, &columns.parent_id, |id| id.is_zero())
             }
             Intrinsic::ChildCount => {
                 let family = &self.reader.parent_lookup;

@@ -16,7 +16,7 @@ mod aggregate;
 mod array;
 mod bitmap;
 mod bounded_set;
-mod column_filters;
+mod conditions;
 mod evaluator;
 mod group;
 mod guard;
@@ -41,7 +41,7 @@ mod value;
 
 pub use bitmap::Bitmap;
 pub use bounded_set::BoundedSet;
-pub use column_filters::column_filters;
+pub use conditions::{reads_only_own_span, required_spans, span_conditions};
 pub use guard::{EvalAborted, EvalContext};
 pub use hit::{NEWEST_FIRST, SearchOptions, SpanHit, SpansetHit, TraceHit};
 pub use metrics::referenced_fields::for_each_field;

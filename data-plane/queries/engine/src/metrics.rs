@@ -236,6 +236,12 @@ impl MetricsPlan {
         }
     }
 
+    /// Whether the plan counts [for a ranking](Self::for_attribute_ranking).
+    #[must_use]
+    pub fn is_for_ranking(&self) -> bool {
+        self.is_ranking
+    }
+
     /// What [`compute_partial_metrics`] reads.
     #[must_use]
     pub fn columns(&self) -> Projection {
@@ -293,6 +299,25 @@ impl MetricsPlan {
             || query.by.contains(&duration)
             || self.options.by_end_time
             || self.filter.predicate_columns().has(&Column::Duration)
+    }
+
+    /// Whether the groups depend on more of a span's start time than its second.
+    #[must_use]
+    pub fn needs_exact_starts(&self) -> bool {
+        let has_start = |columns: Projection| columns.has(&Column::Start);
+        let is_compared = match &self.query.function {
+            MetricsFunction::Compare(compare) => {
+                compare.window.is_some() || has_start(crate::predicate_columns(&compare.selection))
+            }
+            _ => false,
+        };
+        let mut fields = self.fields_read().into_iter();
+
+        is_compared
+            || !self.interval.has_whole_seconds()
+            || self.options.by_end_time
+            || has_start(self.filter.predicate_columns())
+            || fields.any(|field| has_start(crate::tag_columns(field, None)))
     }
 
     /// Whether the groups depend on the IDs of traces.

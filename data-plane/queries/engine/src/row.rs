@@ -74,14 +74,16 @@ impl<'a> RowReader<'a> {
                 }
             }
             Scope::Resource => {
-                let resource = columns.resource[at.span as usize];
-                if let Some(value) = columns.resources.attrs.get(resource, key) {
+                if let Some(column) = columns.resources.attrs.column(key)
+                    && let Some(value) = column.get(columns.resource[at.span as usize])
+                {
                     emit(value.into());
                 }
             }
             Scope::Instrumentation => {
-                let scope = columns.scope[at.span as usize];
-                if let Some(value) = columns.scopes.attrs.get(scope, key) {
+                if let Some(column) = columns.scopes.attrs.column(key)
+                    && let Some(value) = column.get(columns.scope[at.span as usize])
+                {
                     emit(value.into());
                 }
             }

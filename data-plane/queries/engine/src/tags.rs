@@ -127,7 +127,8 @@ pub fn tag_names(
         if scope.is_some_and(|scope| scope != at) {
             continue;
         }
-        let (table, present) = search.scope_attributes(at, &rows)?;
+        let table = attribute_table(columns, at);
+        let present = search.present_entries(at, &rows)?;
         let mut smallest = BoundedSet::new(bounds, bytes, String::len);
         for (name, column) in table.iter() {
             if has_any_value(column, &present, &search.guard)? {
@@ -176,8 +177,9 @@ pub fn tag_values(
                 .into_iter()
                 .filter(|at| *scope == Scope::Any || *scope == at.field_scope())
             {
-                let (table, present) = search.scope_attributes(at, &rows)?;
-                if let Some(column) = table.column(key) {
+                // A reader may omit the columns of a scope that does not have the key.
+                if let Some(column) = attribute_table(columns, at).column(key) {
+                    let present = search.present_entries(at, &rows)?;
                     search.collect_column_values(column, &present, &mut listing)?;
                 }
             }
@@ -214,33 +216,31 @@ impl TagValueCollector {
     }
 }
 
-impl<'a> ColumnEvaluator<'a> {
-    /// The attributes of a scope, and which entries of its table `rows` have.
-    fn scope_attributes(
-        &self,
-        at: TagScope,
-        rows: &Bitmap,
-    ) -> Result<(&'a AttrTable, Bitmap), EvalAborted> {
+fn attribute_table(columns: &SpanColumns, scope: TagScope) -> &AttrTable {
+    match scope {
+        TagScope::Span => &columns.attrs,
+        TagScope::Resource => &columns.resources.attrs,
+        TagScope::Instrumentation => &columns.scopes.attrs,
+        TagScope::Event => &columns.events.attrs,
+        TagScope::Link => &columns.links.attrs,
+    }
+}
+
+impl ColumnEvaluator<'_> {
+    /// Returns the entries of a scope's attribute table that belong to `rows`.
+    fn present_entries(&self, scope: TagScope, rows: &Bitmap) -> Result<Bitmap, EvalAborted> {
         let columns = self.columns;
-        Ok(match at {
-            TagScope::Span => (&columns.attrs, rows.clone()),
-            TagScope::Resource => (
-                &columns.resources.attrs,
-                self.referenced_entries(rows, &columns.resource, columns.resources.service.len())?,
-            ),
-            TagScope::Instrumentation => (
-                &columns.scopes.attrs,
-                self.referenced_entries(rows, &columns.scope, columns.scopes.name.len())?,
-            ),
-            TagScope::Event => (
-                &columns.events.attrs,
-                self.event_or_link_rows(rows, &columns.events.span)?,
-            ),
-            TagScope::Link => (
-                &columns.links.attrs,
-                self.event_or_link_rows(rows, &columns.links.span)?,
-            ),
-        })
+        match scope {
+            TagScope::Span => Ok(rows.clone()),
+            TagScope::Resource => {
+                self.referenced_entries(rows, &columns.resource, columns.resources.service.len())
+            }
+            TagScope::Instrumentation => {
+                self.referenced_entries(rows, &columns.scope, columns.scopes.name.len())
+            }
+            TagScope::Event => self.event_or_link_rows(rows, &columns.events.span),
+            TagScope::Link => self.event_or_link_rows(rows, &columns.links.span),
+        }
     }
 
     /// The entries of a table that `rows` point at.
@@ -269,13 +269,13 @@ impl<'a> ColumnEvaluator<'a> {
         listing: &mut TagValueCollector,
     ) -> Result<(), EvalAborted> {
         let guard = &self.guard;
-        let texts = self.distinct_values(&column.string, rows)?;
+        let texts = self.distinct_codes(&column.string, column.strings.len(), rows)?;
         guard.for_each(texts.iter(), |code| {
-            listing.add(FieldValue::Str(column.strings.text(*code)));
+            listing.add(FieldValue::Str(column.strings.text(code)));
         })?;
-        let others = self.distinct_values(&column.other, rows)?;
+        let others = self.distinct_codes(&column.other, column.others.len(), rows)?;
         guard.for_each(others.iter(), |code| {
-            listing.add(FieldValue::Other(column.others.get(*code)));
+            listing.add(FieldValue::Other(column.others.get(code)));
         })?;
         let ints = self.distinct_values(&column.int, rows)?;
         guard.for_each(ints.iter(), |number| listing.add(FieldValue::Int(*number)))?;
@@ -292,7 +292,23 @@ impl<'a> ColumnEvaluator<'a> {
         })
     }
 
-    /// The values or codes that `rows` have in one column.
+    /// Returns the codes that `rows` have in a column whose dictionary has `entries` entries.
+    fn distinct_codes(
+        &self,
+        column: &SparseColumn<u32>,
+        entries: usize,
+        rows: &Bitmap,
+    ) -> Result<Bitmap, EvalAborted> {
+        let mut found = Bitmap::zeros(entries);
+        self.guard.for_each(column.iter(), |(row, code)| {
+            if rows.contains(row) {
+                found.insert(code);
+            }
+        })?;
+        Ok(found)
+    }
+
+    /// Returns the values that `rows` have in one column.
     fn distinct_values<T: Copy + Ord>(
         &self,
         column: &SparseColumn<T>,

@@ -11,6 +11,7 @@ pub(crate) mod job;
 pub(crate) mod job_cache;
 pub(crate) mod rollups;
 pub(crate) mod run_jobs;
+mod scan;
 pub(crate) mod schedule;
-mod span_scan;
+mod tempo;
 pub(crate) mod wire;

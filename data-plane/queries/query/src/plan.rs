@@ -5,6 +5,7 @@ pub(crate) mod access_filter;
 pub(crate) mod hints;
 pub(crate) mod partial_result;
 pub(crate) mod prune;
+pub(crate) mod scan;
 pub(crate) mod services;
 pub(crate) mod tag_list;
 
@@ -221,10 +222,6 @@ impl CompiledMetrics {
         if self.services.is_some() {
             return false;
         }
-        // Such plans use `nestedSetParent` only to test for root spans, which needs no other span of the trace.
-        if self.access_filter.is_none() && self.rollup_attributes().is_some() {
-            return true;
-        }
         self.queries().iter().all(|query| {
             let function = match &query.function {
                 // `compare()` also counts each span's root and number of children, which depend on other spans.
@@ -239,7 +236,7 @@ impl CompiledMetrics {
             };
             function
                 && query.by.iter().all(field_reads_only_own_span)
-                && pipeline_reads_only_own_span(&query.pipeline)
+                && only_filters_spans(&query.pipeline, takt_engine::reads_only_own_span)
         })
     }
 
@@ -429,9 +426,17 @@ impl QueryPlan {
                     TagListTarget::Names(_) => true,
                     TagListTarget::Values(field) => field_reads_only_own_span(field),
                 };
-                is_own_field && list.filter.as_ref().is_none_or(filter_reads_only_own_span)
+                is_own_field
+                    && list
+                        .filter
+                        .as_ref()
+                        .is_none_or(takt_engine::reads_only_own_span)
             }
-            Self::Search(search) => pipeline_reads_only_own_span(&search.pipeline),
+            // Queriers of earlier releases treat a test for root spans as one on whole traces, so
+            // they would not report the split traces that pass it.
+            Self::Search(search) => {
+                only_filters_spans(&search.pipeline, filter_reads_only_own_span)
+            }
             Self::Metrics(metrics) => metrics.evaluates_spans_independently(),
         }
     }
@@ -468,9 +473,10 @@ impl QueryPlan {
     }
 }
 
-fn pipeline_reads_only_own_span(pipeline: &Pipeline) -> bool {
+/// Whether a pipeline only has filters that `is_own` accepts, and selects a span's own fields.
+fn only_filters_spans(pipeline: &Pipeline, is_own: fn(&Filter) -> bool) -> bool {
     pipeline.stages.iter().all(|stage| match stage {
-        Stage::Spansets(SpansetExpr::Filter(filter)) => filter_reads_only_own_span(filter),
+        Stage::Spansets(SpansetExpr::Filter(filter)) => is_own(filter),
         Stage::Select(fields) => fields.iter().all(field_reads_only_own_span),
         Stage::Spansets(_) | Stage::Scalar(_) | Stage::By(_) | Stage::Coalesce => false,
     })

@@ -11,6 +11,7 @@ pub(crate) mod gather;
 pub(crate) mod locate;
 pub(crate) mod non_random_ids;
 pub(crate) mod recent;
+pub(crate) mod row_group;
 pub(crate) mod source_table;
 pub(crate) mod split_traces;
 pub(crate) mod stripes;

@@ -44,12 +44,6 @@ pub enum Error {
         group: usize,
         why: &'static str,
     },
-    #[error("cannot decode row group {group} of the block")]
-    DataDecode {
-        group: usize,
-        #[source]
-        source: ParquetError,
-    },
     #[error("column `{0}` is missing or does not match the `{1}` schema")]
     Schema(String, String),
     #[error(

@@ -68,10 +68,20 @@ pub(crate) fn compress_symbols(raw: &[u8]) -> Vec<u8> {
     compressed.expect("compressing into memory does not fail")
 }
 
+/// Decompresses consecutive zstd frames.
 pub(crate) fn decompress(part: &'static str, stored: &[u8]) -> Result<Vec<u8>, Error> {
-    let size = zstd::zstd_safe::get_frame_content_size(stored);
-    let size = size.ok().flatten().and_then(|it| usize::try_from(it).ok());
-    size.filter(|size| *size <= MAX_DECOMPRESSED)
+    let total_size = || {
+        let mut rest = stored;
+        let mut size = 0_usize;
+        while !rest.is_empty() {
+            let content = zstd::zstd_safe::get_frame_content_size(rest).ok()??;
+            size = size.checked_add(usize::try_from(content).ok()?)?;
+            rest = rest.get(zstd::zstd_safe::find_frame_compressed_size(rest).ok()?..)?;
+        }
+        Some(size).filter(|size| *size <= MAX_DECOMPRESSED)
+    };
+
+    total_size()
         .and_then(|size| with_decompressor(|zstd| zstd.decompress(stored, size)).ok())
         .ok_or_else(|| Error::corrupt_index(part, "it cannot be decompressed"))
 }

@@ -57,22 +57,36 @@ pub(crate) struct IndexHeader {
 /// The parts of an index that can be read without the rest, with their offsets from the start of the index.
 #[derive(Debug)]
 pub(crate) struct SectionExtents {
-    pub(crate) resources: Extent,
-    pub(crate) scopes: Extent,
+    pub(crate) traces: Extent,
     pub(crate) trace_ids: Vec<Extent>,
+    pub(crate) services: Extent,
+    pub(crate) resource_keys: Vec<Extent>,
+    pub(crate) resource_details: Extent,
+    pub(crate) scopes: Extent,
+    pub(crate) ends: Extent,
 }
 
-/// Compresses `sections`, given in the order of [`IndexSection::ALL`], and assembles the `index` object. The trace table starts a new
-/// zstd frame at each of the offsets `id_chunks`, which are the boundaries of its chunks of IDs.
+/// The offsets in two sections at which a new zstd frame begins.
+#[derive(Debug)]
+pub(crate) struct FrameStarts {
+    /// As [`traces::encode`] returns them.
+    pub(crate) traces: Vec<usize>,
+    /// As [`tables::encode_resources`] returns them.
+    pub(crate) resources: Vec<usize>,
+}
+
+/// Compresses `sections`, given in the order of [`IndexSection::ALL`], and assembles the `index`
+/// object.
 pub(crate) fn encode_index(
     header: &IndexHeader,
     sections: [Vec<u8>; 7],
-    id_chunks: &[usize],
+    starts: &FrameStarts,
 ) -> Result<(Bytes, SectionExtents), Error> {
     let too_large = |_| Error::TooLarge("an index section cannot be compressed");
     let mut zstd = Compressor::default();
     let compress = |(section, raw): (&IndexSection, &Vec<u8>)| match section {
-        IndexSection::Traces => compress_section(&mut zstd, TRACES_LEVEL, raw, id_chunks),
+        IndexSection::Traces => compress_section(&mut zstd, TRACES_LEVEL, raw, &starts.traces),
+        IndexSection::Resources => compress_section(&mut zstd, LEVEL, raw, &starts.resources),
         _ => compress_section(&mut zstd, LEVEL, raw, &[]),
     };
     let frames = IndexSection::ALL.iter().zip(&sections).map(compress);
@@ -105,14 +119,18 @@ pub(crate) fn encode_index(
             .map(|frames| Vec::from_iter(frames.iter().map(&mut append))),
     );
     let frames_of = |section: IndexSection| &extents[section as usize - 1];
-    let id_frames = frames_of(IndexSection::Traces)
-        .iter()
-        .take(id_chunks.len())
-        .skip(1);
+    let traces = frames_of(IndexSection::Traces);
+    let resources = frames_of(IndexSection::Resources);
+    let last_resource_frame = starts.resources.len();
+
     let extents = SectionExtents {
-        resources: frames_of(IndexSection::Resources)[0],
+        traces: Extent::from_bytes(traces[0].offset, &stored[IndexSection::Traces as usize - 1]),
+        trace_ids: traces[1..starts.traces.len()].to_vec(),
+        services: resources[0],
+        resource_keys: resources[2..last_resource_frame].to_vec(),
+        resource_details: resources[last_resource_frame],
         scopes: frames_of(IndexSection::Scopes)[0],
-        trace_ids: id_frames.copied().collect(),
+        ends: frames_of(IndexSection::Ends)[0],
     };
     Ok((out.0.into(), extents))
 }
@@ -276,7 +294,11 @@ mod tests {
         };
         let mut sections: [Vec<u8>; 7] = Default::default();
         sections[IndexSection::Values as usize - 1] = section;
-        encode_index(&header, sections, &[]).unwrap().0
+        let starts = FrameStarts {
+            traces: vec![0],
+            resources: vec![0, 0],
+        };
+        encode_index(&header, sections, &starts).unwrap().0
     }
 
     #[test]

@@ -8,9 +8,8 @@ use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use takt_model::{SpanId, TraceId};
 use takt_trace::{Column, Dict, SpanColumns, SparseColumn};
 
-use crate::Error;
 use crate::index::column_directory::{
-    AttributeScope, AttributeType, ColumnDirectory, ColumnEncoding, ValueStorage,
+    AttributeScope, AttributeType, ColumnDirectory, ValueStorage,
 };
 use crate::meta::STRIPED_VERSION;
 
@@ -103,7 +102,7 @@ static LINK: &[FixedColumn] = columns! {
 };
 
 impl ColumnSource {
-    const fn leaf_type(&self) -> LeafType {
+    pub(crate) const fn leaf_type(&self) -> LeafType {
         match self {
             Self::OfTrace | Self::TraceIds(_) => LeafType::Id(16),
             Self::SpanIds(_) | Self::ParentIds => LeafType::Id(8),
@@ -114,10 +113,24 @@ impl ColumnSource {
         }
     }
 
-    /// Whether the in-memory column is a `SparseColumn`, which has no entries for null rows.
-    const fn is_sparse(&self) -> bool {
-        matches!(self, Self::Numbers(_) | Self::Texts(..))
+    pub(crate) const fn is_nullable(&self) -> bool {
+        matches!(
+            self,
+            Self::Numbers(_) | Self::Texts(..) | Self::ParentIds | Self::ParentRows
+        )
     }
+}
+
+/// Returns the columns that every block has, in file order.
+pub(crate) fn fixed_columns() -> impl Iterator<Item = (AttributeScope, &'static FixedColumn)> {
+    let by_scope = [
+        (AttributeScope::Span, SPAN),
+        (AttributeScope::Event, EVENT),
+        (AttributeScope::Link, LINK),
+    ];
+    by_scope
+        .into_iter()
+        .flat_map(|(scope, columns)| columns.iter().map(move |column| (scope, column)))
 }
 
 /// The data that a Parquet leaf column stores.
@@ -141,6 +154,18 @@ pub(crate) enum LeafType {
     F64,
     Bool,
     Text,
+}
+
+impl LeafType {
+    /// Returns the size of a value in Parquet's `PLAIN` encoding, if it is a fixed number of bytes.
+    pub(crate) fn plain_size(self) -> Option<usize> {
+        match self {
+            Self::Id(size) => usize::try_from(size).ok(),
+            Self::U8 | Self::U32 => Some(4),
+            Self::U64 | Self::I64 | Self::F64 => Some(8),
+            Self::Bool | Self::Text => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -172,12 +197,7 @@ impl LeafColumn {
         }
     }
 
-    /// Whether the in-memory column has an entry for every span. A reader must then decode even the pages that have only nulls.
-    pub(crate) fn is_dense(&self) -> bool {
-        matches!(self.content, LeafContent::Fixed(AttributeScope::Span, fixed) if !fixed.source.is_sparse())
-    }
-
-    fn arrow_field(&self, text: DataType) -> Field {
+    fn arrow_field(&self) -> Field {
         let kind = match self.leaf_type {
             LeafType::Id(length) => DataType::FixedSizeBinary(length),
             LeafType::U8 => DataType::UInt8,
@@ -186,7 +206,7 @@ impl LeafColumn {
             LeafType::I64 => DataType::Int64,
             LeafType::F64 => DataType::Float64,
             LeafType::Bool => DataType::Boolean,
-            LeafType::Text => text,
+            LeafType::Text => DataType::Utf8,
         };
         Field::new(&self.name, kind, self.nullable)
     }
@@ -228,28 +248,10 @@ impl ColumnLayout {
 
     /// Returns the Arrow schema from which the Parquet schema is derived.
     pub(crate) fn write_schema(&self) -> SchemaRef {
-        self.schema(|_| dictionary_type())
-    }
-
-    /// Returns the Arrow schema for reading: dictionary arrays for dictionary-encoded text columns, string views for other text.
-    pub(crate) fn read_schema(&self, codings: &[ColumnEncoding]) -> Result<SchemaRef, Error> {
-        if codings.len() != self.leaves.len() {
-            return Err(Error::corrupt_index(
-                "catalogue",
-                "the number of columns does not match the number of encodings",
-            ));
-        }
-        Ok(self.schema(|leaf| match codings[leaf] {
-            ColumnEncoding::Dictionary => dictionary_type(),
-            ColumnEncoding::Plain => DataType::Utf8View,
-        }))
-    }
-
-    fn schema(&self, text: impl Fn(usize) -> DataType) -> SchemaRef {
         let mut fields: Vec<Field> = Vec::new();
         let mut nested: [(&str, Vec<Field>); 2] = [("events", Vec::new()), ("links", Vec::new())];
-        for (at, leaf) in self.leaves.iter().enumerate() {
-            let field = leaf.arrow_field(text(at));
+        for leaf in &self.leaves {
+            let field = leaf.arrow_field();
             match leaf.parent_list() {
                 None => fields.push(field),
                 Some(list) => nested[usize::from(list == "links")].1.push(field),
@@ -261,10 +263,6 @@ impl ColumnLayout {
         }
         Arc::new(Schema::new(fields))
     }
-}
-
-fn dictionary_type() -> DataType {
-    DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8))
 }
 
 fn attribute_leaves(
@@ -316,11 +314,7 @@ fn add_fixed_leaves(
         name: fixed.name.to_owned(),
         content: LeafContent::Fixed(scope, fixed),
         leaf_type: fixed.source.leaf_type(),
-        nullable: fixed.source.is_sparse()
-            || matches!(
-                fixed.source,
-                ColumnSource::ParentIds | ColumnSource::ParentRows
-            ),
+        nullable: fixed.source.is_nullable(),
     }));
     fixed.iter().map(|fixed| fixed.name.to_owned()).collect()
 }
@@ -333,7 +327,7 @@ fn unique_column_name(names: &mut BTreeSet<String>, mut name: String) -> String 
     name
 }
 
-const fn attribute_leaf_type(kind: AttributeType) -> LeafType {
+pub(crate) const fn attribute_leaf_type(kind: AttributeType) -> LeafType {
     match kind {
         AttributeType::String | AttributeType::Other => LeafType::Text,
         AttributeType::Int => LeafType::I64,

@@ -14,8 +14,8 @@
 //! - A reader fetches only what its query needs: [`NativeBlock::byte_ranges`] lists the bytes, and [`NativeBlock::decode`] reads them.
 //! - Blocks of every released version stay readable. `tests/corpus` has one of each.
 //!
-//! A block consists of [stripes](StripeLocation), and a [`partition`] indexes several blocks. Queries on single spans
-//! read a stripe through its [`ScanIndex`].
+//! A block consists of [stripes](StripeLocation), and a [`partition`] indexes several blocks.
+//! A query plans its read of a stripe with the [`ScanIndex`], and decodes it with a [`ColumnScan`].
 //!
 //! Start reading at [`write`](write()), then [`NativeBlock`] and [`BlockReader`].
 
@@ -58,11 +58,12 @@ pub use meta::{
 };
 pub use pages::coalesce_ranges;
 pub use read::{
-    ColumnReusePlan, ColumnScan, FetchedRanges, NativeBlock, ScanRead, ScanRequest, ScannedSpans,
-    TraceDetail, TraceLocation,
+    ColumnScan, FetchedRanges, NativeBlock, ScanRead, ScanRequest, ScanRows, ScannedSpans,
+    TraceBounds, TraceDetail, TraceLocation,
 };
 pub use reader::{BlockReader, RowSelector};
 pub use scan::ScanIndex;
+pub use scan::key_sets::{KeyNames, KeySets, SpansByService};
 pub use split_hints::SplitHints;
 pub use stripe::{OnlyStripe, StripeLocation};
 pub use trace_matcher::TraceMatcher;

@@ -2,40 +2,44 @@
 
 mod check;
 mod column_scan;
-mod columns;
-mod decode;
-mod decompress;
-mod dictionary;
+mod encodings;
 mod fetch;
+mod fill;
+mod leaf;
 mod lookups;
+mod opened;
+mod page;
 mod passing_codes;
-mod projection;
-mod reuse;
-mod scan;
-mod times;
+pub(crate) mod plan;
+mod request;
+mod rle;
+pub(crate) mod rows;
+mod tables;
 mod values;
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::ParquetMetaData;
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{ResourceTable, ScopeTable, SparseColumn};
 
+use self::plan::BlockTables;
 use crate::index::column_directory::ColumnDirectory;
 use crate::index::groups::{self, RowGroupMeta};
-use crate::index::traces::{BlockTraceTable, TraceRows};
+use crate::index::tables::{decode_end_time_corrections, decode_resources, decode_scopes};
+use crate::index::traces::BlockTraceTable;
 use crate::index::values::DistinctValues;
-use crate::index::{IndexFile, IndexSection, tables};
+use crate::index::{IndexFile, IndexSection};
 use crate::layout::ColumnLayout;
 use crate::meta::BlockMeta;
 use crate::{Error, pages};
 pub use column_scan::{ColumnScan, ScannedSpans};
 pub use fetch::FetchedRanges;
-pub use reuse::ColumnReusePlan;
-pub use scan::{ScanRead, ScanRequest, TraceDetail};
+pub use plan::ScanRead;
+pub use request::{ScanRequest, ScanRows, TraceDetail};
+pub use rows::TraceBounds;
 
 /// An open native block: the parsed index and Parquet footer. The caller fetches the data pages.
 #[derive(Debug)]
@@ -45,16 +49,11 @@ pub struct NativeBlock {
     groups: Vec<RowGroupMeta>,
     /// The first trace number and first row of each row group, followed by the total numbers of traces and rows.
     group_starts: Vec<(u32, u32)>,
-    traces: TraceRows,
-    resources: ResourceTable,
-    scopes: ScopeTable,
-    /// End time corrections for the spans that do not end at `start + duration`, by row of the block. See `SpanColumns::ends_before`.
-    ends_before: SparseColumn<u64>,
+    bounds: Vec<Arc<TraceBounds>>,
+    tables: Arc<BlockTables>,
     catalogue: ColumnDirectory,
     layout: ColumnLayout,
-    /// The Parquet metadata, altered to declare all columns uncompressed. `compressed[group][leaf]` has the real setting.
-    parquet: ArrowReaderMetadata,
-    compressed: Vec<Vec<bool>>,
+    parquet: ParquetMetaData,
     values: OnceLock<DistinctValues>,
 }
 
@@ -78,37 +77,44 @@ impl NativeBlock {
         check::check_index_and_footer(&meta, &index_file, footer)?;
         let unpack = |section| index_file.decompress_section(section);
         let groups = groups::decode(&unpack(IndexSection::Groups)?)?;
-        let traces = TraceRows::decode(unpack(IndexSection::Traces)?)?;
-        let resources = tables::decode_resources(&unpack(IndexSection::Resources)?, |_| true)?;
-        let scopes = tables::decode_scopes(&unpack(IndexSection::Scopes)?)?;
+        let traces = BlockTraceTable::decode(&unpack(IndexSection::Traces)?)?;
+        let resources = decode_resources(&unpack(IndexSection::Resources)?)?;
+        let scopes = decode_scopes(&unpack(IndexSection::Scopes)?)?;
         let ends_before = if index_file.has_section(IndexSection::Ends) {
-            tables::decode_end_time_corrections(&unpack(IndexSection::Ends)?, traces.row_count())?
+            decode_end_time_corrections(&unpack(IndexSection::Ends)?, traces.row_count())?
         } else {
             SparseColumn::default()
         };
+
         let catalogue = ColumnDirectory::decode(&unpack(IndexSection::Catalogue)?)?;
         let layout = ColumnLayout::new(&catalogue, index_file.header.version);
         let parquet = pages::parse_footer(footer, meta.size)?;
         check::check_row_groups(&groups, &traces, &parquet, &layout, &meta)?;
         check::check_footer(&parquet, &layout, &meta)?;
-        let (parquet, compressed) = decompress::strip_compression_codecs(parquet)?;
-        let options =
-            ArrowReaderOptions::new().with_schema(layout.read_schema(&catalogue.codings)?);
-        let parquet = ArrowReaderMetadata::try_new(Arc::new(parquet), options)
-            .map_err(Error::FooterDecode)?;
+
+        let group_starts = row_group_start_positions(&groups);
+        let bounds = group_starts.windows(2).map(|ends| {
+            let (first_trace, first_row) = ends[0];
+            let rows = traces.first[first_trace as usize..=ends[1].0 as usize].iter();
+            let rows = rows.map(|row| row - first_row).collect();
+            Arc::new(TraceBounds::new(first_trace, rows))
+        });
+
         Ok(Self {
-            group_starts: row_group_start_positions(&groups),
+            bounds: bounds.collect(),
+            group_starts,
             meta,
             index: index_file,
             groups,
-            traces,
-            resources,
-            scopes,
-            ends_before,
+            tables: Arc::new(BlockTables {
+                traces: Arc::new(traces),
+                resources,
+                scopes,
+                ends_before,
+            }),
             catalogue,
             layout,
             parquet,
-            compressed,
             values: OnceLock::new(),
         })
     }
@@ -119,20 +125,22 @@ impl NativeBlock {
     }
 
     pub(crate) fn parquet(&self) -> &ParquetMetaData {
-        self.parquet.metadata()
+        &self.parquet
     }
 
     /// Estimates the memory in bytes that the open block uses, for the cache's size limit.
     #[must_use]
     pub fn memory(&self) -> usize {
         let pages: usize = self.groups.iter().flat_map(|group| &group.pages).count();
-        let schema = self.parquet.parquet_schema().num_columns();
-        self.traces.memory()
-            + self.resources.attrs.memory()
-            + self.scopes.attrs.memory()
-            + self.ends_before.memory()
+        let schema = self.layout.leaves.len();
+        let bounds: usize = self.bounds.iter().map(|it| it.memory()).sum();
+        self.tables.traces.memory()
+            + self.tables.resources.attrs.memory()
+            + self.tables.scopes.attrs.memory()
+            + self.tables.ends_before.memory()
+            + bounds
             + usize::try_from(self.meta.takt.index_size).unwrap_or(usize::MAX)
-            + self.parquet.metadata().memory_size()
+            + self.parquet.memory_size()
             + self.index.decompressed_size(IndexSection::Values)
             + 64 * pages
             + 400 * schema
@@ -158,34 +166,35 @@ impl NativeBlock {
             .map_or(TimeRange::ALL, RowGroupMeta::time_range)
     }
 
-    /// The longest duration of a span in a row group, in nanoseconds.
+    /// Returns the rows of each trace of a row group.
+    ///
+    /// # Panics
+    /// When the block has no such row group.
     #[must_use]
-    pub fn group_duration_max(&self, group: usize) -> u64 {
-        self.groups
-            .get(group)
-            .map_or(u64::MAX, |group| group.duration_max)
+    pub fn trace_bounds(&self, group: usize) -> &Arc<TraceBounds> {
+        &self.bounds[group]
     }
 
     #[must_use]
     pub fn trace_table(&self) -> &Arc<BlockTraceTable> {
-        &self.traces.table
+        &self.tables.traces
     }
 
     /// Returns the IDs of all traces, indexed by trace number.
     #[must_use]
     pub fn trace_ids(&self) -> &[TraceId] {
-        &self.traces.id
+        self.tables.traces.ids()
     }
 
     /// Returns the start time of each trace in Unix nanoseconds, indexed by trace number.
     #[must_use]
     pub fn trace_starts(&self) -> &[u64] {
-        &self.traces.table.start
+        &self.tables.traces.start
     }
 
     #[must_use]
     pub fn find(&self, id: TraceId) -> Option<TraceLocation> {
-        self.traces.find(id).map(|trace| self.locate(trace))
+        self.tables.traces.find(id).map(|trace| self.locate(trace))
     }
 
     /// Returns the row group and the rows of the trace with this number.
@@ -195,12 +204,10 @@ impl NativeBlock {
     #[must_use]
     pub fn locate(&self, trace: u32) -> TraceLocation {
         let group = self.group_starts.partition_point(|first| first.0 <= trace) - 1;
-        let base = self.group_starts[group].1;
-        let at = trace as usize;
         TraceLocation {
             trace,
             group,
-            rows: self.traces.first[at] - base..self.traces.first[at + 1] - base,
+            rows: self.bounds[group].rows(trace),
         }
     }
 
@@ -213,12 +220,12 @@ impl NativeBlock {
 
     #[must_use]
     pub fn resources(&self) -> &ResourceTable {
-        &self.resources
+        &self.tables.resources
     }
 
     #[must_use]
     pub fn scopes(&self) -> &ScopeTable {
-        &self.scopes
+        &self.tables.scopes
     }
 }
 

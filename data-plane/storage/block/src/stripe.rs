@@ -28,6 +28,10 @@ pub struct StripeLocation {
     /// The location of the stripe's [scan index](crate::ScanIndex). Absent in blocks from earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scan: Option<Extent>,
+    /// The location of the [trace table](crate::BlockTraceTable), which is a section of the
+    /// stripe's index. Absent in blocks from earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traces: Option<Extent>,
     #[serde(flatten)]
     pub rollups: RollupLocations,
 }

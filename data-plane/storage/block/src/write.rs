@@ -21,12 +21,12 @@ use takt_trace::{Column, SpanColumns, reorder};
 
 use crate::index::column_directory::{AttributeScope, ColumnDirectory, ColumnEncoding};
 use crate::index::groups::{self, PageInfo, RowGroupMeta};
-use crate::index::{self, IndexHeader, tables, traces, values};
+use crate::index::{self, FrameStarts, IndexHeader, tables, traces, values};
 use crate::layout::{ColumnLayout, LeafColumn, LeafContent};
 use crate::meta::{
     BlockMeta, BlockSpec, NativeMeta, UNSTRIPED_VERSION, VERSION, covering_range, format_name,
 };
-use crate::scan::write::ScanIndexBuilder;
+use crate::scan::write::{EncodedScanIndex, EncodedStripe};
 use crate::split_hints::future_starts;
 use crate::{Error, SamplingDecisionIndex, SplitHints, TraceFilter, pages};
 pub(crate) use chunks::PAGE_ROWS;
@@ -135,7 +135,7 @@ fn encode_row_group(
     mut catalogue: ColumnDirectory,
     weights: &[values::RowWeights; 5],
     spec: &BlockSpec,
-) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
+) -> Result<(EncodedBlock, EncodedScanIndex), Error> {
     let layout = ColumnLayout::new(&catalogue, VERSION);
     let ParquetFile {
         data,
@@ -156,20 +156,36 @@ fn encode_row_group(
     };
     let group = build_row_group_meta(columns, &footer, tail, &data, &has_values)?;
     let (trace_table, id_chunks) = traces::encode(columns);
+    let (resource_table, resource_parts) = tables::encode_resources(&columns.resources);
     let (index, sections) = index::encode_index(
         &header,
         [
             groups::encode(&group),
             trace_table,
-            tables::encode_resources(&columns.resources),
+            resource_table,
             tables::encode_scopes(&columns.scopes),
             catalogue.encode(),
             values::encode(columns, &catalogue, weights),
             tables::encode_end_time_corrections(&columns.ends_before),
         ],
-        &id_chunks,
+        &FrameStarts {
+            traces: id_chunks,
+            resources: resource_parts,
+        },
     )?;
-    let scan = ScanIndexBuilder::new(columns, (&catalogue, &layout), (&data, &footer), sections)?;
+
+    let stripe = EncodedStripe {
+        spans: columns,
+        catalogue: &catalogue,
+        layout: &layout,
+        data: &data,
+        footer: &footer,
+        group: &group,
+        index_size: index.len() as u64,
+        sections,
+    };
+    let scan = stripe.encode_scan_index()?;
+
     let mut meta = BlockMeta::from_spans(columns, spec, &data, &index, 1)?;
     (meta.takt.version, meta.takt.tail_size) = (VERSION, header.tail_size);
     let blooms = Vec::new();

@@ -1,4 +1,4 @@
-//! In-memory caches for opened blocks, index parts and decoded columns, each with a size limit in bytes.
+//! In-memory caches for opened blocks, index parts and columns, each with a size limit in bytes.
 //!
 //! An open block in one of Tempo's formats takes 24 bytes per trace. A block that is too large to
 //! stay open is opened again after every 16 MB that a query reads from it.
@@ -15,45 +15,80 @@ use takt_block::{
     BlockMeta, BlockReader, BlockTraceTable, Extent, RowSelector, ScanIndex, StripeKey, TraceFilter,
 };
 use takt_model::TenantId;
-use takt_trace::{Column, SpanColumns};
+use takt_trace::{Column, Projection, SpanColumns};
 use uuid::Uuid;
 
 use crate::Error;
 
-/// Key of the column cache: the stripe, the row group, the selected rows and the set of columns.
-type ColumnCacheKey = (StripeKey, usize, RowSelector, BTreeSet<Column>);
-
-/// Identifies a row group by its stripe and its index in that stripe.
-type RowGroupKey = (StripeKey, usize);
-
-/// The sets of columns with which a whole row group was read, newest first. The cached data may have been evicted since.
-type ColumnSets = Vec<Arc<BTreeSet<Column>>>;
-
-/// Maximum number of column sets that are remembered for one row group.
-const MAX_COLUMN_SETS: usize = 32;
-
-/// Fixed memory overhead of an entry in the column cache, including its key. It dominates for an entry with a single trace.
-const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
+/// Fixed memory overhead of decoded spans and their key. It dominates for a single trace.
+const SPANS_ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
 
 /// Approximate size in memory of a [`BlockMeta`] without its trace filter.
 const META_BYTES: usize = 1000;
 
-/// Cache key for a part of a block's `index` object or of a partition.
+/// Cache key for a part of a block or of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct IndexPartKey {
     tenant: TenantId,
     object: Uuid,
+    /// The offset of the part, or the number of the stripe that has `spans`.
     offset: u64,
+    spans: Option<Box<SpanSelection>>,
+}
+
+/// Identifies the decoded spans of a row group.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct SpanSelection {
+    group: usize,
+    columns: BTreeSet<Column>,
+    rows: RowSelector,
 }
 
 impl IndexPartKey {
     pub(crate) fn new(tenant: &TenantId, object: Uuid, offset: u64) -> Self {
-        let tenant = tenant.clone();
         Self {
-            tenant,
+            tenant: tenant.clone(),
             object,
             offset,
+            spans: None,
         }
+    }
+
+    /// Returns the key of decoded spans, or `None` for all columns, which are not cached.
+    pub(crate) fn for_spans(
+        stripe: &BlockMeta,
+        group: usize,
+        projection: &Projection,
+        rows: &RowSelector,
+    ) -> Option<Self> {
+        let Projection::Only(columns) = projection else {
+            return None;
+        };
+
+        let selection = SpanSelection {
+            group,
+            columns: columns.clone(),
+            rows: rows.clone(),
+        };
+        Some(Self {
+            spans: Some(Box::new(selection)),
+            ..Self::new(
+                &stripe.tenant,
+                stripe.block.0,
+                stripe.stripe_id().number.into(),
+            )
+        })
+    }
+
+    /// Estimates the memory that the key uses beyond its own size.
+    fn memory(&self) -> usize {
+        self.spans.as_ref().map_or(0, |spans| {
+            let rows = match &spans.rows {
+                RowSelector::All => 0,
+                RowSelector::Ranges(ranges) => size_of_val(&ranges[..]),
+            };
+            rows + column_set_bytes(&spans.columns)
+        })
     }
 }
 
@@ -66,7 +101,9 @@ pub(crate) enum CachedIndexPart {
     /// A trace filter that was computed for a block that stores none.
     Filter(TraceFilter),
     Traces(Arc<BlockTraceTable>),
-    Scan(Arc<ScanIndex>),
+    /// A scan index, or `None` for one of another version.
+    Scan(Option<Arc<ScanIndex>>),
+    Spans(Arc<SpanColumns>),
 }
 
 impl CachedIndexPart {
@@ -75,7 +112,8 @@ impl CachedIndexPart {
             Self::Bytes(bytes) => bytes.len(),
             Self::Filter(filter) => filter.memory(),
             Self::Traces(table) => table.memory(),
-            Self::Scan(index) => index.memory(),
+            Self::Scan(index) => index.as_ref().map_or(0, |it| it.memory()),
+            Self::Spans(columns) => SPANS_ENTRY_BYTES + columns.memory(),
             Self::Bucket(bucket) => bucket.data.len(),
             Self::Metas(metas) => metas.iter().map(|it| META_BYTES + it.memory()).sum(),
         };
@@ -85,15 +123,15 @@ impl CachedIndexPart {
 
 pub(crate) type PartCache = moka::sync::Cache<IndexPartKey, CachedIndexPart>;
 
-/// The in-memory caches of a reader. Opened blocks get a quarter of the capacity, and index parts and the compressed columns of scans
-/// an eighth each. Decoded columns and `column_sets`, which indexes them, get the rest.
+/// The in-memory caches of a reader. Opened blocks get a quarter of the capacity, index parts an
+/// eighth, and columns the rest.
 #[derive(Debug, Clone)]
 pub(crate) struct ReadCaches {
     pub(crate) opened: Cache<StripeKey, Arc<BlockReader>>,
     pub(crate) parts: PartCache,
-    pub(crate) scans: PartCache,
-    pub(crate) columns: Cache<ColumnCacheKey, Arc<SpanColumns>>,
-    column_sets: moka::sync::Cache<RowGroupKey, ColumnSets>,
+    /// The compressed columns of native blocks, the parts that locate them, and the spans that were
+    /// decoded from opened blocks.
+    pub(crate) columns: PartCache,
 }
 
 impl ReadCaches {
@@ -102,41 +140,23 @@ impl ReadCaches {
             .max_capacity(bytes / 4)
             .weigher(|_, opened: &Arc<BlockReader>| cache_weight(opened.memory()))
             .build();
-        let [parts, scans] = [(); 2].map(|()| {
+
+        // Use LRU, because the latest queries are the most likely to be repeated. The default
+        // frequency-based policy would keep yesterday's columns and reject today's.
+        let lru = |capacity: u64| {
             moka::sync::Cache::builder()
                 .eviction_policy(EvictionPolicy::lru())
-                .max_capacity(bytes / 8)
-                .weigher(|_, part: &CachedIndexPart| cache_weight(part.memory()))
+                .max_capacity(capacity)
+                .weigher(|key: &IndexPartKey, part: &CachedIndexPart| {
+                    cache_weight(key.memory() + part.memory())
+                })
                 .build()
-        });
-        // Use LRU, because the latest queries are the most likely to be repeated, as by a dashboard or a refined search.
-        // The default frequency-based policy would keep yesterday's columns and reject today's.
-        let columns = Cache::builder()
-            .eviction_policy(EvictionPolicy::lru())
-            .max_capacity(bytes / 2 - bytes / 64)
-            .weigher(
-                |(_, _, rows, set): &ColumnCacheKey, columns: &Arc<SpanColumns>| {
-                    let rows = match rows {
-                        RowSelector::All => 0,
-                        RowSelector::Ranges(each) => size_of_val(&each[..]),
-                    };
-                    cache_weight(ENTRY_BYTES + rows + column_set_bytes(set) + columns.memory())
-                },
-            )
-            .build();
-        let column_sets = moka::sync::Cache::builder()
-            .eviction_policy(EvictionPolicy::lru())
-            .max_capacity(bytes / 64)
-            .weigher(|_, sets: &ColumnSets| {
-                cache_weight(256 + sets.iter().map(|set| column_set_bytes(set)).sum::<usize>())
-            })
-            .build();
+        };
+
         Self {
             opened,
-            parts,
-            scans,
-            columns,
-            column_sets,
+            parts: lru(bytes / 8),
+            columns: lru(bytes / 8 * 5),
         }
     }
 
@@ -158,22 +178,6 @@ impl ReadCaches {
     pub(crate) fn clear(&self) {
         self.opened.invalidate_all();
         self.columns.invalidate_all();
-    }
-
-    /// Records that a whole row group is being read with `set`, and returns the other sets with which it was read.
-    pub(crate) fn record_column_set(
-        &self,
-        group: RowGroupKey,
-        set: &BTreeSet<Column>,
-    ) -> ColumnSets {
-        let entry = self.column_sets.entry(group).and_upsert_with(|entry| {
-            let mut sets = entry.map(moka::Entry::into_value).unwrap_or_default();
-            sets.retain(|it| **it != *set);
-            sets.insert(0, Arc::new(set.clone()));
-            sets.truncate(MAX_COLUMN_SETS);
-            sets
-        });
-        entry.into_value().split_off(1)
     }
 }
 

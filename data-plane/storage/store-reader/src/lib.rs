@@ -51,6 +51,7 @@ pub use groups::{RowGroupSpans, RowGroupStream};
 pub use metrics::{DiskCacheMetrics, Metrics};
 pub use partitions::PartitionReader;
 pub use read::{DecodeResult, DecodeTask};
+pub use scan::{FetchedScan, RowGroupDirectory};
 
 use cache::ReadCaches;
 use objects::{modified_time, none_if_missing, retry_request};

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use object_store::GetOptions;
 use object_store::path::Path;
-use takt_block::{
-    BlockMeta, BlockReader, ColumnReusePlan, NativeBlock, RowSelector, StripeLocation,
-};
+use takt_block::{BlockMeta, BlockReader, NativeBlock, RowSelector, StripeLocation};
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
 
@@ -119,8 +117,7 @@ impl StoreReader {
         projection: &Projection,
         rows: RowSelector,
     ) -> Result<Arc<SpanColumns>, Error> {
-        let plan = ColumnReusePlan::new(projection);
-        self.read_planned(opened, group, plan, rows, takt_kit::spawn_blocking)
+        self.fetch_and_decode(opened, group, projection, rows, takt_kit::spawn_blocking)
             .await
     }
 

@@ -4,22 +4,21 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use takt_block::{BlockMeta, BlockReader, RowSelector};
+use takt_block::BlockMeta;
 use takt_engine::metrics::compute_partial_with_cutoffs;
 use takt_engine::{self as engine, Bitmap, PartialMetrics, SearchOptions, SearchPlan, TraceHit};
-use takt_model::TimeRange;
+use takt_model::{BlockFormat, TimeRange};
 use takt_trace::SpanColumns;
 
 use super::rollups::EncodedRollup;
-use super::span_scan;
+use super::{scan, tempo};
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
 use crate::plan::partial_result::PartialResult;
-use crate::plan::tag_list::TagListResult;
-use crate::plan::{CompiledMetrics, QueryPlan, prune};
-use crate::sources::columns::{load_columns, trace_ordinals};
+use crate::plan::{CompiledMetrics, QueryPlan};
+use crate::sources::columns::trace_ordinals;
 
 /// A job that evaluates a query on a range of row groups of one block.
 #[derive(Debug, Clone)]
@@ -71,6 +70,12 @@ impl JobOutput {
                 traces: meta.traces,
             },
         }
+    }
+
+    /// Adds the output of another row group.
+    pub(super) fn merge(&mut self, other: Self) {
+        self.result.merge(other.result);
+        self.cost += other.cost;
     }
 
     /// Returns the output of a job that found nothing.
@@ -173,146 +178,18 @@ impl BlockJob {
             let count = move |handle: &QueryHandle| rollup.evaluate(&self.plan, &self.meta, handle);
             return context.workers().run(handle, count).await;
         }
+
         let job = Arc::new(self);
-        if let Some(output) = span_scan::scan(&job, context, handle).boxed().await? {
-            return Ok(output);
-        }
-        let opened = context.store().open_cached(&job.meta).await?;
-        let mut output = JobOutput::empty(&job.plan);
-        if let Some(listed) = job.tags_from_index(context, &opened, handle).await? {
-            output.result = PartialResult::List(listed);
-            return Ok(output);
-        }
-        for group in job.prune_row_groups(context, &opened, handle).await? {
-            let scan = job.scan_row_group(context, &opened, group, handle);
-            let of_group = scan.boxed().await?;
-            output.result.merge(of_group.result);
-            output.cost += of_group.cost;
-        }
+        let mut output = if job.meta.block_format() == BlockFormat::Native {
+            scan::run(&job, context, handle).boxed().await?
+        } else {
+            tempo::run(&job, context, handle).boxed().await?
+        };
+
         if let PartialResult::Metrics(partials) = &mut output.result {
             partials.iter_mut().for_each(PartialMetrics::normalize);
         }
         Ok(output)
-    }
-
-    /// Computes a tag list from the block's index alone. Returns `None` if the columns must be scanned.
-    async fn tags_from_index(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        opened: &Arc<BlockReader>,
-        handle: &QueryHandle,
-    ) -> Result<Option<TagListResult>, QueryError> {
-        let (job, opened) = (Arc::clone(self), Arc::clone(opened));
-        let QueryPlan::List(_) = &*job.plan else {
-            return Ok(None);
-        };
-        let look = move |_: &QueryHandle| match (&*job.plan, opened.as_native()) {
-            (QueryPlan::List(list), Some(index)) => list.lookup_in_index(&job.meta, index),
-            _ => Ok(None),
-        };
-        context.workers().run(handle, look).await
-    }
-
-    /// Returns the job's row groups that may match. Runs on a worker thread, because testing many indexed values is slow.
-    async fn prune_row_groups(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        opened: &Arc<BlockReader>,
-        handle: &QueryHandle,
-    ) -> Result<Vec<usize>, QueryError> {
-        let (job, opened) = (Arc::clone(self), Arc::clone(opened));
-        let look = move |handle: &QueryHandle| {
-            let mut found = Vec::new();
-            for group in job.groups.start..job.groups.end.min(opened.group_count()) {
-                if !handle.should_continue() {
-                    return Err(QueryError::Cancelled);
-                }
-                if job.group_may_match(&opened, group)? {
-                    found.push(group);
-                }
-            }
-            Ok(found)
-        };
-        context.workers().run(handle, look).await
-    }
-
-    fn group_may_match(&self, opened: &BlockReader, group: usize) -> Result<bool, QueryError> {
-        let Some(index) = opened.as_native() else {
-            return Ok(true);
-        };
-        let times = index.group_time_range(group);
-        let is_near = self.plan.window().overlaps(times.start, times.end);
-        if !is_near && !self.has_split_traces(opened, group) {
-            return Ok(false);
-        }
-        Ok(prune::may_match_plan(index, group, &self.plan)?)
-    }
-
-    /// Whether a row group has split traces that a search must test, since their other parts may overlap the time range.
-    fn has_split_traces(&self, opened: &BlockReader, group: usize) -> bool {
-        let here = || {
-            opened
-                .find_by_fingerprints(&self.skip)
-                .iter()
-                .any(|(_, at)| at.group == group)
-        };
-        self.plan.can_match_trace_fragments() && !self.skip.is_empty() && here()
-    }
-
-    /// Evaluates the query on a row group.
-    async fn scan_row_group(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        opened: &Arc<BlockReader>,
-        group: usize,
-        handle: &QueryHandle,
-    ) -> Result<JobOutput, QueryError> {
-        let mut cost = QueryCost {
-            bytes: 0,
-            spans: opened.group_span_count(group).into(),
-            traces: opened.row_group_trace_range(group).len() as u64,
-        };
-        let is_native = opened.as_native().is_some();
-        let shows = self.plan.columns_for_source(is_native);
-        let (store, mut lease) = (context.store(), handle.new_memory_lease());
-        let (mut rows, mut parts) = (RowSelector::All, Vec::new());
-        let job = Arc::clone(self);
-        // Search the predicate columns first, unless that cannot save a read: the result columns are the same, or are cached.
-        if let QueryPlan::Search(search) = &*self.plan
-            && let decides = search.plan.predicate_columns()
-            && decides != shows
-            && store.cached_columns(opened, group, &shows).await.is_none()
-        {
-            let all = RowSelector::All;
-            let columns =
-                load_columns(context, opened, group, all, &decides, handle, &mut lease).await?;
-            cost.bytes += columns.memory() as u64;
-            let decide = move |handle: &QueryHandle| job.select_traces(&columns, handle);
-            let (best, named) = context.workers().run(handle, decide).await?;
-            if best.is_empty() {
-                return Ok(JobOutput {
-                    result: PartialResult::Search(named),
-                    cost,
-                });
-            }
-            if let Some(few) = sparse_row_selector(opened, group, best) {
-                (rows, parts) = (few, named);
-            }
-        }
-        let is_all = rows == RowSelector::All;
-        let columns =
-            load_columns(context, opened, group, rows, &shows, handle, &mut lease).await?;
-        cost.bytes += columns.memory() as u64;
-        let job = Arc::clone(self);
-        let show = move |handle: &QueryHandle| {
-            let skip = if is_all { &job.skip[..] } else { &[] };
-            evaluate_columns(&job.plan, &columns, skip, handle)
-        };
-        let mut result = context.workers().run(handle, show).await?;
-        if let PartialResult::Search(hits) = &mut result {
-            hits.extend(parts);
-        }
-        Ok(JobOutput { result, cost })
     }
 
     /// Runs a search on the predicate columns only. Returns the ordinals of the top-ranked traces, and hits for matching split traces.
@@ -333,25 +210,4 @@ impl BlockJob {
             match_split_traces(&self.plan, condition, columns, skip.as_ref(), handle)?,
         ))
     }
-}
-
-/// Selects the rows of `traces` (ordinals within the group). Returns `None` if it is better to read and cache the whole group.
-fn sparse_row_selector(
-    opened: &BlockReader,
-    group: usize,
-    mut traces: Vec<u32>,
-) -> Option<RowSelector> {
-    /// Rows are read selectively only if they are at most `1 / PART` of the row group.
-    const PART: usize = 4;
-    let (index, first) = (
-        opened.as_native()?,
-        opened.row_group_trace_range(group).start,
-    );
-    traces.sort_unstable();
-    let each: Vec<_> = traces
-        .iter()
-        .map(|it| index.locate(first + it).rows)
-        .collect();
-    let rows: usize = each.iter().map(Range::len).sum();
-    (rows <= opened.group_span_count(group) as usize / PART).then_some(RowSelector::Ranges(each))
 }

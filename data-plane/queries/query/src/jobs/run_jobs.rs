@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use takt_block::ScanRequest;
 use takt_model::{TimeRange, UnixNano};
 use takt_trace::{Column, Projection, Segment, TraceSummary, reorder};
 use takt_wire::takt::query::v1::ask_request::Ask;
@@ -18,6 +19,7 @@ use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
 use crate::plan::partial_result::PartialResult;
+use crate::plan::scan::QueryFields;
 use crate::plan::services::{negate_counts, remove_zero_counts};
 use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::sources::gather;
@@ -93,7 +95,11 @@ async fn query_split_traces(
     if !plan.evaluates_spans_independently() {
         columns = columns.union(Projection::only([Column::ParentId]));
     }
-    let parts = gather::read_fragments(context, places, traces, &columns, handle).await?;
+    let request = match plan.service_counter() {
+        Some(_) => ScanRequest::new(columns),
+        None => QueryFields::of_plan(&plan).uniform_request(columns),
+    };
+    let parts = gather::read_fragments(context, places, traces, &request, handle).await?;
     let is_counted = parts.sources.iter().map(|it| match &places[*it as usize] {
         SpanSource::Block(meta) => input.sources.rolled_up.contains(&meta.key()),
         SpanSource::Live(_) => false,

@@ -2,20 +2,15 @@
 
 mod result;
 
-use std::collections::BTreeSet;
-
-use takt_block::{BlockMeta, NativeBlock};
+use takt_block::{AttributeScope, KeyNames};
 use takt_engine::{
-    EvalAborted, EvalContext, TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues,
-    tag_columns, tag_names, tag_values,
+    EvalAborted, EvalContext, TagLimits, TagNames, TagScope, tag_columns, tag_names, tag_values,
 };
-use takt_model::{TimeRange, format_float};
-use takt_trace::{Column, Projection, SpanColumns, Value};
-use takt_traceql::{Field, FieldKind, Filter};
+use takt_model::TimeRange;
+use takt_trace::{Column, Projection, SpanColumns};
+use takt_traceql::{Field, Filter};
 
 pub(crate) use self::result::TagListResult;
-use super::prune;
-use crate::base::error::QueryError;
 
 /// A query for tag names or values, with the filter and time range that select the spans.
 #[derive(Debug)]
@@ -58,23 +53,16 @@ impl TagListQuery {
         TagListResult::empty(self.limits)
     }
 
-    /// Computes the list from a block's index alone. Returns `None` if the columns must be scanned.
-    pub(crate) fn lookup_in_index(
+    /// Returns those of `keys` that are in the selected scope, or all of them for `None`.
+    pub(crate) fn result_from_keys(
         &self,
-        meta: &BlockMeta,
-        opened: &NativeBlock,
-    ) -> Result<Option<TagListResult>, QueryError> {
-        // The index describes the whole block, so it cannot apply a filter or a time range.
-        if self.filter.is_some() || !meta.is_within(self.window) {
-            return Ok(None);
-        }
-        let empty = self.empty_result();
-        Ok(match &self.target {
-            TagListTarget::Names(scope) => Some(empty.with_names(indexed_names(opened, *scope))),
-            TagListTarget::Values(field) => indexed_values(opened, field)?.map(|values| {
-                let truncated = false;
-                empty.with_values(TagValues { values, truncated })
-            }),
+        selected: Option<TagScope>,
+        keys: &KeyNames,
+    ) -> TagListResult {
+        let names = |scope| (scope, keys.of_scope(stored_scope(scope)).clone());
+        self.empty_result().with_names(TagNames {
+            scopes: selected_scopes(selected).map(names).collect(),
+            truncated: false,
         })
     }
 
@@ -84,8 +72,7 @@ impl TagListQuery {
         match &self.target {
             TagListTarget::Values(field) => tag_columns(field, filter),
             TagListTarget::Names(selected) => {
-                let shown =
-                    Projection::only(selected_scopes(*selected).flat_map(attribute_columns));
+                let shown = name_columns(*selected);
                 match filter {
                     Some(filter) => shown.union(takt_engine::predicate_columns(filter)),
                     None => shown,
@@ -112,6 +99,11 @@ impl TagListQuery {
     }
 }
 
+/// Returns the columns with all attributes of the selected scope, or of all scopes for `None`.
+pub(crate) fn name_columns(selected: Option<TagScope>) -> Projection {
+    Projection::only(selected_scopes(selected).flat_map(attribute_columns))
+}
+
 /// Returns the selected scope, or all scopes if `selected` is `None`.
 fn selected_scopes(selected: Option<TagScope>) -> impl Iterator<Item = TagScope> {
     let all = TagScope::ALL.into_iter();
@@ -129,46 +121,12 @@ fn attribute_columns(scope: TagScope) -> Vec<Column> {
     }
 }
 
-/// Returns the attribute names in a block's index, for one scope or for all.
-fn indexed_names(opened: &NativeBlock, selected: Option<TagScope>) -> TagNames {
-    let named = selected_scopes(selected).map(|scope| {
-        let stored = prune::index_scopes(scope.field_scope()).iter();
-        let keys = stored.flat_map(|stored| opened.keys(*stored));
-        let keys = keys.filter(|key| key.has_values());
-        (scope, keys.map(|key| key.name.clone()).collect())
-    });
-    TagNames {
-        scopes: named.collect(),
-        truncated: false,
+fn stored_scope(scope: TagScope) -> AttributeScope {
+    match scope {
+        TagScope::Resource => AttributeScope::Resource,
+        TagScope::Span => AttributeScope::Span,
+        TagScope::Event => AttributeScope::Event,
+        TagScope::Link => AttributeScope::Link,
+        TagScope::Instrumentation => AttributeScope::Instrumentation,
     }
-}
-
-/// Returns the values of a field from a block's index, or `None` if the index does not have all of them.
-fn indexed_values(
-    opened: &NativeBlock,
-    field: &Field,
-) -> Result<Option<BTreeSet<TagValue>>, QueryError> {
-    let mut found = BTreeSet::new();
-    let FieldKind::Attribute(scope, key) = &field.kind else {
-        return Ok(None);
-    };
-    if field.parent {
-        return Ok(None);
-    }
-    for place in prune::index_scopes(*scope) {
-        let Some(values) = opened.distinct_values(*place, key)? else {
-            return Ok(None);
-        };
-        for value in values {
-            let (kind, text) = match &value.value {
-                Value::String(text) => (TagValueType::String, text.clone()),
-                Value::Int(number) => (TagValueType::Int, number.to_string()),
-                Value::Float(number) => (TagValueType::Float, format_float(*number)),
-                Value::Bool(flag) => (TagValueType::Bool, flag.to_string()),
-                Value::Other(_) => return Ok(None),
-            };
-            found.insert(TagValue { kind, text });
-        }
-    }
-    Ok(Some(found))
 }

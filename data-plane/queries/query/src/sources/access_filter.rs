@@ -243,8 +243,7 @@ async fn filter_block(
     let (mut parts, mut bytes) = (Vec::new(), 0);
     for group in 0..opened.group_count() {
         let (mut lease, all) = (handle.new_memory_lease(), &Projection::All);
-        let rows = takt_block::RowSelector::All;
-        let columns = load_columns(context, &opened, group, rows, all, handle, &mut lease).await?;
+        let columns = load_columns(context, &opened, group, all, handle, &mut lease).await?;
         bytes += columns.memory() as u64;
         let rules = Arc::clone(rules);
         let work = move |handle: &QueryHandle| filter_columns(&columns, &rules, None, handle);

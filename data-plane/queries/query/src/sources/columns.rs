@@ -14,21 +14,19 @@ use crate::executor::context::RequestContext;
 /// Estimated bytes of memory per fetched byte of a row group, whose pages are compressed.
 pub(crate) const EXPANSION: usize = 6;
 
-/// Reserves memory in `lease`, then reads the projected columns of the selected rows of a row group.
+/// Reserves memory in `lease`, then reads the projected columns of a whole row group.
 pub(crate) async fn load_columns(
     context: &RequestContext,
     opened: &Arc<BlockReader>,
     group: usize,
-    rows: RowSelector,
     projection: &Projection,
     handle: &QueryHandle,
     lease: &mut MemoryLease,
 ) -> Result<Arc<SpanColumns>, QueryError> {
     let store = context.store();
+    let rows = RowSelector::All;
     // Cached columns need no decoding, so the larger estimate below must not make their query fail.
-    if rows == RowSelector::All
-        && let Some(columns) = store.cached_columns(opened, group, projection).await
-    {
+    if let Some(columns) = store.cached_columns(opened, group, projection, &rows) {
         lease.resize(columns.memory())?;
         return Ok(columns);
     }

@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _};
-use takt_block::{BlockMeta, RowSelector};
+use takt_block::{BlockMeta, BlockTraceTable, RowSelector, ScanRequest};
+use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
 
 use super::columns::trace_ordinals;
 use super::recent;
+use super::row_group::read_stored_traces;
 use super::source_table::{SpanSource, SpanSourceId};
 use super::split_traces::SplitTraceSources;
 use crate::base::TraceFingerprint;
@@ -21,7 +23,7 @@ use crate::executor::context::RequestContext;
 /// Number of split traces that one job assembles.
 pub(crate) const BATCH: usize = 512;
 
-/// Maximum number of traces that are read one by one from a row group, so that each is cached separately for later queries.
+/// Maximum number of traces that are read one by one from a row group of Tempo's, so that each is cached separately for later queries.
 const MAX_SINGLE_READS: usize = 4;
 
 /// Number of sources read concurrently. Each may hold a row group in memory.
@@ -52,7 +54,7 @@ pub(crate) async fn read_fragments(
     context: &RequestContext,
     places: &[SpanSource],
     traces: &[SplitTraceSources],
-    projection: &Projection,
+    request: &ScanRequest,
     handle: &QueryHandle,
 ) -> Result<TraceFragments, QueryError> {
     let mut by_place = BTreeMap::<SpanSourceId, Vec<TraceFingerprint>>::new();
@@ -75,7 +77,7 @@ pub(crate) async fn read_fragments(
     });
     let each = by_place.into_iter().map(|(place, mut traces)| {
         traces.sort_unstable();
-        let read = read_from_source(context, &places[place as usize], traces, projection, handle);
+        let read = read_from_source(context, &places[place as usize], traces, request, handle);
         read.map_ok(move |read| (place, read)).boxed()
     });
     let mut each = buffered_in_order(each.collect(), CONCURRENT_SOURCES);
@@ -93,13 +95,13 @@ async fn read_from_source(
     context: &RequestContext,
     place: &SpanSource,
     traces: Vec<TraceFingerprint>,
-    projection: &Projection,
+    request: &ScanRequest,
     handle: &QueryHandle,
 ) -> Result<Vec<SpanColumns>, QueryError> {
     let live = match place {
         SpanSource::Live(recent) => &recent.location,
         SpanSource::Block(meta) => {
-            let stored = read_from_block(context, meta, &traces, projection, handle);
+            let stored = read_from_block(context, meta, &traces, request, handle);
             return handle.job_tolerating_block_errors(meta.key(), stored).await;
         }
     };
@@ -122,6 +124,23 @@ fn select_traces(columns: &SpanColumns, traces: &[TraceFingerprint]) -> SpanColu
 
 /// Reads the spans of `traces` from a block.
 pub(crate) async fn read_from_block(
+    context: &RequestContext,
+    meta: &Arc<BlockMeta>,
+    traces: &[TraceFingerprint],
+    request: &ScanRequest,
+    handle: &QueryHandle,
+) -> Result<Vec<SpanColumns>, QueryError> {
+    if meta.block_format() != BlockFormat::Native {
+        let read = read_from_tempo_block(context, meta, traces, &request.projection, handle);
+        return read.boxed().await;
+    }
+
+    let select = |table: &BlockTraceTable| table.find_by_fingerprints(traces);
+    let read = read_stored_traces(context, meta, select, request, handle);
+    Ok(read.await?.fragments)
+}
+
+async fn read_from_tempo_block(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
     traces: &[TraceFingerprint],
@@ -150,14 +169,9 @@ pub(crate) async fn read_from_block(
                 .collect();
             let each = try_join_all(each).await?;
             fragments.extend(each.into_iter().map(Arc::unwrap_or_clone));
-        } else if let Some(all) = store.cached_columns(&opened, group, projection).await {
-            fragments.push(select_traces(&all, traces));
-        } else if opened.as_native().is_none() {
+        } else {
             let all = read(group, RowSelector::All).await?;
             fragments.push(select_traces(&all, traces));
-        } else {
-            let selected = read(group, RowSelector::Ranges(each)).await?;
-            fragments.push(Arc::unwrap_or_clone(selected));
         }
     }
     Ok(fragments)

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use takt_block::BlockMeta;
-use takt_model::{BlockId, TimeRange, TraceId, UnixNano};
+use takt_block::{BlockMeta, BlockTraceTable, RowSelector, ScanRequest};
+use takt_model::{BlockFormat, BlockId, TimeRange, TraceId, UnixNano};
 use takt_trace::filter::TRACE_TOO_LARGE;
 use takt_trace::{Projection, SpanColumns};
 
 use super::QuerySources;
 use super::columns::EXPANSION;
+use super::row_group::read_stored_traces;
 use super::stripes::{lacks_trace_filter, widen_by_one_hour};
 use crate::base::error::QueryError;
 use crate::base::request::TraceLookupRequest;
@@ -130,24 +131,21 @@ pub(crate) async fn read_block_fragment(
     if !context.store().may_contain(meta, id).await? {
         return Ok(None);
     }
-    let opened = context.store().open_cached(meta).await?;
-    let Some(place) = opened.find(id) else {
+
+    let mut lease = handle.new_memory_lease();
+    let found = if meta.block_format() == BlockFormat::Native {
+        let request = ScanRequest::new(projection.clone());
+        let select = |table: &BlockTraceTable| table.find_all(&[id]);
+        let mut found = read_stored_traces(context, meta, select, &request, handle).await?;
+        let columns = found.fragments.pop().map(Arc::new);
+        columns.map(|columns| (columns, found.fetched_bytes))
+    } else {
+        read_tempo_trace(context, meta, id, projection, handle, &mut lease).await?
+    };
+    let Some((columns, bytes_read)) = found else {
         return Ok(None);
     };
-    let part = takt_block::RowSelector::Ranges(vec![place.rows]);
-    let bytes_read: u64 = opened
-        .byte_ranges(place.group, projection, &part)?
-        .iter()
-        .map(|range| range.end - range.start)
-        .sum();
-    let mut lease = handle.new_memory_lease();
-    let room = usize::try_from(bytes_read).unwrap_or(usize::MAX);
-    lease.resize(room.saturating_mul(EXPANSION))?;
-    let worker = |decode| context.workers().spawn(handle, decode);
-    let columns = context
-        .store()
-        .read_columns(&opened, place.group, projection, part, worker)
-        .await?;
+
     let fragment = TraceFragment::new(columns, id, bytes_read, Some(meta.as_ref()), lease)?;
     if fragment.is_none() {
         return Err(QueryError::Unreadable(format!(
@@ -156,6 +154,32 @@ pub(crate) async fn read_block_fragment(
         )));
     }
     Ok(fragment)
+}
+
+/// Returns spans of a block in Tempo's formats that include a trace, and the bytes that were read.
+async fn read_tempo_trace(
+    context: &RequestContext,
+    meta: &BlockMeta,
+    id: TraceId,
+    projection: &Projection,
+    handle: &QueryHandle,
+    lease: &mut MemoryLease,
+) -> Result<Option<(Arc<SpanColumns>, u64)>, QueryError> {
+    let store = context.store();
+    let opened = store.open_cached(meta).await?;
+    let Some(location) = opened.find(id) else {
+        return Ok(None);
+    };
+
+    let rows = RowSelector::Ranges(vec![location.rows]);
+    let ranges = opened.byte_ranges(location.group, projection, &rows)?;
+    let bytes: u64 = ranges.iter().map(|range| range.end - range.start).sum();
+    let fetched = usize::try_from(bytes).unwrap_or(usize::MAX);
+    lease.resize(fetched.saturating_mul(EXPANSION))?;
+
+    let worker = |decode| context.workers().spawn(handle, decode);
+    let columns = store.read_columns(&opened, location.group, projection, rows, worker);
+    Ok(Some((columns.await?, bytes)))
 }
 
 /// Copies a trace out of in-memory columns, so that encoding it does not hold on to the whole segment.

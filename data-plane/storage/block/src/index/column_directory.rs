@@ -28,6 +28,12 @@ impl AttributeScope {
         Self::Link,
     ];
 
+    /// Whether readers decode the scope's attributes from Parquet columns, and not from a table in
+    /// the index.
+    pub(crate) fn has_own_columns(self) -> bool {
+        matches!(self, Self::Span | Self::Event | Self::Link)
+    }
+
     pub(crate) fn attr_table(self, columns: &SpanColumns) -> &AttrTable {
         match self {
             Self::Span => &columns.attrs,
@@ -86,6 +92,12 @@ pub struct AttributeKey {
 }
 
 impl AttributeKey {
+    /// Returns the number of values of one type.
+    pub(crate) fn count_of(&self, kind: AttributeType) -> u64 {
+        let usage = self.types.iter().find(|typed| typed.kind == kind);
+        usage.map_or(0, |typed| typed.count)
+    }
+
     /// Whether the key has at least one value. A stripe also lists keys that occur only in other stripes of its block.
     #[must_use]
     pub fn has_values(&self) -> bool {

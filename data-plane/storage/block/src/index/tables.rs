@@ -1,43 +1,63 @@
 //! The index sections that store the complete resource and scope tables, so that readers need only a row number per span.
 
-use takt_trace::{AttrTable, Dict, KeyColumn, ResourceTable, ScopeTable, SparseColumn};
+use std::cell::Cell;
+
+use takt_trace::{AttrTable, Dict, KeyColumn, NO_ROW, ResourceTable, ScopeTable, SparseColumn};
 
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-pub(crate) fn encode_resources(table: &ResourceTable) -> Vec<u8> {
+const UNKNOWN_ROW: &str = "an index entry refers to a row that the block does not have";
+
+/// Encodes the resource table. Also returns the offsets that divide it into the parts that a scan
+/// reads separately: the services, the list of keys, the values of each key, and the other fields.
+pub(crate) fn encode_resources(table: &ResourceTable) -> (Vec<u8>, Vec<usize>) {
     let mut out = ByteWriter::default();
     put_dict(&mut out, &table.services);
     put_codes(&mut out, &table.service);
-    put_attrs(&mut out, &table.attrs);
+    let mut cuts = vec![out.0.len()];
+
+    put_dict(&mut out, &table.attrs.keys);
+    cuts.push(out.0.len());
+    for column in &table.attrs.columns {
+        put_key_column(&mut out, column);
+        cuts.push(out.0.len());
+    }
+
     put_sparse(&mut out, &table.dropped_attributes, put_u32);
     put_dict(&mut out, &table.schema_urls);
     put_sparse(&mut out, &table.schema_url, put_u32);
-    out.0
+    (out.0, cuts)
 }
 
-/// Decodes the resource table with those attributes whose keys are `wanted`.
-pub(crate) fn decode_resources(
-    bytes: &[u8],
-    wanted: impl Fn(&[u8]) -> bool,
-) -> Result<ResourceTable, Error> {
+pub(crate) fn decode_resources(bytes: &[u8]) -> Result<ResourceTable, Error> {
     let mut input = ByteReader::new("resources", bytes);
-    let services = read_dict(&mut input)?;
-    let service = read_codes(&mut input, services.len())?;
-    let rows = service.len();
-    let attrs = read_attrs(&mut input, rows, wanted)?;
-    let dropped_attributes = read_sparse(&mut input, rows, ByteReader::read_varint32)?;
-    let schema_urls = read_dict(&mut input)?;
-    let schema_url = read_sparse_codes(&mut input, rows, &schema_urls)?;
-    input.expect_end()?;
+    let mut table = read_services(&mut input)?;
+    table.attrs = read_attrs(&mut input, table.service.len())?;
+    read_resource_details(input, &mut table)?;
+    Ok(table)
+}
+
+/// Reads the first part of the resource table: the service of each resource.
+pub(crate) fn read_services(input: &mut ByteReader<'_>) -> Result<ResourceTable, Error> {
+    let services = read_dict(input)?;
     Ok(ResourceTable {
-        service,
+        service: read_codes(input, services.len())?,
         services,
-        attrs,
-        dropped_attributes,
-        schema_url,
-        schema_urls,
+        ..ResourceTable::default()
     })
+}
+
+/// Reads the last part of the resource table: the fields that follow the attributes.
+pub(crate) fn read_resource_details(
+    mut input: ByteReader<'_>,
+    table: &mut ResourceTable,
+) -> Result<(), Error> {
+    let rows = table.service.len();
+    table.dropped_attributes = read_sparse(&mut input, rows, ByteReader::read_varint32)?;
+    table.schema_urls = read_dict(&mut input)?;
+    table.schema_url = read_sparse_codes(&mut input, rows, &table.schema_urls)?;
+    input.expect_end()
 }
 
 pub(crate) fn encode_scopes(table: &ScopeTable) -> Vec<u8> {
@@ -65,7 +85,7 @@ pub(crate) fn decode_scopes(bytes: &[u8]) -> Result<ScopeTable, Error> {
             "the number of instrumentation scope names does not match the number of scope versions",
         ));
     }
-    let attrs = read_attrs(&mut input, rows, |_| true)?;
+    let attrs = read_attrs(&mut input, rows)?;
     let dropped_attributes = read_sparse(&mut input, rows, ByteReader::read_varint32)?;
     let schema_urls = read_dict(&mut input)?;
     let schema_url = read_sparse_codes(&mut input, rows, &schema_urls)?;
@@ -137,69 +157,51 @@ fn read_codes(input: &mut ByteReader<'_>, limit: usize) -> Result<Vec<u32>, Erro
 fn put_attrs(out: &mut ByteWriter, table: &AttrTable) {
     put_dict(out, &table.keys);
     for column in &table.columns {
-        put_dict(out, &column.strings);
-        put_sparse(out, &column.string, put_u32);
-        put_sparse(out, &column.int, |out, value| out.put_zigzag(value));
-        put_sparse(out, &column.float, |out, value| {
-            out.put_raw(&value.to_le_bytes());
-        });
-        put_sparse(out, &column.bool, |out, value| {
-            out.put_byte(u8::from(value))
-        });
-        put_dict(out, &column.others);
-        put_sparse(out, &column.other, put_u32);
+        put_key_column(out, column);
     }
 }
 
-fn read_attrs(
-    input: &mut ByteReader<'_>,
-    rows: usize,
-    wanted: impl Fn(&[u8]) -> bool,
-) -> Result<AttrTable, Error> {
-    let (mut keys, mut columns) = (Dict::default(), Vec::new());
-    for key in read_dict(input)?.iter() {
-        if wanted(key) {
-            keys.push(key);
-            columns.push(read_column(input, rows)?);
-        } else {
-            skip_column(input)?;
-        }
+pub(crate) fn put_key_column(out: &mut ByteWriter, column: &KeyColumn) {
+    put_dict(out, &column.strings);
+    put_sparse(out, &column.string, put_u32);
+    put_sparse(out, &column.int, ByteWriter::put_zigzag);
+    put_sparse(out, &column.float, |out, value| {
+        out.put_raw(&value.to_le_bytes());
+    });
+    put_sparse(out, &column.bool, |out, value| out.put_byte(value.into()));
+    put_dict(out, &column.others);
+    put_sparse(out, &column.other, put_u32);
+}
+
+fn read_attrs(input: &mut ByteReader<'_>, rows: usize) -> Result<AttrTable, Error> {
+    let keys = read_dict(input)?;
+    let has_unknown_row = Cell::new(false);
+    let position = |row: u32| {
+        has_unknown_row.set(has_unknown_row.get() || row as usize >= rows);
+        Some(row)
+    };
+
+    let columns = input.read_list(keys.len(), |input| read_key_column(input, &position))?;
+    if has_unknown_row.get() {
+        return Err(input.corruption_error(UNKNOWN_ROW));
     }
     Ok(AttrTable { keys, columns })
 }
 
-/// Passes over what [`read_column`] reads.
-fn skip_column(input: &mut ByteReader<'_>) -> Result<(), Error> {
-    let skip_dict = |input: &mut ByteReader<'_>| {
-        (0..input.read_list_length(1)?).try_for_each(|_| input.read_length_prefixed().map(drop))
-    };
-    // The values of a sparse column are varints, unless they have a `size`.
-    let skip_sparse = |input: &mut ByteReader<'_>, size: Option<usize>| {
-        let count = input.read_list_length(2)?;
-        input.skip_varints(count)?;
-        match size {
-            Some(size) => input.read_raw(count * size).map(drop),
-            None => input.skip_varints(count),
-        }
-    };
-    skip_dict(input)?;
-    for size in [None, None, Some(size_of::<f64>()), Some(1)] {
-        skip_sparse(input, size)?;
-    }
-    skip_dict(input)?;
-    skip_sparse(input, None)
-}
-
-fn read_column(input: &mut ByteReader<'_>, rows: usize) -> Result<KeyColumn, Error> {
-    let strings = read_dict(input)?;
-    let string = read_sparse_codes(input, rows, &strings)?;
-    let int = read_sparse(input, rows, ByteReader::read_zigzag)?;
-    let float = read_sparse(input, rows, |input| {
-        Ok(f64::from_le_bytes(input.read_array()?))
+/// Reads the values of one attribute. `position` maps a stored row to a row of the result, or to
+/// `None` if its value is not needed.
+pub(crate) fn read_key_column(
+    input: &mut ByteReader<'_>,
+    position: &impl Fn(u32) -> Option<u32>,
+) -> Result<KeyColumn, Error> {
+    let (string, strings) = read_strings(input, position)?;
+    let int = read_selected(input, position, ByteReader::read_zigzag)?;
+    let float = read_selected(input, position, |it| {
+        it.read_array().map(f64::from_le_bytes)
     })?;
-    let bool = read_sparse(input, rows, |input| Ok(input.read_byte()? != 0))?;
-    let others = read_dict(input)?;
-    let other = read_sparse_codes(input, rows, &others)?;
+    let bool = read_selected(input, position, |it| Ok(it.read_byte()? != 0))?;
+    let (other, others) = read_strings(input, position)?;
+
     Ok(KeyColumn {
         string,
         strings,
@@ -209,6 +211,48 @@ fn read_column(input: &mut ByteReader<'_>, rows: usize) -> Result<KeyColumn, Err
         other,
         others,
     })
+}
+
+/// Reads a dictionary and a sparse column of its codes. Keeps only the entries that are needed.
+fn read_strings(
+    input: &mut ByteReader<'_>,
+    position: &impl Fn(u32) -> Option<u32>,
+) -> Result<(SparseColumn<u32>, Dict), Error> {
+    let count = input.read_list_length(1)?;
+    let entries = input.read_list(count, ByteReader::read_length_prefixed)?;
+    let mut codes = read_selected(input, position, ByteReader::read_varint32)?;
+    input.check_codes(&codes.values, count)?;
+
+    let mut dict = Dict::default();
+    let mut renamed = vec![NO_ROW; count];
+    for code in &mut codes.values {
+        let new = &mut renamed[*code as usize];
+        if *new == NO_ROW {
+            *new = dict.push(entries[*code as usize]);
+        }
+        *code = *new;
+    }
+    Ok((codes, dict))
+}
+
+fn read_selected<'a, T: Copy>(
+    input: &mut ByteReader<'a>,
+    position: &impl Fn(u32) -> Option<u32>,
+    take: impl Fn(&mut ByteReader<'a>) -> Result<T, Error>,
+) -> Result<SparseColumn<T>, Error> {
+    let mut column = read_sparse(input, NO_ROW as usize, take)?;
+
+    let mut kept = 0;
+    for at in 0..column.len() {
+        if let Some(position) = position(column.rows[at]) {
+            column.rows[kept] = position;
+            column.values[kept] = column.values[at];
+            kept += 1;
+        }
+    }
+    column.rows.truncate(kept);
+    column.values.truncate(kept);
+    Ok(column)
 }
 
 fn put_u32(out: &mut ByteWriter, value: u32) {
@@ -244,10 +288,7 @@ fn read_sparse<'a, T>(
         let row = next
             .checked_add(input.read_varint32()?)
             .filter(|row| (*row as usize) < rows)
-            .ok_or_else(|| {
-                input
-                    .corruption_error("an index entry refers to a row that the block does not have")
-            })?;
+            .ok_or_else(|| input.corruption_error(UNKNOWN_ROW))?;
         at.push(row);
         next = row + 1;
     }

@@ -3,50 +3,37 @@
 //! Traces are numbered in row order, so a trace's first row is the total number of spans in the traces before it.
 
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
-use bytes::Bytes;
 use hashbrown::HashTable;
 use takt_model::TraceId;
 use takt_trace::columns::build_id_index;
-use takt_trace::{NO_ROW, SpanColumns, SpanStatusCode, TraceSummary, TraceTable, dict};
+use takt_trace::{NO_ROW, SpanColumns, SpanStatusCode, TraceSummary, dict};
 
 use super::tables::{put_dict, put_varints};
-use super::{IndexFile, IndexSection};
 use crate::codec::{ByteReader, ByteWriter};
+use crate::extent::decompress;
 use crate::scan::IDS_PER_CHUNK;
-use crate::{BlockMeta, Error};
+use crate::{BlockMeta, Error, TraceFilter};
 
 /// Typical encoded size of one trace, used to preallocate the section's buffer.
 const USUAL_TRACE_BYTES: usize = 56;
 
 /// The traces of a stripe, or of a block without stripes, indexed by their numbers.
-///
-/// Only their times are decoded, because a search needs everything else for just a few traces.
 #[derive(Debug)]
 pub struct BlockTraceTable {
-    section: Vec<u8>,
-    /// The positions in `section` of the IDs and of the root rows.
-    ids: Range<usize>,
-    roots: Range<usize>,
-    /// The offset in `section` of the root spans and the span counts by service.
-    summaries_offset: usize,
-    spans: u64,
+    id: Vec<TraceId>,
+    /// The first row of each trace, followed by the total number of rows.
+    pub(crate) first: Vec<u32>,
     pub(crate) start: Vec<u64>,
     pub(crate) end: Vec<u64>,
-}
-
-/// A trace table with the columns that an opened block needs to read the rows of traces.
-#[derive(Debug)]
-pub(crate) struct TraceRows {
-    pub(crate) table: Arc<BlockTraceTable>,
-    pub(crate) id: Vec<TraceId>,
-    /// The first row of each trace within the block, followed by the total number of rows.
-    pub(crate) first: Vec<u32>,
     /// The row of each trace's root span relative to the trace's first row, or [`NO_ROW`].
     pub(crate) root: Vec<u32>,
     pub(crate) bytes: Vec<u64>,
-    /// Maps a trace ID to its number. Built on the first lookup, since scans and merges do not need it.
+    /// The root spans and the span counts by service. They stay encoded, because a search needs
+    /// them for just a few traces.
+    summaries: Vec<u8>,
+    /// Maps a trace ID to its number. Built on the first lookup, which scans and merges never do.
     by_id: OnceLock<HashTable<u32>>,
 }
 
@@ -145,72 +132,71 @@ fn put_service_counts(out: &mut ByteWriter, columns: &SpanColumns, firsts: &[u32
 }
 
 impl BlockTraceTable {
-    /// Reads only the trace table from the bytes at [`StripeLocation::index`](crate::StripeLocation::index).
+    /// Parses the bytes at [`StripeLocation::traces`](crate::StripeLocation::traces).
     ///
     /// # Errors
     /// When the bytes are damaged, or do not match `stripe`.
-    pub fn parse(stripe: &BlockMeta, index: &Bytes) -> Result<Self, Error> {
-        let section = IndexFile::parse(index)?.decompress_section(IndexSection::Traces)?;
-        let table = Self::decode(section)?;
-        match table.matches(stripe) {
-            true => Ok(table),
-            false => Err(Error::Traces("their number does not match the metadata")),
+    pub fn parse(stripe: &BlockMeta, stored: &[u8]) -> Result<Self, Error> {
+        let table = Self::decode(&decompress("traces", stored)?)?;
+        if !table.matches(stripe) {
+            return Err(Error::Traces("their number does not match the metadata"));
         }
+        Ok(table)
     }
 
     /// Whether the table has as many traces and spans as the metadata of `stripe` says.
-    #[must_use]
-    pub fn matches(&self, stripe: &BlockMeta) -> bool {
-        (self.len() as u64, self.spans) == (stripe.traces, stripe.takt.spans)
+    fn matches(&self, stripe: &BlockMeta) -> bool {
+        self.len() as u64 == stripe.traces && u64::from(self.row_count()) == stripe.takt.spans
     }
 
-    fn decode(section: Vec<u8>) -> Result<Self, Error> {
-        let (mut input, length) = (ByteReader::new("traces", &section), section.len());
-        let offset = |input: &ByteReader<'_>| length - input.remaining();
+    pub(crate) fn decode(section: &[u8]) -> Result<Self, Error> {
+        let mut input = ByteReader::new("traces", section);
         let count = input.read_list_length(16)?;
-        let ids = offset(&input)..offset(&input) + 16 * count;
-        input.read_raw(ids.len())?;
-        let mut spans = 0;
-        for _ in 0..count {
-            spans += u64::from(input.read_varint32()?);
+        let ids = input.read_raw(16 * count)?.as_chunks().0;
+        let first = read_prefix_sums(&mut input, count)?;
+
+        let mut previous = 0_u64;
+        let start = input.read_list(count, |input| {
+            previous = previous.wrapping_add(input.read_zigzag()?.cast_unsigned());
+            Ok(previous)
+        })?;
+        let mut end = input.read_list(count, ByteReader::read_varint)?;
+        for (end, start) in end.iter_mut().zip(&start) {
+            *end = start.wrapping_add(*end);
         }
-        let mut start = Vec::with_capacity(count);
-        let mut before = 0_u64;
-        for _ in 0..count {
-            before = before.wrapping_add(input.read_zigzag()?.cast_unsigned());
-            start.push(before);
-        }
-        let mut end = Vec::with_capacity(count);
-        for start in &start {
-            end.push(start.wrapping_add(input.read_varint()?));
-        }
-        let roots_offset = offset(&input);
-        input.skip_varints(count)?;
-        let roots = roots_offset..offset(&input);
-        // Skip the size of each trace in bytes.
-        input.skip_varints(count)?;
-        let summaries_offset = offset(&input);
+
         Ok(Self {
-            section,
-            ids,
-            roots,
-            summaries_offset,
-            spans,
+            id: ids.iter().copied().map(TraceId).collect(),
+            root: read_roots(&mut input, &first)?,
+            bytes: input.read_list(count, ByteReader::read_varint)?,
+            summaries: input.read_raw(input.remaining())?.to_vec(),
+            first,
             start,
             end,
+            by_id: OnceLock::new(),
         })
     }
 
-    fn len(&self) -> usize {
-        self.start.len()
+    pub(crate) fn len(&self) -> usize {
+        self.id.len()
     }
 
-    fn ids(&self) -> &[[u8; 16]] {
-        self.section[self.ids.clone()].as_chunks().0
+    pub(crate) fn row_count(&self) -> u32 {
+        self.first.last().copied().unwrap_or(0)
     }
 
-    fn reader_at(&self, offset: usize) -> ByteReader<'_> {
-        ByteReader::new("traces", &self.section[offset..])
+    /// Returns the IDs of all traces, indexed by trace number.
+    #[must_use]
+    pub fn ids(&self) -> &[TraceId] {
+        &self.id
+    }
+
+    /// Returns the number of the trace with this ID. The first call indexes all IDs.
+    pub(crate) fn find(&self, id: TraceId) -> Option<u32> {
+        self.by_id
+            .get_or_init(|| build_id_index(&self.id))
+            .find(dict::hash(&id.0), |trace| self.id[*trace as usize] == id)
+            .copied()
     }
 
     /// Returns the ascending numbers of the traces that have one of `ids`.
@@ -218,23 +204,24 @@ impl BlockTraceTable {
     pub fn find_all(&self, ids: &[TraceId]) -> Vec<u32> {
         let mut wanted = Vec::from_iter(ids.iter().map(|id| u128::from_le_bytes(id.0)));
         wanted.sort_unstable();
-        let numbered = (0..).zip(self.ids());
-        numbered
-            .filter(|(_, id)| wanted.binary_search(&u128::from_le_bytes(**id)).is_ok())
-            .map(|(number, _)| number)
-            .collect()
+        self.find_where(|id| wanted.binary_search(&u128::from_le_bytes(id.0)).is_ok())
     }
 
-    /// Sets the IDs and times in `out` to those of the traces with the given `numbers`.
-    ///
-    /// # Panics
-    /// When the table has no such trace.
-    pub fn fill_ids_and_times(&self, numbers: &[u32], out: &mut TraceTable) {
-        let numbers = || numbers.iter().map(|it| *it as usize);
-        let ids = self.ids();
-        out.id = numbers().map(|at| TraceId(ids[at])).collect();
-        out.start = numbers().map(|at| self.start[at]).collect();
-        out.end = numbers().map(|at| self.end[at]).collect();
+    /// Returns the ascending numbers of the traces that have one of the sorted `fingerprints`.
+    #[must_use]
+    pub fn find_by_fingerprints(&self, fingerprints: &[u64]) -> Vec<u32> {
+        self.find_where(|id| {
+            fingerprints
+                .binary_search(&TraceFilter::fingerprint(id))
+                .is_ok()
+        })
+    }
+
+    fn find_where(&self, is_wanted: impl Fn(TraceId) -> bool) -> Vec<u32> {
+        let numbered = (0..).zip(&self.id);
+        numbered
+            .filter_map(|(number, id)| is_wanted(*id).then_some(number))
+            .collect()
     }
 
     /// Returns the summaries of the traces with the given numbers, which must ascend.
@@ -247,19 +234,17 @@ impl BlockTraceTable {
     pub fn summaries(&self, numbers: &[u32]) -> Result<Vec<TraceSummary>, Error> {
         let numbers = Vec::from_iter(numbers.iter().map(|it| *it as usize));
         let summary = |at: &usize| TraceSummary {
-            id: TraceId(self.ids()[*at]),
+            id: self.id[*at],
             start: self.start[*at],
             end: self.end[*at],
             ..TraceSummary::default()
         };
         let mut summaries = Vec::from_iter(numbers.iter().map(summary));
-        let mut input = self.reader_at(self.summaries_offset);
+        let mut input = ByteReader::new("traces", &self.summaries);
 
         // Only the traces with a root span have entries in the first three lists.
-        // A trace without one has the root row 0, and the last byte of any other varint is not 0.
-        let encoded = self.section[self.roots.clone()].iter();
-        let last_bytes = encoded.filter(|byte| **byte < 0x80);
-        let (roots, total) = entries_of(&numbers, last_bytes.map(|byte| usize::from(*byte != 0)));
+        let has_root = self.root.iter().map(|root| usize::from(*root != NO_ROW));
+        let (roots, total) = entries_of(&numbers, has_root);
         let names = read_texts(&mut input)?;
         let root_names = read_entries(&mut input, &roots, total)?;
         let services = read_texts(&mut input)?;
@@ -296,47 +281,7 @@ impl BlockTraceTable {
     /// Estimates the memory in bytes that the table uses.
     #[must_use]
     pub fn memory(&self) -> usize {
-        self.section.len() + self.len() * (8 + 8)
-    }
-}
-
-impl TraceRows {
-    pub(crate) fn decode(section: Vec<u8>) -> Result<Self, Error> {
-        let table = BlockTraceTable::decode(section)?;
-        let first = read_prefix_sums(&mut table.reader_at(table.ids.end), table.len())?;
-        let mut input = table.reader_at(table.roots.start);
-        let root = read_roots(&mut input, &first)?;
-        let bytes = input.read_list(table.len(), ByteReader::read_varint)?;
-        let id = table.ids().iter().copied().map(TraceId).collect();
-        Ok(Self {
-            table: Arc::new(table),
-            id,
-            first,
-            root,
-            bytes,
-            by_id: OnceLock::new(),
-        })
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.id.len()
-    }
-
-    pub(crate) fn row_count(&self) -> u32 {
-        self.first.last().copied().unwrap_or(0)
-    }
-
-    /// Returns the number of the trace with this ID.
-    pub(crate) fn find(&self, id: TraceId) -> Option<u32> {
-        self.by_id
-            .get_or_init(|| build_id_index(&self.id))
-            .find(dict::hash(&id.0), |trace| self.id[*trace as usize] == id)
-            .copied()
-    }
-
-    /// Estimates the memory in bytes that the table uses.
-    pub(crate) fn memory(&self) -> usize {
-        self.table.memory() + self.len() * (16 + 4 + 4 + 8 + 5)
+        self.summaries.len() + self.len() * (16 + 4 + 8 + 8 + 4 + 8 + 5)
     }
 }
 

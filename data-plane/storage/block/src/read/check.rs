@@ -6,7 +6,7 @@ use parquet::file::metadata::ParquetMetaData;
 
 use crate::index::IndexFile;
 use crate::index::groups::RowGroupMeta;
-use crate::index::traces::TraceRows;
+use crate::index::traces::BlockTraceTable;
 use crate::layout::ColumnLayout;
 use crate::meta::BlockMeta;
 use crate::{Error, pages};
@@ -38,7 +38,7 @@ pub(super) fn check_index_and_footer(
 /// Checks that the row groups in the index match the footer and the trace table, and that the row count is plausible.
 pub(super) fn check_row_groups(
     groups: &[RowGroupMeta],
-    traces: &TraceRows,
+    traces: &BlockTraceTable,
     parquet: &ParquetMetaData,
     layout: &ColumnLayout,
     meta: &BlockMeta,

@@ -1,61 +1,99 @@
-//! Decodes the pages of a [`ScanRead`] one at a time, and keeps only the rows that pass its filters.
+//! Decodes a [planned read](ScanRead). It filters first, and decodes the other columns only for the
+//! rows that remain.
 //!
-//! A filter is a verdict on each entry of one column's dictionary. The scan applies the strictest filter first. It then decodes the
-//! other columns only for pages that still have rows.
+//! A condition on one dictionary-encoded column is tested once for each distinct value. The scan
+//! then compares codes, beginning with the strictest condition.
 
-use std::ops::Range;
+use takt_model::SpanId;
+use takt_trace::{Column, NO_ROW, Projection, SpanColumns, SparseColumn};
 
-use bytes::Bytes;
-use takt_model::{SpanId, TraceId};
-use takt_trace::{Column, NO_ROW, Projection, ResourceTable, SpanColumns};
-
-use super::columns::SpanColumnFiller;
-use super::decompress::{decompress_page, page_body};
-use super::dictionary::{CodeDecoder, DictionaryDecoder, NULL_CODE, dictionary_strings};
+use super::fill::{self, SpanFiller};
+use super::leaf::{LeafReader, LeafValues};
 use super::passing_codes::PassingCodes;
-use super::projection::is_leaf_projected;
-use super::scan::PlannedColumn;
-use super::values::ColumnValues;
-use super::{FetchedRanges, times};
-use crate::extent::decompress;
-use crate::index::tables;
-use crate::layout::{ColumnSource, LeafColumn, LeafContent, LeafType};
+use super::plan::{PlannedContent, PlannedKey, PlannedLeaf, Tables};
+use super::request::attribute_columns;
+use super::rows::RowSelection;
+use super::tables::{PLACEHOLDER_PARENT, TableReader, add_traces};
+use crate::index::column_directory::AttributeScope;
+use crate::scan::rare_values;
 use crate::scan::services::ServiceSet;
-use crate::scan::{IDS_PER_CHUNK, coarse, take_rows_below};
-use crate::write::PAGE_ROWS;
-use crate::{Error, Extent, ScanRead, TraceDetail};
+use crate::{BlockTraceTable, Error, FetchedRanges, ScanRead, ScanRequest, TraceDetail};
 
-#[expect(clippy::cast_possible_truncation, reason = "a few thousand")]
-const PAGE: u32 = PAGE_ROWS as u32;
+const MALFORMED_PAGE: &str = "a page cannot be decoded";
 
 /// The spans that a scan has kept.
 #[derive(Debug, Default)]
 pub struct ScannedSpans {
-    /// The trace table has only the traces with kept spans, and only their IDs and rows: no times, sizes or roots.
+    /// The trace table has only the traces with kept spans. It has their times, sizes and roots
+    /// only after [`add_trace_details`](Self::add_trace_details).
     pub columns: SpanColumns,
-    /// The row of each span in the stripe.
+    /// The row of each span in the row group.
     pub rows: Vec<u32>,
     /// The number of each trace in the stripe, unless the request has [`TraceDetail::None`].
     pub traces: Vec<u32>,
+    /// The number of the stripe's rows that precede the row group.
+    first_row: u32,
 }
 
-/// A scan of fetched bytes. Add [filters](Self::add_filter), then [finish](Self::finish) it.
+impl ScannedSpans {
+    /// Sets the ID, times and size of each trace to those of all its spans in the stripe, and its
+    /// root if that span was kept.
+    ///
+    /// # Errors
+    /// When `table` lacks one of the traces.
+    #[expect(clippy::cast_possible_truncation, reason = "rows are u32")]
+    pub fn add_trace_details(&mut self, table: &BlockTraceTable) -> Result<(), Error> {
+        if self
+            .traces
+            .last()
+            .is_some_and(|it| *it as usize >= table.len())
+        {
+            return Err(Error::Traces("their number does not match the metadata"));
+        }
+
+        let out = &mut self.columns.traces;
+        let numbers = || self.traces.iter().map(|trace| *trace as usize);
+        out.id = numbers().map(|at| table.ids()[at]).collect();
+        out.start = numbers().map(|at| table.start[at]).collect();
+        out.end = numbers().map(|at| table.end[at]).collect();
+        out.bytes = numbers().map(|at| table.bytes[at]).collect();
+
+        let mut first = 0;
+        for ((at, spans), root) in numbers().zip(&out.spans).zip(&mut out.root) {
+            let rows = &self.rows[first..first + *spans as usize];
+            let row = table.first[at].saturating_add(table.root[at]);
+            let found = rows.binary_search(&row.wrapping_sub(self.first_row));
+
+            *root = found.map_or(NO_ROW, |within| (first + within) as u32);
+            first += rows.len();
+        }
+        Ok(())
+    }
+}
+
+/// A scan of fetched bytes. [Filter](Self::filter) it, then [finish](Self::finish) it.
 #[derive(Debug)]
 pub struct ColumnScan<'a> {
     read: &'a ScanRead,
-    index: &'a FetchedRanges,
-    /// The result, which at first has only the resource and scope tables.
-    out: SpanColumns,
+    tables: TableReader<'a>,
     leaves: Vec<LeafReader<'a>>,
-    /// The position in `leaves` of each filtered column, and its filter.
-    filters: Vec<(usize, PassingCodes)>,
-    /// Whether a filter passes no value.
-    is_ruled_out: bool,
+    selection: RowSelection,
+    /// For each leaf that was filtered, the codes of the selected rows.
+    codes: Vec<Option<Vec<u32>>>,
+    /// The resource and scope tables, without spans.
+    shared: SpanColumns,
+}
+
+/// A condition on the codes of one leaf.
+struct CodeFilter {
+    leaf: usize,
+    passing: PassingCodes,
+    /// The services that can pass, if the condition is on resources.
+    services: Option<ServiceSet>,
 }
 
 impl<'a> ColumnScan<'a> {
-    /// `index` and `data` must have the extents of `read`. `resources` is the table of an earlier scan of the stripe with the same
-    /// [resource keys](crate::ScanRequest::resource_keys), or else empty.
+    /// `index` and `data` must have the verified extents of `read`.
     ///
     /// # Errors
     /// When bytes are missing or damaged.
@@ -63,422 +101,443 @@ impl<'a> ColumnScan<'a> {
         read: &'a ScanRead,
         index: &'a FetchedRanges,
         data: &'a FetchedRanges,
-        resources: ResourceTable,
     ) -> Result<Self, Error> {
-        let leaf = |column: &'a PlannedColumn| LeafReader {
-            leaf: &read.index.layout.leaves[column.leaf],
-            column,
-            data,
-            total_rows: read.index.rows,
-            skips_page: Vec::new(),
-            dictionary: None,
-            codes: None,
-        };
-        let mut this = Self {
+        let tables = TableReader { read, index };
+        let leaves = read.leaves.iter().map(|leaf| LeafReader::new(leaf, data));
+
+        Ok(Self {
             read,
-            index,
-            out: SpanColumns::default(),
-            leaves: read.columns.iter().map(leaf).collect(),
-            filters: Vec::new(),
-            is_ruled_out: false,
-        };
-        let (parts, projection) = (&read.index.parts, &read.request.projection);
-        if !resources.service.is_empty() {
-            this.out.resources = resources;
-        } else if projection.has(&Column::Resource) {
-            let is_wanted = |key: &[u8]| {
-                read.request
-                    .resource_keys
-                    .iter()
-                    .any(|it| it.as_bytes() == key)
-            };
-            this.out.resources = tables::decode_resources(
-                &this.index_part("resources", parts.resources)?,
-                is_wanted,
-            )?;
-        }
-        if projection.has(&Column::Scope) {
-            this.out.scopes = tables::decode_scopes(&this.index_part("scopes", parts.scopes)?)?;
-        }
-        Ok(this)
+            tables,
+            leaves: leaves.collect(),
+            selection: read.selection(),
+            codes: vec![None; read.leaves.len()],
+            shared: tables.resources_and_scopes()?,
+        })
     }
 
-    /// Keeps only the rows whose value in `column` passes `test`, which gets one span for each distinct value and returns a verdict on
-    /// each. Does nothing if the column has no single dictionary, so the caller must still test the kept rows. Filter a column only once.
+    /// Drops the rows that fail a condition, where that costs less than decoding them. The caller
+    /// must still test the kept rows.
+    ///
+    /// Each condition must depend only on a span's own values, in columns that the read includes.
+    /// `test` gets the number of a condition and some spans, and returns those that pass.
     ///
     /// # Errors
-    /// When the dictionary is damaged, or `test` fails.
-    pub fn add_filter<E: From<Error>>(
+    /// When bytes are missing or damaged, or `test` fails.
+    pub fn filter<E: From<Error>>(
         &mut self,
-        column: &Column,
-        test: impl FnOnce(&SpanColumns) -> Result<Vec<bool>, E>,
+        conditions: &[&ScanRequest],
+        mut test: impl FnMut(usize, &SpanColumns) -> Result<Vec<u32>, E>,
     ) -> Result<(), E> {
-        let (only, catalogue) = (
-            Projection::only([column.clone()]),
-            &self.read.index.catalogue,
-        );
-        let mut leaves = self
-            .leaves
-            .iter_mut()
-            .enumerate()
-            .filter(|(_, it)| is_leaf_projected(it.leaf.content, &only, catalogue));
-        match (leaves.next(), leaves.next()) {
-            _ if self.is_ruled_out => {}
-            // No span has the attribute.
-            (None, _) if matches!(column, Column::Attr(_)) => {
-                self.is_ruled_out =
-                    test(&with_traces(SpanColumns::default(), &[(0, 1)]))? == [false]
-            }
-            (Some((at, reader)), None) if reader.column.dictionary.is_some() => {
-                let codes = reader.all_codes()?;
-                let count = u32::try_from(codes.len()).map_err(|_| reader.error())?;
-                let mut values = with_traces(std::mem::take(&mut self.out), &[(0, count)]);
-                reader.fill(codes, self.read, &mut values)?;
-                let verdicts = test(&values)?;
-                if *column == Column::Resource && verdicts.contains(&false) {
-                    let passing = values
-                        .resource
-                        .iter()
-                        .zip(&verdicts)
-                        .filter(|(_, passes)| **passes);
-                    let services =
-                        ServiceSet::from_resources(passing.map(|(resource, _)| *resource), &values);
-                    reader.skips_page = self
-                        .read
-                        .index
-                        .page_services
-                        .iter()
-                        .map(|it| !it.overlaps(&services))
-                        .collect();
+        let mut on_codes = Vec::new();
+        let mut on_sparse_columns = Vec::new();
+
+        for (number, condition) in conditions.iter().enumerate() {
+            let columns = self.read.resolve(condition);
+            let leaves = self.leaves_of(&columns);
+            let has_rare_keys = self.rare_keys_of(&columns).next().is_some();
+            let test = |spans: &SpanColumns| test(number, spans);
+
+            match leaves[..] {
+                _ if self.selection.len() == 0 => return Ok(()),
+                _ if columns == Projection::only([Column::IsRoot]) => self.filter_roots(test)?,
+                [leaf] if self.can_filter_codes(leaf, &columns) && !has_rare_keys => {
+                    on_codes.extend(self.test_dictionary(leaf, test)?);
                 }
-                (self.out.resources, self.out.scopes) = (values.resources, values.scopes);
-                match PassingCodes::new(verdicts, reader.leaf.nullable) {
-                    None => self.is_ruled_out = true,
-                    Some(passing) if !passing.passes_all() => self.filters.push((at, passing)),
-                    Some(_) => {}
-                }
+                _ if is_sparse(&columns) => on_sparse_columns.push((number, columns)),
+                _ => {}
             }
-            _ => {}
+        }
+
+        on_codes.sort_by_cached_key(|filter: &CodeFilter| {
+            let values = self.leaves[filter.leaf].leaf.value_count as u64;
+            filter.passing.estimate_rows(values, self.read.source.rows)
+        });
+        for filter in &on_codes {
+            self.filter_codes(filter)?;
+        }
+
+        for (number, columns) in on_sparse_columns {
+            if self.selection.len() > 0 {
+                let mut spans = self.new_spans(self.selection.len());
+                self.fill(&columns, &mut spans)?;
+                let passing = test(number, &spans)?;
+                self.restore_tables(spans);
+                self.keep(passing);
+            }
         }
         Ok(())
     }
 
-    /// Applies the filters, and decodes the remaining rows.
+    /// Whether `columns` consist of one leaf with codes, which has a value in a selected row. The
+    /// dictionary of any other leaf was not fetched.
+    fn can_filter_codes(&self, leaf: usize, columns: &Projection) -> bool {
+        let reader = &self.leaves[leaf];
+        let mut pages = reader.leaf.stored.pages_with_values(&self.selection);
+        let has_other_column = [
+            Column::Start,
+            Column::Duration,
+            Column::IsRoot,
+            Column::Parent,
+        ]
+        .iter()
+        .any(|column| columns.has(column));
+
+        reader.has_codes()
+            && !matches!(reader.leaf.content, PlannedContent::Overflow)
+            && !has_other_column
+            && pages.next().is_some()
+    }
+
+    fn filter_roots<E: From<Error>>(
+        &mut self,
+        test: impl FnOnce(&SpanColumns) -> Result<Vec<u32>, E>,
+    ) -> Result<(), E> {
+        let Some(roots) = self.tables.roots()? else {
+            return Ok(());
+        };
+
+        let mut spans = self.new_spans(2);
+        spans.parent_id = vec![PLACEHOLDER_PARENT, SpanId::default()];
+        let passing = test(&spans)?;
+        self.restore_tables(spans);
+
+        let passes = [passing.contains(&0), passing.contains(&1)];
+        let positions = if passes == [false, true] {
+            let rows = roots.rows().into_iter();
+            rows.filter_map(|row| self.selection.position(row))
+                .collect()
+        } else {
+            let is_root = |at: &u32| roots.contains(self.selection.row(*at));
+            let positions = (0..).take(self.selection.len());
+            positions
+                .filter(|at| passes[usize::from(is_root(at))])
+                .collect()
+        };
+        self.keep(positions);
+        Ok(())
+    }
+
+    /// Tests each distinct value of a leaf. Returns `None` if the verdicts decide all rows.
+    fn test_dictionary<E: From<Error>>(
+        &mut self,
+        leaf: usize,
+        test: impl FnOnce(&SpanColumns) -> Result<Vec<u32>, E>,
+    ) -> Result<Option<CodeFilter>, E> {
+        let planned = self.leaves[leaf].leaf;
+        let codes = self.leaves[leaf].all_codes();
+        let codes = codes.ok_or_else(|| self.error(planned, MALFORMED_PAGE))?;
+        let mut verdicts = vec![false; codes.len()];
+
+        let mut spans = self.new_spans(codes.len());
+        let values = self.leaves[leaf].values_of(codes);
+        self.fill_leaf(planned, values, &mut SpanFiller::new(&mut spans))?;
+        let passing = test(&spans)?;
+        for code in &passing {
+            verdicts[*code as usize] = true;
+        }
+
+        let services = (planned.column() == Some(&Column::Resource)).then(|| {
+            let resources = passing.iter().map(|code| spans.resource[*code as usize]);
+            ServiceSet::from_resources(resources, &spans)
+        });
+        self.restore_tables(spans);
+
+        let Some(passing) = PassingCodes::new(verdicts, planned.is_nullable) else {
+            self.keep(Vec::new());
+            return Ok(None);
+        };
+        Ok((!passing.passes_all()).then_some(CodeFilter {
+            leaf,
+            passing,
+            services,
+        }))
+    }
+
+    fn filter_codes(&mut self, filter: &CodeFilter) -> Result<(), Error> {
+        let may_pass = |page: usize| match (&self.read.source.tables, &filter.services) {
+            (Tables::Stored(index), Some(services)) => {
+                let of_page = index.page_services.get(page);
+                of_page.is_none_or(|it| it.overlaps(services))
+            }
+            _ => true,
+        };
+
+        let reader = &self.leaves[filter.leaf];
+        let passing = reader.filter(&self.selection, &filter.passing, may_pass);
+        let passing = passing.ok_or_else(|| self.error(reader.leaf, MALFORMED_PAGE))?;
+
+        self.keep(passing.positions);
+        self.codes[filter.leaf] = Some(passing.codes);
+        Ok(())
+    }
+
+    /// Keeps only the selected rows at the ascending `positions`.
+    fn keep(&mut self, mut positions: Vec<u32>) {
+        for codes in self.codes.iter_mut().flatten() {
+            *codes = positions.iter().map(|at| codes[*at as usize]).collect();
+        }
+
+        if let Some(rows) = self.selection.listed() {
+            for position in &mut positions {
+                *position = rows[*position as usize];
+            }
+        }
+        self.selection = RowSelection::new(self.read.source.rows, Some(positions));
+    }
+
+    /// Decodes the remaining rows.
     ///
     /// # Errors
     /// When bytes are missing or damaged.
+    #[expect(clippy::cast_possible_truncation, reason = "rows are u32")]
     pub fn finish(mut self) -> Result<ScannedSpans, Error> {
-        let rows = self.filter_rows()?;
-        if rows.is_empty() {
-            return Ok(ScannedSpans::default());
+        let request = &self.read.request;
+        let mut out = std::mem::take(&mut self.shared);
+        if self.selection.len() == 0 {
+            return Ok(ScannedSpans {
+                columns: out,
+                ..ScannedSpans::default()
+            });
         }
-        let (index, request) = (&self.read.index, &self.read.request);
-        let traces = match request.traces {
-            TraceDetail::None => vec![(
-                0,
-                u32::try_from(rows.len()).expect("rows are u32 by construction"),
-            )],
-            TraceDetail::Numbers | TraceDetail::Ids => index.traces_with(&rows),
-        };
-        let mut out = with_traces(std::mem::take(&mut self.out), &traces);
-        let traces = Vec::from_iter(traces.into_iter().map(|(trace, _)| trace));
+
+        let mut traces = Vec::new();
+        if request.traces == TraceDetail::None && !request.projection.has(&Column::Parent) {
+            add_traces(&mut out, vec![self.selection.len() as u32]);
+        } else {
+            let counts = self.read.trace_bounds().count_rows(self.selection.listed());
+            let sizes;
+            (traces, sizes) = counts.into_iter().unzip();
+            add_traces(&mut out, sizes);
+        }
         if request.traces == TraceDetail::Ids {
-            out.traces.id = self.trace_ids(&traces)?;
+            out.traces.id = self.tables.trace_ids(&traces)?;
         }
-        if request.is_start_coarse {
-            let bytes = self.index_part("coarse starts", index.parts.coarse_starts)?;
-            out.start = coarse::decode_starts(&bytes, index.rows, &rows)?;
+        if self.read.has_end_times() {
+            out.ends_before = self.tables.end_times(&self.selection)?;
         }
-        if request.is_duration_coarse {
-            let bytes = self.index_part("coarse durations", index.parts.coarse_durations)?;
-            out.duration = coarse::decode_durations(&bytes, index.rows, &rows)?;
+
+        let parents = self.fill(&request.projection, &mut out)?;
+        self.fill_parents(parents, &traces, &mut out)?;
+        fill::fix_negative_durations(&mut out);
+        if request.has_whole_resources {
+            self.tables.complete_resources(&mut out)?;
         }
-        for reader in &mut self.leaves {
-            reader.decode_into(&rows, self.read, &mut out)?;
-        }
+
+        let rows = self.selection.into_rows();
+        self.tables.fill_coarse_columns(&rows, &mut out)?;
         Ok(ScannedSpans {
             columns: out,
             rows,
             traces,
+            first_row: match self.read.source.tables {
+                Tables::Stored(_) => 0,
+                Tables::Loaded { first_row, .. } => first_row,
+            },
         })
     }
 
-    /// Returns the rows that pass all filters. Each filtered column keeps the codes of those rows.
-    fn filter_rows(&mut self) -> Result<Vec<u32>, Error> {
-        if self.is_ruled_out {
-            return Ok(Vec::new());
-        }
-        let (index, leaves) = (&self.read.index, &self.leaves);
-        self.filters.sort_by_cached_key(|(at, passing)| {
-            passing.estimate_rows(index.value_count(leaves[*at].leaf), index.rows)
-        });
-        let mut rows = self.read.rows.clone();
-        for (at, passing) in &self.filters {
-            let (kept, codes) = self.leaves[*at].filter(rows.as_deref(), passing)?;
-            let select = |all: &[u32]| Vec::from_iter(kept.iter().map(|at| all[*at as usize]));
-            for earlier in self.leaves.iter_mut().filter_map(|it| it.codes.as_mut()) {
-                *earlier = select(earlier);
-            }
-            self.leaves[*at].codes = Some(codes);
-            rows = rows.as_deref().map(select).or(Some(kept));
-        }
-        Ok(rows.unwrap_or_else(|| (0..self.read.index.rows).collect()))
-    }
-
-    fn trace_ids(&self, traces: &[u32]) -> Result<Vec<TraceId>, Error> {
-        let chunk_of = |trace: &u32| *trace as usize / IDS_PER_CHUNK;
-        let mut ids = Vec::with_capacity(traces.len());
-        for traces in traces.chunk_by(|one, next| chunk_of(one) == chunk_of(next)) {
-            let chunk = self.index_part(
-                "traces",
-                self.read.index.parts.trace_ids[chunk_of(&traces[0])],
-            )?;
-            for trace in traces {
-                let id = chunk.as_chunks().0.get(*trace as usize % IDS_PER_CHUNK);
-                ids.push(TraceId(*id.ok_or_else(|| {
-                    Error::corrupt_index("traces", "an ID is missing")
-                })?));
-            }
-        }
-        Ok(ids)
-    }
-
-    fn index_part(&self, name: &'static str, extent: Extent) -> Result<Vec<u8>, Error> {
-        decompress(name, &self.index.get(&extent.range())?)
-    }
-}
-
-/// Adds rows without values to `out`, which must have none. `traces` has the number of each trace, and how many rows it gets.
-fn with_traces(mut out: SpanColumns, traces: &[(u32, u32)]) -> SpanColumns {
-    out.traces.spans = traces.iter().map(|(_, spans)| *spans).collect();
-    out.trace
-        .reserve_exact(out.traces.spans.iter().sum::<u32>() as usize);
-    out.traces.last_row.reserve_exact(traces.len());
-    let mut end = 0;
-    for (ordinal, spans) in (0..).zip(&out.traces.spans) {
-        end += spans;
-        out.trace.resize(end as usize, ordinal);
-        out.traces.last_row.push(end.wrapping_sub(1));
-    }
-    out.traces.id = vec![TraceId::default(); traces.len()];
-    out.traces.root = vec![NO_ROW; traces.len()];
-    out.clustered = true;
-    out
-}
-
-/// Reads the pages of one leaf column.
-#[derive(Debug)]
-struct LeafReader<'a> {
-    leaf: &'a LeafColumn,
-    column: &'a PlannedColumn,
-    data: &'a FetchedRanges,
-    total_rows: u32,
-    /// Whether each page is known to have no row that passes the column's filter. May be empty.
-    skips_page: Vec<bool>,
-    /// The body of the dictionary page, once it is decompressed.
-    dictionary: Option<Bytes>,
-    /// The codes of the remaining rows, once the column is filtered.
-    codes: Option<Vec<u32>>,
-}
-
-/// A decompressed data page.
-struct DataPage<'a> {
-    body: &'a [u8],
-    rows: u32,
-    /// The number of selected rows in earlier pages.
-    position: usize,
-    /// The selected rows of the stripe that are in this page, or `None` if all of its rows are selected.
-    selected: Option<&'a [u32]>,
-}
-
-impl DataPage<'_> {
-    /// Appends the values of the selected rows to `out`. `values` has one for each row of the page.
-    fn append_selected<T: Copy>(&self, values: &[T], out: &mut Vec<T>) {
-        match self.selected {
-            None => out.extend_from_slice(values),
-            Some(rows) => out.extend(rows.iter().map(|row| values[*row as usize % PAGE_ROWS])),
-        }
-    }
-}
-
-impl LeafReader<'_> {
-    /// Returns each code of the dictionary, followed by [`NULL_CODE`] if the column is nullable.
-    fn all_codes(&mut self) -> Result<Vec<u32>, Error> {
-        let dictionary = self.dictionary()?;
-        let fixed = |size: usize| (dictionary.len() / size, dictionary.len() / size * size);
-        let (count, bytes) = match self.leaf.leaf_type {
-            LeafType::Text => dictionary_strings(&dictionary)
-                .fold((0, 0), |(count, bytes), text| {
-                    (count + 1, bytes + size_of::<u32>() + text.len())
-                }),
-            LeafType::U8 | LeafType::U32 => fixed(4),
-            LeafType::U64 | LeafType::I64 | LeafType::F64 => fixed(8),
-            LeafType::Id(_) | LeafType::Bool => return Err(self.error()),
-        };
-        if bytes != dictionary.len() || count == 0 && !self.leaf.nullable {
-            return Err(self.error());
-        }
-        Ok((0..)
-            .take(count)
-            .chain(self.leaf.nullable.then_some(NULL_CODE))
-            .collect())
-    }
-
-    /// Returns the positions among `rows` of those whose code passes, and their codes.
-    fn filter(
-        &self,
-        rows: Option<&[u32]>,
-        passing: &PassingCodes,
-    ) -> Result<(Vec<u32>, Vec<u32>), Error> {
-        let (mut kept, mut kept_codes) = (Vec::new(), Vec::new());
-        let (mut decoder, mut selected, mut buffer) =
-            (CodeDecoder::default(), Vec::new(), [0; PAGE_ROWS]);
-        self.for_each_page(rows, |page| {
-            let mut codes = decoder.decode_rows(page.body, self.leaf.nullable, page.rows)?;
-            if page.selected.is_some() {
-                selected.clear();
-                page.append_selected(codes, &mut selected);
-                codes = &selected;
-            }
-            let passing = passing.positions(codes, &mut buffer)?;
-            let first = u32::try_from(page.position).ok()?;
-            kept.extend(passing.iter().map(|at| first + at));
-            kept_codes.extend(passing.iter().map(|at| codes[*at as usize]));
-            Some(())
-        })?;
-        Ok((kept, kept_codes))
-    }
-
-    /// Stores the values of `rows` in `out`.
-    fn decode_into(
-        &mut self,
-        rows: &[u32],
-        read: &ScanRead,
-        out: &mut SpanColumns,
-    ) -> Result<(), Error> {
-        if let Some(codes) = self.codes.take() {
-            return self.fill(codes, read, out);
-        }
-        let source = match self.leaf.content {
-            LeafContent::Fixed(_, fixed) => Some(&fixed.source),
-            LeafContent::Attr(..) | LeafContent::Overflow(_) => None,
-        };
-        match source {
-            Some(ColumnSource::U64(field)) => {
-                let (values, mut of_page) = ((field.of_mut)(out), Vec::new());
-                values.reserve_exact(rows.len());
-                self.for_each_page(Some(rows), |page| {
-                    let all = 0..page.rows;
-                    of_page.clear();
-                    times::decode_page(page.body, &all, std::slice::from_ref(&all), &mut of_page)?;
-                    page.append_selected(&of_page, values);
-                    Some(())
-                })
-            }
-            Some(ColumnSource::SpanIds(field)) => {
-                let mut ids = Vec::with_capacity(rows.len());
-                self.for_each_page(Some(rows), |page| {
-                    page.append_selected(
-                        page.body.as_chunks().0.get(..page.rows as usize)?,
-                        &mut ids,
-                    );
-                    Some(())
-                })?;
-                *(field.of_mut)(out) = ids.into_iter().map(SpanId).collect();
-                Ok(())
-            }
-            _ => {
-                let (mut codes, mut decoder) =
-                    (Vec::with_capacity(rows.len()), CodeDecoder::default());
-                self.for_each_page(Some(rows), |page| {
-                    page.append_selected(
-                        decoder.decode_rows(page.body, self.leaf.nullable, page.rows)?,
-                        &mut codes,
-                    );
-                    Some(())
-                })?;
-                self.fill(codes, read, out)
-            }
-        }
-    }
-
-    /// Stores the values of `codes`, one for each row, in `out`.
+    /// Decodes the leaves and rare attributes of `columns` for the selected rows.
     fn fill(
         &mut self,
-        codes: Vec<u32>,
-        read: &ScanRead,
+        columns: &Projection,
+        out: &mut SpanColumns,
+    ) -> Result<fill::StoredParents, Error> {
+        let mut filler = SpanFiller::new(out);
+        let with_all_attributes = self.read.rows.with_all_attributes.as_ref().map(|rows| {
+            let kept = rows.iter().copied();
+            let kept = kept.filter(|row| self.selection.position(*row).is_some());
+            RowSelection::new(self.read.source.rows, Some(kept.collect()))
+        });
+        let selection_for = |is_unnamed: bool| with_all_attributes.as_ref().filter(|_| is_unnamed);
+
+        for at in self.leaves_of(columns) {
+            let reader = &self.leaves[at];
+            let values = match (self.codes[at].take(), selection_for(reader.leaf.is_unnamed)) {
+                (Some(codes), _) => reader.values_of(codes),
+                (None, None) => reader.decode(&self.selection),
+                (None, Some(subset)) => reader.decode(subset).and_then(|mut values| {
+                    for position in &mut values.positions {
+                        *position = self.selection.position(subset.row(*position))?;
+                    }
+                    Some(values)
+                }),
+            };
+            self.fill_leaf(reader.leaf, values, &mut filler)?;
+        }
+
+        for key in self.rare_keys_of(columns) {
+            let Some(values) = &key.values else {
+                continue;
+            };
+            let bytes = values.load(self.tables.index)?;
+            let subset = selection_for(key.is_unnamed);
+            let position = |row: u32| {
+                let is_wanted = subset.is_none_or(|it| it.position(row).is_some());
+                self.selection.position(row).filter(|_| is_wanted)
+            };
+
+            let column = if key.scope == AttributeScope::Span {
+                rare_values::decode(&bytes, position)?
+            } else {
+                let item = |row, element| filler.list_item(key.scope, position(row)?, element);
+                rare_values::decode_in_list(&bytes, item)?
+            };
+            filler.add_rare_values(key.scope, &key.name, column);
+        }
+        Ok(filler.parents)
+    }
+
+    fn fill_leaf(
+        &self,
+        leaf: &PlannedLeaf,
+        values: Option<LeafValues>,
+        filler: &mut SpanFiller<'_>,
+    ) -> Result<(), Error> {
+        let values = values.ok_or_else(|| self.error(leaf, MALFORMED_PAGE))?;
+        let filled = filler.fill_leaf(leaf, values, &self.read.rare_keys);
+        filled.map_err(|reason| self.error(leaf, reason))
+    }
+
+    /// Converts the stored positions of parents to rows of `out`, and adds the omitted parent IDs.
+    fn fill_parents(
+        &self,
+        stored: fill::StoredParents,
+        traces: &[u32],
         out: &mut SpanColumns,
     ) -> Result<(), Error> {
-        let values = DictionaryDecoder::from_codes(self.dictionary()?, self.leaf.nullable, codes);
-        let mut filler = SpanColumnFiller {
-            out,
-            catalogue: &read.index.catalogue,
-            projection: &read.request.projection,
-            stored_parents: &mut Vec::new(),
+        let Some(leaf) = self.leaf_of(&Column::Parent) else {
+            return Ok(());
         };
-        filler
-            .fill_leaf(self.leaf, ColumnValues::Dictionary(values))
-            .map_err(|_| self.error())
-    }
+        let derives_ids = self.read.source.omits_parent_ids && !out.parent_id.is_empty();
+        let bounds = self.read.trace_bounds();
 
-    fn dictionary(&mut self) -> Result<Bytes, Error> {
-        if self.dictionary.is_none() {
-            self.dictionary = self
-                .column
-                .dictionary
-                .as_ref()
-                .and_then(|it| self.page_body(it));
-        }
-        self.dictionary.clone().ok_or_else(|| self.error())
-    }
-
-    /// Calls `visit` with each page that has some of the ascending `rows`. `visit` returns `None` for a malformed page.
-    fn for_each_page(
-        &self,
-        mut rows: Option<&[u32]>,
-        mut visit: impl FnMut(&DataPage<'_>) -> Option<()>,
-    ) -> Result<(), Error> {
-        let mut selected_so_far = 0;
-        for (page, (first, bytes)) in (0..self.total_rows)
-            .step_by(PAGE_ROWS)
-            .zip(&self.column.pages)
-            .enumerate()
-        {
-            let count = PAGE.min(self.total_rows - first);
-            let selected = rows
-                .as_mut()
-                .map(|rows| take_rows_below(rows, first + count));
-            let position = selected_so_far;
-            selected_so_far += selected.map_or(count as usize, <[u32]>::len);
-            if selected_so_far == position || self.skips_page.get(page) == Some(&true) {
-                continue;
+        let mut with_ids = stored.with_ids.into_iter().peekable();
+        let mut unselected = SparseColumn::default();
+        out.parent = vec![NO_ROW; out.len()];
+        for (span, within) in stored.positions.iter() {
+            let at = span as usize;
+            let rows = bounds.rows(traces[out.trace[at] as usize]);
+            if within as usize >= rows.len() {
+                let reason = "a span's parent refers to a row outside its trace";
+                return Err(self.error(leaf.leaf, reason));
             }
-            let selected = selected.filter(|it| it.len() < count as usize);
-            let visited = self.page_body(bytes).and_then(|body| {
-                visit(&DataPage {
-                    body: &body,
-                    rows: count,
-                    position,
-                    selected,
-                })
-            });
-            visited.ok_or_else(|| self.error())?;
+            let parent = self.selection.position(rows.start + within);
+            out.parent[at] = parent.unwrap_or(NO_ROW);
+
+            while with_ids.next_if(|it| *it < span).is_some() {}
+            if derives_ids && with_ids.peek() != Some(&span) {
+                match parent {
+                    _ if out.span_id.is_empty() => out.parent_id[at] = PLACEHOLDER_PARENT,
+                    Some(parent) => out.parent_id[at] = out.span_id[parent as usize],
+                    None => unselected.push(span, rows.start + within),
+                }
+            }
+        }
+
+        self.fill_unselected_parent_ids(&unselected, out)
+    }
+
+    /// Sets the parent IDs of spans whose parents are not selected. `parents` has their rows.
+    fn fill_unselected_parent_ids(
+        &self,
+        parents: &SparseColumn<u32>,
+        out: &mut SpanColumns,
+    ) -> Result<(), Error> {
+        let Some(reader) = self
+            .leaf_of(&Column::SpanId)
+            .filter(|_| !parents.is_empty())
+        else {
+            return Ok(());
+        };
+
+        let mut rows = parents.values.clone();
+        rows.sort_unstable();
+        rows.dedup();
+        let selection = RowSelection::new(self.read.source.rows, Some(rows));
+        let ids = reader.decode(&selection);
+        let ids = ids.and_then(|it| it.values.into_ids(SpanId));
+        let ids = ids.ok_or_else(|| self.error(reader.leaf, MALFORMED_PAGE))?;
+
+        for (span, row) in parents.iter() {
+            if let Some(at) = selection.position(row) {
+                out.parent_id[span as usize] = ids[at as usize];
+            }
         }
         Ok(())
     }
 
-    fn page_body(&self, bytes: &Range<u64>) -> Option<Bytes> {
-        page_body(&decompress_page(
-            self.data.get(bytes).ok()?,
-            self.column.is_compressed,
-        )?)
+    fn leaf_of(&self, column: &Column) -> Option<&LeafReader<'a>> {
+        let mut leaves = self.leaves.iter();
+        leaves.find(|reader| reader.leaf.column() == Some(column))
     }
 
-    fn error(&self) -> Error {
+    /// Returns the indexes of the leaves that have values of `columns`.
+    fn leaves_of(&self, columns: &Projection) -> Vec<usize> {
+        let is_needed = |leaf: &PlannedLeaf| match &leaf.content {
+            PlannedContent::Fixed(fixed) => fixed.part_of.iter().any(|it| columns.has(it)),
+            PlannedContent::Attribute(key, _) => has_attribute(columns, leaf.scope, key),
+            PlannedContent::Overflow => {
+                let mut keys = self.rare_keys_of(columns);
+                keys.any(|key| key.scope == leaf.scope)
+            }
+        };
+
+        let leaves = self.read.leaves.iter().enumerate();
+        leaves
+            .filter_map(|(at, leaf)| is_needed(leaf).then_some(at))
+            .collect()
+    }
+
+    fn rare_keys_of<'p>(
+        &self,
+        columns: &'p Projection,
+    ) -> impl Iterator<Item = &'a PlannedKey> + use<'a, 'p> {
+        let keys = self.read.rare_keys.iter();
+        keys.filter(|key| has_attribute(columns, key.scope, &key.name))
+    }
+
+    /// Returns `count` spans of one trace without values. They take the resource and scope tables
+    /// until [`restore_tables`](Self::restore_tables).
+    #[expect(clippy::cast_possible_truncation, reason = "rows are u32")]
+    fn new_spans(&mut self, count: usize) -> SpanColumns {
+        let mut spans = std::mem::take(&mut self.shared);
+        add_traces(&mut spans, vec![count as u32]);
+        spans
+    }
+
+    fn restore_tables(&mut self, spans: SpanColumns) {
+        self.shared.resources = spans.resources;
+        self.shared.scopes = spans.scopes;
+    }
+
+    fn error(&self, leaf: &PlannedLeaf, why: &'static str) -> Error {
         Error::Data {
-            column: self.leaf.name.clone(),
-            group: 0,
-            why: "a page cannot be decoded",
+            column: leaf.name(),
+            group: self.read.source.group,
+            why,
         }
     }
+}
+
+fn has_attribute(columns: &Projection, scope: AttributeScope, key: &str) -> bool {
+    columns.has(&attribute_columns(scope, key)[0])
+}
+
+/// Whether most spans usually lack a value in each of `columns`.
+fn is_sparse(columns: &Projection) -> bool {
+    let Projection::Only(columns) = columns else {
+        return false;
+    };
+
+    columns.iter().all(|column| {
+        matches!(
+            column,
+            Column::StatusMessage
+                | Column::Attr(_)
+                | Column::Events
+                | Column::EventAttr(_)
+                | Column::Links
+                | Column::LinkAttr(_)
+        )
+    })
 }

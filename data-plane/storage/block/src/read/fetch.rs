@@ -1,16 +1,12 @@
-//! Containers for the byte ranges that the caller fetched from `data.parquet`, and for the pages verified from them.
+//! The byte ranges of an object that the caller has fetched.
 
-use std::collections::BTreeMap;
-use std::io::Cursor;
 use std::ops::Range;
 
 use bytes::Bytes;
-use parquet::errors::{ParquetError, Result as ParquetResult};
-use parquet::file::reader::{ChunkReader, Length};
 
 use crate::Error;
 
-/// The bytes fetched from `data.parquet`. They must cover the ranges that [`crate::NativeBlock::byte_ranges`] returned.
+/// The bytes fetched from `data.parquet` or `index`. They must cover the ranges that a read needs.
 #[derive(Debug, Clone, Default)]
 pub struct FetchedRanges {
     /// The file offset and bytes of each fetched range, sorted by offset.
@@ -48,34 +44,5 @@ impl FetchedRanges {
             true => Ok(bytes.slice(start..end)),
             false => Err(missing()),
         }
-    }
-}
-
-/// Decompressed pages with verified checksums. They are the only input that the Parquet decoder gets.
-#[derive(Debug)]
-pub(super) struct VerifiedPages {
-    pub(super) file_size: u64,
-    /// The bytes of each page, by file offset.
-    pub(super) pages: BTreeMap<u64, Bytes>,
-}
-
-impl Length for VerifiedPages {
-    fn len(&self) -> u64 {
-        self.file_size
-    }
-}
-
-impl ChunkReader for VerifiedPages {
-    type T = Cursor<Bytes>;
-
-    fn get_read(&self, start: u64) -> ParquetResult<Self::T> {
-        self.get_bytes(start, 0).map(Cursor::new)
-    }
-
-    /// Returns the whole decompressed page at `start`. Ignores the requested length, which is the page's compressed size.
-    fn get_bytes(&self, start: u64, _length: usize) -> ParquetResult<Bytes> {
-        self.pages.get(&start).cloned().ok_or_else(|| {
-            ParquetError::EOF(format!("no Parquet page at offset {start} was fetched"))
-        })
     }
 }

@@ -2,8 +2,10 @@
 
 use fearless_simd::{Level, dispatch};
 
-use super::dictionary::NULL_CODE;
 use crate::write::PAGE_ROWS;
+
+/// The code that stands for a null row.
+pub(super) const NULL_CODE: u32 = u32::MAX;
 
 /// The codes of one column that pass a filter.
 #[derive(Debug)]
@@ -38,9 +40,12 @@ impl PassingCodes {
     /// Estimates how many of `rows` rows pass, if `values` of them are not null and all codes are equally frequent.
     pub(super) fn estimate_rows(&self, values: u64, rows: u32) -> u64 {
         let passing = self.verdicts.iter().filter(|it| **it).count() as u64;
-        let nulls = u64::from(rows).saturating_sub(values)
-            * u64::from(self.first + self.extent == NULL_CODE);
+        let nulls = u64::from(rows).saturating_sub(values) * u64::from(self.passes_null());
         values.saturating_mul(passing) / self.verdicts.len() as u64 + nulls
+    }
+
+    pub(super) fn passes_null(&self) -> bool {
+        self.first + self.extent == NULL_CODE
     }
 
     pub(super) fn passes_all(&self) -> bool {

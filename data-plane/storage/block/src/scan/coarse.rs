@@ -1,8 +1,11 @@
-//! The coarse columns: start times to the second, and durations to the power of two. Most metrics queries need no more.
+//! The coarse columns: start times to the second, durations to the power of two, and a bit for
+//! spans without a parent ID. Most metrics queries need no more.
 
-use super::take_rows_below;
+use takt_model::SpanId;
+
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
+use crate::read::rows::take_rows_below;
 
 const SECOND: u64 = 1_000_000_000;
 const STARTS: &str = "coarse starts";
@@ -74,6 +77,46 @@ pub(crate) fn decode_durations(powers: &[u8], total: u32, rows: &[u32]) -> Resul
         .iter()
         .map(|row| shortest[usize::from(powers[*row as usize] % 64)])
         .collect())
+}
+
+/// Encodes a bit for each span, which is set if its parent ID is zero.
+pub(super) fn encode_roots(parent_ids: &[SpanId]) -> Vec<u8> {
+    let pack = |ids: &[SpanId]| {
+        let bits = ids.iter().rev().map(|id| u8::from(id.is_zero()));
+        bits.fold(0, |byte, bit| byte << 1 | bit)
+    };
+    parent_ids.chunks(8).map(pack).collect()
+}
+
+/// The spans of a stripe that have no parent ID.
+#[derive(Debug)]
+pub(crate) struct Roots(Vec<u8>);
+
+impl Roots {
+    pub(crate) fn new(bits: Vec<u8>, total: u32) -> Result<Self, Error> {
+        if bits.len() != total.div_ceil(8) as usize {
+            return Err(Error::corrupt_index(
+                "roots",
+                "it does not have one bit for each row",
+            ));
+        }
+        Ok(Self(bits))
+    }
+
+    pub(crate) fn contains(&self, row: u32) -> bool {
+        self.0[row as usize / 8] >> (row % 8) & 1 == 1
+    }
+
+    pub(crate) fn rows(&self) -> Vec<u32> {
+        let mut rows = Vec::new();
+        for (first, mut bits) in (0_u32..).step_by(8).zip(self.0.iter().copied()) {
+            while bits != 0 {
+                rows.push(first + bits.trailing_zeros());
+                bits &= bits - 1;
+            }
+        }
+        rows
+    }
 }
 
 #[cfg(test)]

@@ -3,134 +3,184 @@
 use parquet::basic::Compression;
 use parquet::file::metadata::ParquetMetaData;
 use takt_trace::SpanColumns;
+use zstd::bulk::Compressor;
 
+use super::column::StoredColumn;
+use super::key_sets::KeySets;
+use super::keys::{EncodedValues, KeyDirectory, KeyEntry, KeyStorage, MAX_INLINE_VALUE_BYTES};
 use super::services::ServiceSet;
-use super::{IndexParts, StoredChunk, StoredColumn, VERSION, coarse};
+use super::{IndexParts, PartWriter, VERSION, coarse, rare_values};
 use crate::codec::ByteWriter;
 use crate::extent::{compress, compress_symbols};
-use crate::index::SectionExtents;
-use crate::index::column_directory::{AttributeScope, ColumnDirectory, ColumnEncoding};
-use crate::layout::{ColumnLayout, ColumnSource, LeafColumn, LeafContent};
-use crate::pages::{PageLocation, locate_pages};
-use crate::write::{PAGE_ROWS, offset_to_usize};
+use crate::index::column_directory::{AttributeScope, ColumnDirectory, ValueStorage};
+use crate::index::groups::RowGroupMeta;
+use crate::index::{SectionExtents, tables};
+use crate::layout::{ColumnLayout, LeafContent};
+use crate::pages::locate_pages;
+use crate::write::PAGE_ROWS;
 use crate::{Error, Extent};
 
-/// The scan index of a stripe whose position in the block's `index` object is not known yet.
-#[derive(Debug)]
-pub(crate) struct ScanIndexBuilder {
-    /// The encoded fields that precede the [`IndexParts`], and those that follow them.
-    before_parts: Vec<u8>,
-    after_parts: Vec<u8>,
-    sections: SectionExtents,
-    coarse_starts: Vec<u8>,
-    coarse_durations: Vec<u8>,
+/// A stripe whose Parquet file and index are encoded.
+pub(crate) struct EncodedStripe<'a> {
+    pub(crate) spans: &'a SpanColumns,
+    pub(crate) catalogue: &'a ColumnDirectory,
+    pub(crate) layout: &'a ColumnLayout,
+    pub(crate) data: &'a [u8],
+    pub(crate) footer: &'a ParquetMetaData,
+    pub(crate) group: &'a RowGroupMeta,
+    pub(crate) index_size: u64,
+    pub(crate) sections: SectionExtents,
 }
 
-impl ScanIndexBuilder {
-    /// `data` is the stripe's Parquet file, and `footer` its parsed footer.
-    pub(crate) fn new(
-        spans: &SpanColumns,
-        (catalogue, layout): (&ColumnDirectory, &ColumnLayout),
-        (data, footer): (&[u8], &ParquetMetaData),
-        sections: SectionExtents,
-    ) -> Result<Self, Error> {
-        let (mut before, mut after) = (ByteWriter::default(), ByteWriter::default());
-        before.put_varint(VERSION);
-        before.put_length_prefixed(&catalogue.encode());
+/// The scan index of a stripe, with the parts that it refers to.
+#[derive(Debug)]
+pub(crate) struct EncodedScanIndex {
+    /// The bytes that must directly follow the stripe's index.
+    pub(crate) parts: Vec<u8>,
+    pub(crate) index: Vec<u8>,
+    /// The location of the trace table within the stripe's index.
+    pub(crate) traces: Extent,
+}
+
+impl EncodedStripe<'_> {
+    pub(crate) fn encode_scan_index(&self) -> Result<EncodedScanIndex, Error> {
+        let spans = self.spans;
+        let sections = &self.sections;
+        let mut out = ByteWriter::default();
+        let mut parts = PartWriter {
+            index_size: self.index_size,
+            bytes: Vec::new(),
+            zstd: Compressor::default(),
+        };
+        out.put_varint(VERSION);
+
         let runs = spans.traces.spans.chunk_by(|one, next| one == next);
-        before.put_usize(runs.clone().count());
+        out.put_usize(runs.clone().count());
         for run in runs {
-            before.put_varint(run[0].into());
-            before.put_usize(run.len());
+            out.put_varint(run[0].into());
+            out.put_usize(run.len());
         }
-        before.put_usize(spans.len().div_ceil(PAGE_ROWS));
-        ServiceSet::by_page(spans).for_each(|services| before.put_raw(&services.0));
-        for (at, (leaf, coding)) in layout.leaves.iter().zip(&catalogue.codings).enumerate() {
-            if !can_scan(leaf, *coding) {
-                after.put_length_prefixed(&[]);
-                continue;
+
+        out.put_usize(spans.len().div_ceil(PAGE_ROWS));
+        for services in ServiceSet::by_page(spans) {
+            out.put_raw(&services.0);
+        }
+
+        let durations = compress_symbols(&coarse::encode_durations(&spans.duration));
+        let index_parts = IndexParts {
+            trace_ids: sections.trace_ids.clone(),
+            services: sections.services,
+            resource_details: sections.resource_details,
+            scopes: sections.scopes,
+            ends: sections.ends,
+            coarse_durations: parts.append(&durations),
+            coarse_starts: parts.compress(&coarse::encode_starts(&spans.start)),
+            roots: parts.compress(&coarse::encode_roots(&spans.parent_id)),
+        };
+        index_parts.put(&mut out);
+
+        for (at, leaf) in self.layout.leaves.iter().enumerate() {
+            match leaf.content {
+                LeafContent::Fixed(_, fixed) if fixed.part_of.is_empty() => out.put_usize(0),
+                LeafContent::Fixed(..) => out.put_length_prefixed(&self.column(at)?.encode()),
+                LeafContent::Attr(..) | LeafContent::Overflow(_) => {}
             }
-            let pages = locate_pages(footer, data.len() as u64, 0, at)?;
-            let pages_per_chunk = match coding {
-                ColumnEncoding::Dictionary => pages.len(),
-                ColumnEncoding::Plain => 1,
-            };
-            let column = StoredColumn {
-                is_compressed: footer.row_group(0).column(at).compression()
-                    != Compression::UNCOMPRESSED,
-                chunks: pages
-                    .chunks(pages_per_chunk)
-                    .map(|it| describe_chunk(it, data))
-                    .collect(),
-            };
-            after.put_length_prefixed(&column.encode());
         }
-        Ok(Self {
-            before_parts: before.0,
-            after_parts: after.0,
-            sections,
-            coarse_starts: compress(&coarse::encode_starts(&spans.start)),
-            coarse_durations: compress_symbols(&coarse::encode_durations(&spans.duration)),
+
+        let mut keys = self.column_entries()?;
+        for scope in AttributeScope::ALL {
+            keys.extend(self.other_entries(scope, &mut parts));
+        }
+        KeyDirectory::write(&keys, &mut parts, &mut out);
+        KeySets::write(spans, &mut parts, &mut out);
+
+        Ok(EncodedScanIndex {
+            parts: parts.bytes,
+            index: compress(&out.0),
+            traces: sections.traces,
         })
     }
 
-    /// Passes the coarse columns and the scan index to `append`, and returns the location of the scan index. `stripe_index` is the
-    /// location of the stripe's index.
-    pub(crate) fn finish(
-        self,
-        stripe_index: Extent,
-        mut append: impl FnMut(&[u8]) -> Extent,
-    ) -> Extent {
-        let shift = |extent: Extent| Extent {
-            offset: stripe_index.offset + extent.offset,
-            ..extent
+    /// Returns the entries of the attribute columns that have values, and that readers decode.
+    fn column_entries(&self) -> Result<Vec<KeyEntry>, Error> {
+        let mut entries = Vec::new();
+        for (at, leaf) in self.layout.leaves.iter().enumerate() {
+            let LeafContent::Attr(scope, order, kind) = leaf.content else {
+                continue;
+            };
+
+            let key = &self.catalogue.scope_keys(scope)[order];
+            let count = key.count_of(kind);
+            if count > 0 && scope.has_own_columns() {
+                entries.push(KeyEntry {
+                    scope,
+                    name: key.name.clone(),
+                    order: u32::try_from(order).unwrap_or(u32::MAX),
+                    storage: KeyStorage::Column {
+                        kind,
+                        count,
+                        stored: self.column(at)?,
+                    },
+                });
+            }
+        }
+        Ok(entries)
+    }
+
+    /// Returns the entries of the values of `scope` that readers do not get from columns.
+    fn other_entries(&self, scope: AttributeScope, parts: &mut PartWriter) -> Vec<KeyEntry> {
+        let keys = self.catalogue.scope_keys(scope).iter();
+        let columns = &scope.attr_table(self.spans).columns;
+        let owners = match scope {
+            AttributeScope::Event => Some(&self.spans.events.span[..]),
+            AttributeScope::Link => Some(&self.spans.links.span[..]),
+            _ => None,
         };
-        let parts = IndexParts {
-            resources: shift(self.sections.resources),
-            scopes: shift(self.sections.scopes),
-            trace_ids: self.sections.trace_ids.into_iter().map(shift).collect(),
-            coarse_durations: append(&self.coarse_durations),
-            coarse_starts: append(&self.coarse_starts),
-        };
-        let mut out = ByteWriter(self.before_parts);
-        parts.put(&mut out);
-        out.put_raw(&self.after_parts);
-        append(&compress(&out.0))
+
+        let mut entries = Vec::new();
+        for (order, (key, column)) in (0_u32..).zip(keys.zip(columns)) {
+            let mut types = key.types.iter();
+            let storage = match scope {
+                _ if !key.has_values() => continue,
+                AttributeScope::Instrumentation => KeyStorage::Table,
+                AttributeScope::Resource => {
+                    let mut encoded = ByteWriter::default();
+                    tables::put_key_column(&mut encoded, column);
+                    inline_or(encoded.0, |_| self.sections.resource_keys[order as usize])
+                }
+                _ if types.any(|typed| typed.storage == ValueStorage::Overflow) => {
+                    let encoded = rare_values::encode(key, column, owners);
+                    inline_or(encoded, |bytes| parts.compress(bytes))
+                }
+                _ => continue,
+            };
+
+            entries.push(KeyEntry {
+                scope,
+                name: key.name.clone(),
+                order,
+                storage,
+            });
+        }
+        entries
+    }
+
+    fn column(&self, leaf: usize) -> Result<StoredColumn, Error> {
+        let pages = locate_pages(self.footer, self.data.len() as u64, 0, leaf)?;
+        let compression = self.footer.row_group(0).column(leaf).compression();
+        let is_compressed = compression != Compression::UNCOMPRESSED;
+
+        let mut column = StoredColumn::from_pages(&pages, &self.group.pages[leaf], is_compressed);
+        column.join_small_pages(self.data);
+        Ok(column)
     }
 }
 
-/// Whether a leaf is a field or attribute of the span itself, in an encoding that needs no Parquet footer.
-fn can_scan(leaf: &LeafColumn, coding: ColumnEncoding) -> bool {
-    match leaf.content {
-        LeafContent::Fixed(AttributeScope::Span, fixed) => match fixed.source {
-            ColumnSource::U64(_) | ColumnSource::SpanIds(_) => true,
-            ColumnSource::U8(_)
-            | ColumnSource::Rows(..)
-            | ColumnSource::Names(..)
-            | ColumnSource::Texts(..) => coding == ColumnEncoding::Dictionary,
-            _ => false,
-        },
-        LeafContent::Attr(AttributeScope::Span, ..) => coding == ColumnEncoding::Dictionary,
-        LeafContent::Fixed(..) | LeafContent::Attr(..) | LeafContent::Overflow(_) => false,
-    }
-}
-
-fn describe_chunk(pages: &[PageLocation], data: &[u8]) -> StoredChunk {
-    let (start, end) = (pages[0].bytes.start, pages[pages.len() - 1].bytes.end);
-    let page = |page: &PageLocation| {
-        let bytes =
-            u32::try_from(page.bytes.end - page.bytes.start).expect("a page's size has 31 bits");
-        (
-            bytes,
-            if page.dictionary {
-                0..0
-            } else {
-                page.rows.clone()
-            },
-        )
-    };
-    StoredChunk {
-        extent: Extent::from_bytes(start, &data[offset_to_usize(start)..offset_to_usize(end)]),
-        pages: pages.iter().map(page).collect(),
-    }
+/// Keeps small values in their key's entry. `store` returns the location of larger ones.
+fn inline_or(encoded: Vec<u8>, store: impl FnOnce(&[u8]) -> Extent) -> KeyStorage {
+    KeyStorage::Values(if encoded.len() <= MAX_INLINE_VALUE_BYTES {
+        EncodedValues::Inline(encoded.into())
+    } else {
+        EncodedValues::Stored(store(&encoded))
+    })
 }

@@ -20,7 +20,7 @@ use crate::index::column_directory::{AttributeKey, AttributeScope, ColumnDirecto
 use crate::index::values::RowWeights;
 use crate::meta::VERSION;
 use crate::rollup::{RollupLocations, RollupSet};
-use crate::scan::write::ScanIndexBuilder;
+use crate::scan::write::EncodedScanIndex;
 use crate::stripe::{OnlyStripe, StoredTraceFilter};
 use crate::{
     BlockMeta, BlockSpec, Error, Extent, NativeMeta, StripeLocation, covering_range, pages,
@@ -99,7 +99,7 @@ impl StripedBlockWriter {
     pub(super) fn append_stripe(
         &mut self,
         stripe: EncodedBlock,
-        scan: ScanIndexBuilder,
+        scan: EncodedScanIndex,
         rollup: Option<RollupSet<Bytes>>,
     ) -> Result<BytesToAppend, Error> {
         let mut meta = stripe.meta;
@@ -112,6 +112,7 @@ impl StripedBlockWriter {
         };
         let mut out = Vec::new();
         let index = self.append_to_index(&mut out, &stripe.index);
+        self.append_to_index(&mut out, &scan.parts);
         meta.takt.is_filter_omitted = true;
         meta.takt.stripe = Some(Box::new(StripeLocation {
             number: u32::try_from(self.stripes.len())
@@ -121,7 +122,11 @@ impl StripedBlockWriter {
             index,
             tail: self.append_to_index(&mut out, &compress(tail)),
             filter: self.append_to_index(&mut out, &to_compressed_json(&filter)),
-            scan: Some(scan.finish(index, |bytes| self.append_to_index(&mut out, bytes))),
+            scan: Some(self.append_to_index(&mut out, &scan.index)),
+            traces: Some(Extent {
+                offset: index.offset + scan.traces.offset,
+                ..scan.traces
+            }),
             rollups: RollupLocations::default(),
         }));
         self.stripes.push(meta);
@@ -184,7 +189,7 @@ impl StripedBlockWriter {
         &self,
         columns: &SpanColumns,
         arrived: Option<TimeRange>,
-    ) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
+    ) -> Result<(EncodedBlock, EncodedScanIndex), Error> {
         self.encode_clustered(reorder::cluster_by_trace(columns), arrived)
     }
 
@@ -192,7 +197,7 @@ impl StripedBlockWriter {
         &self,
         mut columns: SpanColumns,
         arrived: Option<TimeRange>,
-    ) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
+    ) -> Result<(EncodedBlock, EncodedScanIndex), Error> {
         if columns.is_empty() {
             return Err(Error::Empty);
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use takt_block::{BlockKey, StripeKey, TraceFilter};
+use takt_block::{BlockKey, ScanRequest, StripeKey, TraceFilter};
 use takt_model::{TimeRange, TraceId};
 use takt_store_reader::splits::SplitScope;
 use takt_trace::{Column, Projection, Segment, reorder};
@@ -101,8 +101,8 @@ impl SplitTraceReader {
         let needed = reorder::IDENTITY_COLUMNS
             .into_iter()
             .chain([Column::ParentId]);
-        let projection = projection.clone().union(Projection::only(needed));
-        let read = || read_fragments(context, &self.sources, traces, &projection, handle).boxed();
+        let request = ScanRequest::new(projection.clone().union(Projection::only(needed)));
+        let read = || read_fragments(context, &self.sources, traces, &request, handle).boxed();
         let parts = handle.retry_for_memory(read).await?;
         let merge = move |_: &QueryHandle| Ok(Segment::new(parts.merge_deduplicated()));
         context.workers().run(handle, merge).await

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::future::join;
-use takt_block::{BlockMeta, TraceFilter};
+use takt_block::{BlockMeta, ScanRequest, TraceFilter};
 use takt_engine::{NEWEST_FIRST, SearchOptions};
 use takt_model::{RequestCategory, TenantId, TimeRange, TraceId, UnixNano};
 use takt_trace::{Projection, SpanColumns};
@@ -165,7 +165,8 @@ impl<'a> TraceReader<'a> {
             (TraceFilter::fingerprint(trace.id), found)
         };
         let located: Vec<SplitTraceSources> = traces.iter().map(locate).collect();
-        let parts = gather::read_fragments(context, &places, &located, projection, handle).await?;
+        let request = ScanRequest::new(projection.clone());
+        let parts = gather::read_fragments(context, &places, &located, &request, handle).await?;
         let bytes = parts.memory() as u64;
         context.executor().record_bytes_read(&self.tenants, bytes);
         self.check_read_limit(bytes)?;

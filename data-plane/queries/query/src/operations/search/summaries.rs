@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{BlockMeta, BlockReader, TraceFilter};
+use takt_block::{BlockMeta, BlockReader, ScanRequest, TraceFilter};
 use takt_engine::TraceHit;
-use takt_model::{TimeRange, TraceId, UnixNano};
+use takt_model::{BlockFormat, TimeRange, TraceId, UnixNano};
 use takt_trace::{Column, Projection, TraceSummary};
 
 use crate::base::error::QueryError;
@@ -14,6 +14,7 @@ use crate::base::work::{QueryHandle, buffered_in_order};
 use crate::executor::context::RequestContext;
 use crate::sources::gather;
 use crate::sources::recent::{RecentSegment, SegmentLocation};
+use crate::sources::row_group::read_trace_table;
 use crate::sources::source_table::SpanSource;
 
 /// Adds the missing summaries of `hits` to `summaries`, reading them from the sources in `places`.
@@ -80,17 +81,12 @@ async fn summaries_from_block(
     ids: Arc<Vec<TraceId>>,
     handle: &QueryHandle,
 ) -> Result<Vec<TraceSummary>, QueryError> {
-    let worker = |decode| context.workers().spawn(handle, decode);
-    let table = match context.store().read_trace_table(meta, worker).await? {
-        Some(table) => table,
-        None => {
-            let opened = context.store().open_cached(meta).await?;
-            match opened.as_native() {
-                Some(native) => Arc::clone(native.trace_table()),
-                None => return summaries_from_spans(context, meta, &opened, &ids, handle).await,
-            }
-        }
-    };
+    if meta.block_format() != BlockFormat::Native {
+        let opened = context.store().open_cached(meta).await?;
+        return summaries_from_spans(context, meta, &opened, &ids, handle).await;
+    }
+
+    let table = read_trace_table(context, meta, handle).await?;
     let work = move |_: &QueryHandle| Ok(table.summaries(&table.find_all(&ids))?);
     context.workers().run(handle, work).await
 }
@@ -115,7 +111,8 @@ async fn summaries_from_spans(
         Column::Name,
         Column::Start,
     ]);
-    let parts = gather::read_from_block(context, meta, &numbers, &shown, handle).await?;
+    let request = ScanRequest::new(shown);
+    let parts = gather::read_from_block(context, meta, &numbers, &request, handle).await?;
     let summary = |id: &TraceId| {
         parts
             .iter()

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use takt_block::{BlockKey, BlockMeta, TraceFilter};
+use takt_block::{BlockKey, BlockMeta, ScanRequest, TraceFilter};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_trace::{Projection, Segment, SpanColumns, reorder};
 use tokio::time::Instant;
@@ -83,7 +83,7 @@ impl KeptOrDroppedSources {
             &self.context,
             &self.sources,
             traces,
-            &Projection::All,
+            &ScanRequest::new(Projection::All),
             handle,
         )
         .await
