@@ -241,6 +241,9 @@ impl QueryExecution {
             Some(schedule) => schedule,
             None => {
                 let schedule = Box::pin(ScanSchedule::new(Arc::clone(&self.input))).await?;
+                self.progress
+                    .warnings
+                    .extend(schedule.split_trace_warning());
                 self.update_progress_from_schedule(&schedule).await?;
                 schedule
             }

@@ -38,9 +38,13 @@ pub struct IndexPartition {
     /// Maps the hash of an attribute value, or of a linked trace id, to the stripes that have it.
     pub values: SortedPostingRun,
     pub compared: ComparisonCoverage,
-    /// Whether this partition had too many [rootless traces](crate::SplitHints::rootless) to look them up in the other partitions.
+    /// Whether `rootless_coverage` differs from `All`. Release 0.2.0 reads and writes only this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unchecked_traces: bool,
+    /// The result of looking up the rootless traces, if only the hints were followed. Read it
+    /// through [`Self::effective_rootless_coverage`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rootless_coverage: Option<RootlessCoverage>,
     /// The locations of each block's lists of split traces. Includes blocks of other partitions that share traces with this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub splits: Vec<SplitTraceLists>,
@@ -74,6 +78,19 @@ pub enum ComparisonCoverage {
     Overlapping,
     /// There were too many split traces to list, so queries compare the blocks themselves.
     Nothing,
+}
+
+/// How thoroughly some [rootless traces](crate::SplitHints::rootless) were looked up in the index
+/// (ADR 132). The variants are ordered from best to worst.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RootlessCoverage {
+    #[default]
+    All,
+    /// Some partitions were searched only for a sample of the traces, and had no parts of these.
+    Sampled,
+    /// Parts are known to be missing, or not even a sample was looked up.
+    Incomplete,
 }
 
 /// The locations of the lists of one block's split traces in an index partition.
@@ -113,11 +130,16 @@ impl IndexPartition {
     /// The partition format version that this build writes. Partitions with a later version are ignored.
     pub const VERSION: u32 = 1;
 
-    /// Whether the partition's lists of split traces may omit traces whose parts are far apart in time.
+    /// Returns how thoroughly the partition's rootless traces were looked up in the others.
     #[must_use]
-    pub fn may_lack_split_traces(&self) -> bool {
-        self.compared == ComparisonCoverage::Overlapping
-            && (self.has_unchecked_traces || self.version == 0)
+    pub fn effective_rootless_coverage(&self) -> RootlessCoverage {
+        match self.rootless_coverage {
+            _ if self.compared != ComparisonCoverage::Overlapping => RootlessCoverage::All,
+            Some(coverage) => coverage,
+            None if self.has_unchecked_traces || self.version == 0 => RootlessCoverage::Incomplete,
+            // Release 0.2.0 did not look up the traces that begin with a server span.
+            None => RootlessCoverage::Sampled,
+        }
     }
 
     /// Converts the stripe number of a posting, which counts across all indexed blocks, to a stripe ID. Returns `None` for a removed block.

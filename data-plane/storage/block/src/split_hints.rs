@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use takt_model::{TimeRange, UnixNano};
-use takt_trace::{NO_ROW, SpanColumns, SpanKind};
+use takt_trace::{NO_ROW, SpanColumns};
 
 use crate::{TraceFilter, covering_range};
 
@@ -13,11 +13,9 @@ use crate::{TraceFilter, covering_range};
 const MAX_OUTLIERS: usize = 256;
 /// Traces count as outliers if fewer than this many start in the same interval of length [`SplitHints::MARGIN`].
 const MIN_TRACES_PER_INTERVAL: usize = 64;
-/// Maximum number of ancestors that are followed to find the top of a trace. The limit also ends a cycle of parents.
-const MAX_ANCESTORS: usize = 16;
 
 /// A summary of the traces in a block or live segment, used to narrow the search for their spans in other blocks and segments.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SplitHints {
     /// The start and end of each period in which traces ran, not counting the outliers.
@@ -27,8 +25,18 @@ pub struct SplitHints {
     /// The start time of the earliest outlier trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_outlier: Option<UnixNano>,
-    /// The traces that have no root span and do not begin with a server span. Their missing parent may have run at any time.
+    /// The traces that have no root span. Their missing parent may have run at any time.
     pub rootless: TraceFilter,
+    /// False in the hints of release 0.2.0, whose `rootless` omits the traces that begin with a
+    /// server span.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_all_rootless: bool,
+}
+
+impl Default for SplitHints {
+    fn default() -> Self {
+        Self::new([], TraceFilter::default())
+    }
 }
 
 impl SplitHints {
@@ -70,9 +78,8 @@ impl SplitHints {
             .values()
             .filter_map(cover)
             .chain(future_starts(spans));
-        let rootless = (0..)
-            .zip(&traces.id)
-            .filter(|(trace, _)| is_rootless(spans, *trace));
+        let roots = traces.root.iter().zip(&traces.id);
+        let rootless = roots.filter(|(root, _)| **root == NO_ROW);
         Self {
             outliers: TraceFilter::from_ids(outliers.iter().map(|trace| &traces.id[*trace])),
             first_outlier: cover(&outliers).map(|it| it.start),
@@ -85,8 +92,20 @@ impl SplitHints {
     pub fn new(periods: impl IntoIterator<Item = TimeRange>, rootless: TraceFilter) -> Self {
         Self {
             periods: periods.into_iter().map(|it| (it.start, it.end)).collect(),
+            outliers: TraceFilter::default(),
+            first_outlier: None,
             rootless,
-            ..Self::default()
+            has_all_rootless: true,
+        }
+    }
+
+    /// Returns the traces that may have no root span, given `all` traces that the hints describe.
+    #[must_use]
+    pub fn possibly_rootless<'a>(&'a self, all: &'a TraceFilter) -> &'a TraceFilter {
+        if self.has_all_rootless {
+            &self.rootless
+        } else {
+            all
         }
     }
 
@@ -102,28 +121,6 @@ impl SplitHints {
     }
 }
 
-/// Whether a trace has no root and does not begin with a server span, so that its missing parent may have run at any time.
-fn is_rootless(spans: &SpanColumns, trace: u32) -> bool {
-    if spans.traces.root[trace as usize] != NO_ROW {
-        return false;
-    }
-    let rows = || spans.trace_rows(trace).map(|row| row as usize);
-    let is_server = |row: usize| spans.kind[row] == SpanKind::SERVER.0;
-    let first = rows().min_by_key(|row| (spans.start[*row], !is_server(*row)));
-    // If its clock is behind, a server span can start before its caller. The trace then begins with an ancestor of that span.
-    let parent = |child: &usize| {
-        rows().find(|row| row != child && spans.span_id[*row] == spans.parent_id[*child])
-    };
-    first.is_some_and(|first| {
-        let top = || {
-            std::iter::successors(Some(first), parent)
-                .take(MAX_ANCESTORS)
-                .last()
-        };
-        !is_server(first) || !top().is_some_and(is_server)
-    })
-}
-
 /// Returns the range of start times of the spans that start after all traces have ended, because a sender's clock was ahead.
 pub(crate) fn future_starts(spans: &SpanColumns) -> Option<TimeRange> {
     let end = *spans.traces.end.iter().max()?;
@@ -136,34 +133,19 @@ pub(crate) fn future_starts(spans: &SpanColumns) -> Option<TimeRange> {
 
 #[cfg(test)]
 mod tests {
-    use takt_model::{SpanId, TraceId};
+    use takt_model::TraceId;
 
     use super::*;
 
-    /// Whether a trace is rootless, given the ID, parent, kind and start of each span.
-    fn is_rootless_with(rows: &[(u8, u8, SpanKind, u64)]) -> bool {
-        let mut spans = SpanColumns::default();
-        spans.traces.find_or_insert(TraceId([1; 16]));
-        for (row, (id, parent, kind, start)) in (0..).zip(rows) {
-            (spans.traces.last_row[0], spans.traces.spans[0]) = (row, row + 1);
-            spans.span_id.push(SpanId([*id; 8]));
-            spans.parent_id.push(SpanId([*parent; 8]));
-            spans.kind.push(kind.0);
-            spans.start.push(*start);
-        }
-        is_rootless(&spans, 0)
-    }
-
     #[test]
-    fn a_part_begins_with_its_top_span_even_if_a_descendant_starts_earlier() {
-        let (client, server) = (SpanKind::CLIENT, SpanKind::SERVER);
-        assert!(is_rootless_with(&[(2, 1, client, 10), (3, 2, server, 11)]));
-        assert!(is_rootless_with(&[(2, 1, client, 10), (3, 2, server, 9)]));
-        assert!(!is_rootless_with(&[
-            (2, 1, server, 10),
-            (3, 2, client, 11),
-            (4, 3, server, 9)
-        ]));
-        assert!(!is_rootless_with(&[(2, 3, server, 10), (3, 2, server, 11)]));
+    fn any_trace_may_be_rootless_if_an_earlier_release_wrote_the_hints() {
+        let all = TraceFilter::from_ids(&[TraceId([1; 16])]);
+        let parse = |json: &str| serde_json::from_str::<SplitHints>(json).unwrap();
+
+        let released = parse(r#"{"periods":[],"outliers":"","rootless":""}"#);
+        assert_eq!(released.possibly_rootless(&all), &all);
+
+        let current = parse(&serde_json::to_string(&SplitHints::default()).unwrap());
+        assert_eq!(current.possibly_rootless(&all), &TraceFilter::default());
     }
 }

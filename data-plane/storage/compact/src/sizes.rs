@@ -59,7 +59,7 @@ impl SizeLimits {
         self.memory_bytes / 512
     }
 
-    /// Maximum number of bytes that a job reads to find the other parts of a new partition's traces that have no root span.
+    /// Maximum number of bytes that a job reads in one round of lookups of rootless traces.
     pub(crate) fn max_rootless_lookup_bytes(&self) -> u64 {
         self.memory_bytes as u64 / 4
     }

@@ -179,6 +179,7 @@ impl TenantSplitTraces {
             scope: SplitScope::All,
             max_nearby_bytes: u64::MAX,
             max_rootless_bytes: u64::MAX,
+            looks_up_joined_traces: true,
         };
         let found = Box::pin(store.find_split_traces(search))
             .await

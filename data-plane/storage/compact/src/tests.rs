@@ -2,6 +2,7 @@
 
 mod interruptions;
 mod partitions;
+mod rootless;
 mod sampled;
 mod snapshot;
 mod striped;

@@ -4,6 +4,8 @@
 //! The index job stores the result as lists in the partition that it writes. Queries, retention and redaction
 //! [read these lists](StoreReader::read_split_lists), and run the same search for the data that is not indexed yet.
 
+mod lookups;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +13,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use takt_block::partition::{
-    IndexPartition, PartitionId, SplitTrace, SplitTraceLists, StripeId, decode_split_traces,
+    IndexPartition, PartitionId, RootlessCoverage, SplitTrace, SplitTraceLists, StripeId,
+    decode_split_traces,
 };
 use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter, TraceMatcher, coalesce_ranges};
 use takt_model::{BlockId, TenantId, TimeRange, UnixNano};
@@ -20,15 +23,9 @@ use crate::{Error, IndexPartitions, StoreReader};
 
 /// Size in bytes of one trace in a stored trace filter.
 pub const FILTER_BYTES_PER_TRACE: u64 = 5;
-/// Approximate size in bytes of one trace in a partition's trace ID index.
-const RUN_BYTES_PER_TRACE: u64 = 8;
-/// Estimated cost, in bytes read, of looking up one trace in a partition.
-const LOOKUP_BYTES: u64 = 4 << 10;
 /// How far before and after a trace Takt searches for its other parts in blocks without a trace filter or index, such as Tempo's.
 pub const TEMPO_MARGIN: Duration = Duration::from_hours(1);
 const CONCURRENT_READS: usize = 32;
-/// If a batch of lookups reads more bytes than this, it reads only two partitions at a time, to limit memory use.
-const MAX_CONCURRENT_BYTES: u64 = 32 << 20;
 
 /// Selects which split traces a search or a list must include.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,8 +66,12 @@ pub struct SplitSearch<'a> {
     pub scope: SplitScope,
     /// Maximum number of bytes to read when searching indexed blocks that are close in time to the new traces.
     pub max_nearby_bytes: u64,
-    /// Maximum number of bytes to read when looking up new [rootless traces](SplitHints::rootless), and again for the indexed ones.
+    /// Maximum number of bytes to read in one round of lookups of new
+    /// [rootless traces](SplitHints::rootless), and for the lists of the indexed ones.
     pub max_rootless_bytes: u64,
+    /// Whether a rootless trace is looked up even if its root or an indexed part is already known.
+    /// This finds second roots, and does not rely on the lists of split traces.
+    pub looks_up_joined_traces: bool,
 }
 
 /// The locations of the parts of one split trace.
@@ -88,8 +89,8 @@ pub struct FoundSplits {
     pub traces: BTreeMap<u64, TraceParts>,
     /// Whether some comparisons were skipped because they would exceed [`SplitSearch::max_nearby_bytes`].
     pub has_skipped_nearby: bool,
-    /// Whether rootless traces were not compared because that would exceed [`SplitSearch::max_rootless_bytes`].
-    pub has_skipped_rootless: bool,
+    /// Differs from `All` only if the rootless traces exceed [`SplitSearch::max_rootless_bytes`].
+    pub rootless_coverage: RootlessCoverage,
     pub failed_blocks: Vec<(BlockId, Error)>,
     pub failed_partitions: Vec<(PartitionId, Error)>,
 }
@@ -154,8 +155,9 @@ impl StoreReader {
 
     /// Finds the traces of `search.new` that occur in more than one of its entries, or also in an indexed block.
     ///
-    /// All new traces are compared with the stripes that are close in time, and with the rootless traces of later blocks. Only very
-    /// long or late traces (outliers) and rootless traces are looked up by ID, so the cost depends little on the size of the tenant.
+    /// All new traces are compared with the stripes that are close in time, and with the rootless
+    /// traces of later blocks. Only very long or late traces (outliers), and those that are then
+    /// still rootless, are looked up by ID. The cost depends little on the size of the tenant.
     pub async fn find_split_traces(&self, search: SplitSearch<'_>) -> FoundSplits {
         let filters = Vec::from_iter(search.new.iter().map(|it| it.filter.clone()));
         let matcher = Arc::new(takt_kit::blocking(move || TraceMatcher::new(&filters)).await);
@@ -166,9 +168,9 @@ impl StoreReader {
         };
         if let Some(tenant) = finder.search.indexed.first().map(|meta| &meta.tenant) {
             let remaining = Box::pin(finder.compare_nearby_stripes(&matcher)).await;
-            Box::pin(finder.look_up_distant_parts(tenant, &remaining)).await;
-            Box::pin(finder.compare_later_rootless_traces(tenant, &remaining, &matcher)).await;
-            Box::pin(finder.add_listed_parts(tenant, &remaining)).await;
+            if !remaining.is_empty() {
+                Box::pin(finder.find_distant_parts(tenant, &remaining, &matcher)).await;
+            }
         }
         let mut found = finder.found;
         let complete = move || {
@@ -241,7 +243,28 @@ impl StoreReader {
 }
 
 /// The indexed blocks that have at least one stripe too distant in time to be compared with all new traces.
-type RemainingBlocks<'a> = HashMap<BlockId, &'a Arc<BlockMeta>>;
+type RemainingBlocks<'a> = HashMap<BlockId, RemainingBlock<'a>>;
+
+#[derive(Clone, Copy)]
+struct RemainingBlock<'a> {
+    meta: &'a BlockMeta,
+    /// The latest time at which a span of the distant stripes ended or arrived.
+    latest: UnixNano,
+}
+
+/// Records that `distant`, which is the block `meta` or one of its stripes, was not compared.
+fn add_remaining<'a>(
+    remaining: &mut RemainingBlocks<'a>,
+    meta: &'a BlockMeta,
+    distant: &BlockMeta,
+) {
+    let arrived = distant.takt.arrived;
+    let latest = arrived.map_or(distant.end, |it| it.end.max(distant.end));
+    let block = remaining
+        .entry(meta.block)
+        .or_insert(RemainingBlock { meta, latest });
+    block.latest = block.latest.max(latest);
+}
 
 struct SplitFinder<'a> {
     store: &'a StoreReader,
@@ -260,7 +283,7 @@ impl<'a> SplitFinder<'a> {
         for meta in search.indexed {
             match is_near(meta) {
                 true => heads.push(store.read_stripes(meta).map(move |it| (meta, it)).boxed()),
-                false => _ = remaining.insert(meta.block, meta),
+                false => add_remaining(&mut remaining, meta, meta),
             }
         }
         let mut heads = stream::iter(heads).buffered(CONCURRENT_READS);
@@ -272,7 +295,7 @@ impl<'a> SplitFinder<'a> {
             });
             for stripe in stripes.iter().cloned() {
                 if !is_near(&stripe) {
-                    remaining.insert(meta.block, meta);
+                    add_remaining(&mut remaining, meta, &stripe);
                     continue;
                 }
                 bytes += FILTER_BYTES_PER_TRACE * stripe.traces;
@@ -301,27 +324,36 @@ impl<'a> SplitFinder<'a> {
         remaining
     }
 
-    async fn look_up_distant_parts(&mut self, tenant: &TenantId, remaining: &RemainingBlocks<'_>) {
-        let hints = || self.search.new.iter().map(|it| &it.hints);
-        let outliers = hashes(hints().map(|it| &it.outliers));
-        let rootless = match self.search.scope {
-            SplitScope::All => hashes(hints().map(|it| &it.rootless)),
-            SplitScope::Duplicated => Vec::new(),
-        };
-        // An outlier's spans, and their duplicates, can be in any block that has spans since its start.
-        let start = hints().filter_map(|it| it.first_outlier).min();
-        let end = TimeRange::ALL.end;
-        let since = start.map(|start| TimeRange { start, end }.widen(SplitHints::MARGIN));
+    /// Finds the parts in the blocks that were not compared with all new traces.
+    async fn find_distant_parts(
+        &mut self,
+        tenant: &TenantId,
+        remaining: &RemainingBlocks<'_>,
+        matcher: &Arc<TraceMatcher>,
+    ) {
+        // An outlier's spans, and their duplicates, can be in any block with spans since its start.
+        let since = self.time_since_first_outlier();
         let mut overlapping = remaining.clone();
-        overlapping.retain(|_, meta| since.is_some_and(|it| meta.may_have_spans_in(it)));
-        let (max_nearby, max_rootless) =
-            (self.search.max_nearby_bytes, self.search.max_rootless_bytes);
-        self.found.has_skipped_nearby |= !self
-            .look_up(tenant, &outliers, &overlapping, max_nearby)
-            .await;
-        self.found.has_skipped_rootless = !self
-            .look_up(tenant, &rootless, remaining, max_rootless)
-            .await;
+        overlapping.retain(|_, block| since.is_some_and(|it| block.meta.may_have_spans_in(it)));
+        if !Box::pin(self.look_up_outliers(tenant, &overlapping)).await {
+            self.found.has_skipped_nearby = true;
+        }
+
+        if self.search.scope == SplitScope::All {
+            Box::pin(self.compare_later_rootless_traces(tenant, remaining, matcher)).await;
+            let coverage = Box::pin(self.look_up_rootless_traces(tenant, remaining, matcher)).await;
+            self.found.rootless_coverage = self.found.rootless_coverage.max(coverage);
+        }
+        Box::pin(self.add_listed_parts(tenant, remaining)).await;
+    }
+
+    fn time_since_first_outlier(&self) -> Option<TimeRange> {
+        let new = self.search.new.iter();
+        let first = new.filter_map(|it| it.hints.first_outlier).min()?;
+        Some(TimeRange {
+            start: first.minus(SplitHints::MARGIN),
+            end: UnixNano::MAX,
+        })
     }
 
     /// Finds the parts that were indexed before the root of their trace. They arrived after that root had started.
@@ -331,27 +363,27 @@ impl<'a> SplitFinder<'a> {
         remaining: &RemainingBlocks<'_>,
         matcher: &TraceMatcher,
     ) {
-        // Rootless traces were already looked up by ID.
-        let with_roots = self
-            .search
-            .new
-            .iter()
-            .filter(|it| it.hints.rootless != it.filter);
-        let hints = with_roots.map(|it| &it.hints);
-        let starts = hints.flat_map(|it| it.periods().map(|it| it.start).chain(it.first_outlier));
-        let Some(start) = starts
-            .min()
-            .filter(|_| self.search.scope == SplitScope::All)
-        else {
+        let mut first_start = UnixNano::MAX;
+        let mut has_roots = false;
+        for new in &self.search.new {
+            if new.hints.rootless != new.filter {
+                has_roots = true;
+                let starts = new.hints.periods().map(|it| it.start);
+                first_start = starts.fold(first_start, Ord::min);
+            }
+        }
+        if !has_roots {
             return;
-        };
-        let (since, mut lists) = (start.minus(SplitHints::MARGIN), Vec::new());
-        for meta in remaining.values() {
-            if meta
-                .takt
-                .arrived
-                .map_or(meta.end, |it| it.end.max(meta.end))
-                >= since
+        }
+
+        let since = first_start.minus(SplitHints::MARGIN);
+        let outliers = self.time_since_first_outlier();
+        let mut lists = Vec::new();
+        for RemainingBlock { meta, latest } in remaining.values().copied() {
+            // The lookup of the outliers has covered the blocks with spans since their start.
+            let follows_outlier =
+                outliers.is_some_and(|it| latest >= it.start && !meta.may_have_spans_in(it));
+            if (latest >= since || follows_outlier)
                 && let Some((partition, indexed)) =
                     self.search.partitions.find_for_block(meta.block)
             {
@@ -359,7 +391,7 @@ impl<'a> SplitFinder<'a> {
             }
         }
         if lists.iter().map(|it| it.1.length).sum::<u64>() > self.search.max_rootless_bytes {
-            self.found.has_skipped_rootless = true;
+            self.found.rootless_coverage = RootlessCoverage::Incomplete;
             return;
         }
         let is_new = |trace| matcher.sources(trace).next().is_some();
@@ -373,58 +405,8 @@ impl<'a> SplitFinder<'a> {
         }
     }
 
-    /// Looks up `hashes` in the partitions that index `blocks`. Returns false, and reads nothing, if that would exceed `max_bytes`.
-    async fn look_up(
-        &mut self,
-        tenant: &TenantId,
-        hashes: &[u64],
-        blocks: &RemainingBlocks<'_>,
-        max_bytes: u64,
-    ) -> bool {
-        let (store, partitions) = (self.store, self.search.partitions);
-        let (mut lookups, mut bytes) = (Vec::new(), 0);
-        for partition in partitions.all().iter().filter(|_| !hashes.is_empty()) {
-            let mut live = partitions.live_blocks(partition);
-            if live.any(|it| blocks.contains_key(&it.block)) {
-                bytes += (LOOKUP_BYTES * hashes.len() as u64)
-                    .min(RUN_BYTES_PER_TRACE * partition.traces.postings);
-                let lookup = async move {
-                    let reader = store.partition_reader(tenant, partition);
-                    let found = reader.find_stripes(partition.traces, hashes, TraceFilter::BITS);
-                    (partition.id, found.await)
-                };
-                lookups.push(lookup.boxed());
-            }
-        }
-        if bytes > max_bytes {
-            return false;
-        }
-        let concurrency = if bytes > MAX_CONCURRENT_BYTES {
-            2
-        } else {
-            CONCURRENT_READS
-        };
-        let mut lookups = stream::iter(lookups).buffered(concurrency);
-        while let Some((partition, found)) = lookups.next().await {
-            match found {
-                Ok(mut found) => {
-                    found.retain(|(_, stripe)| blocks.contains_key(&stripe.block));
-                    for (hash, stripe) in found {
-                        let fingerprint = TraceFilter::fingerprint_from_hash(hash);
-                        self.found.add(fingerprint, stripe);
-                    }
-                }
-                Err(error) => self.found.failed_partitions.push((partition, error)),
-            }
-        }
-        true
-    }
-
     /// Completes the traces found so far with their parts in `remaining` blocks, using the partitions' stored split trace lists.
     async fn add_listed_parts(&mut self, tenant: &TenantId, remaining: &RemainingBlocks<'_>) {
-        if remaining.is_empty() {
-            return;
-        }
         let stripes = self.found.traces.values().flat_map(|it| &it.indexed);
         let blocks = BTreeSet::from_iter(stripes.map(|it| it.block));
         let listed = self
@@ -471,12 +453,4 @@ fn merge_ranges(ranges: impl Iterator<Item = TimeRange>) -> Vec<TimeRange> {
         end: UnixNano(it.end),
     });
     merged.collect()
-}
-
-/// Converts the fingerprints in `filters` to trace hashes for a partition lookup. The unknown low bits are zero.
-fn hashes<'a>(filters: impl Iterator<Item = &'a TraceFilter>) -> Vec<u64> {
-    let fingerprints = filters.flat_map(TraceFilter::fingerprints);
-    fingerprints
-        .map(|it| it << (u64::BITS - TraceFilter::BITS))
-        .collect()
 }

@@ -147,6 +147,12 @@ impl ScanSchedule {
         Ok(this)
     }
 
+    /// Returns a warning if the query depends on whole traces, and a few may lack distant parts.
+    pub(crate) fn split_trace_warning(&self) -> Option<String> {
+        let warning = self.locator.rootless_warning();
+        warning.filter(|_| !self.input.plan.evaluates_spans_independently())
+    }
+
     /// Returns the sources of the `returned` traces of which a finished search has missed a part.
     pub(crate) async fn find_missed_parts(
         &mut self,

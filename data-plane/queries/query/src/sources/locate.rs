@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use takt_block::partition::{PartitionId, StripeId};
+use takt_block::partition::{PartitionId, RootlessCoverage, StripeId};
 use takt_block::{BlockKey, BlockMeta, SplitHints, TraceFilter, TraceMatcher};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_store_reader::IndexPartitions;
@@ -33,6 +33,7 @@ const FULL_COMPARISON_DIVISOR: u64 = 4;
 const TOO_MANY_TRACES: &str = "some traces may be incomplete or have spans twice: the traces that are not indexed yet, or those around them, exceed `query.trace_index_bytes`";
 const TOO_MANY_FEDERATED: &str = "some traces may be incomplete or have spans twice: a query of several tenants compares all their traces, which exceed `query.trace_index_bytes`";
 const TOO_MANY_ROOTLESS: &str = "some traces may lack parts that are more than five minutes apart: not all new traces without a root span have been looked up in the index yet";
+const SAMPLED_ROOTLESS: &str = "a few traces may lack parts that are more than five minutes apart: only a sample of the new traces without a root span has been looked up in the index yet";
 
 /// Finds the sources of a query's split traces.
 #[derive(Debug)]
@@ -49,6 +50,8 @@ pub(crate) struct SplitTraceLocator {
     new_filters: Vec<(SpanSourceId, TraceFilter)>,
     /// Whether those traces were compared only with the indexed stripes that their hints select.
     relies_on_hints: bool,
+    /// How thoroughly this query and the index job have looked up the rootless traces.
+    rootless_coverage: RootlessCoverage,
     pub(crate) sources: SpanSourceTable,
     /// The partitions that could not be read. The caller must start again without them, or mark the result as partial.
     pub(crate) unreadable: Vec<PartitionId>,
@@ -82,6 +85,7 @@ impl SplitTraceLocator {
             index: only.map(|(tenant, partitions)| (tenant.clone(), Arc::clone(partitions))),
             new_filters: Vec::new(),
             relies_on_hints: false,
+            rootless_coverage: RootlessCoverage::All,
             sources: SpanSourceTable::new(&sources.recent),
             unreadable: Vec::new(),
         }
@@ -127,6 +131,20 @@ impl SplitTraceLocator {
         }
     }
 
+    /// Returns a warning if only a sample of the rootless traces was looked up. The result is not
+    /// partial, because that would apply to every query of a large tenant behind an untraced proxy.
+    pub(crate) fn rootless_warning(&self) -> Option<String> {
+        let is_sampled = self.rootless_coverage == RootlessCoverage::Sampled;
+        is_sampled.then(|| SAMPLED_ROOTLESS.to_owned())
+    }
+
+    fn record_rootless_coverage(&mut self, coverage: RootlessCoverage) {
+        self.rootless_coverage = self.rootless_coverage.max(coverage);
+        if coverage == RootlessCoverage::Incomplete {
+            self.handle.mark_partial(TOO_MANY_ROOTLESS.to_owned());
+        }
+    }
+
     /// Reads the split traces of `blocks` from the lists that are stored in the index partitions.
     pub(crate) async fn read_lists(&mut self, blocks: &[Arc<BlockMeta>]) -> Vec<SplitTraceSources> {
         let Some((tenant, partitions)) = &self.index else {
@@ -161,10 +179,10 @@ impl SplitTraceLocator {
             .unwrap_or_default();
         let (indexed, unlisted): (Vec<_>, Vec<_>) = (self.blocks_to_compare().into_iter())
             .partition(|it| partitions.lists_split_traces_of(it.block));
-        if self.scope == SplitScope::All
-            && partitions.all().iter().any(|it| it.may_lack_split_traces())
-        {
-            handle.mark_partial(TOO_MANY_ROOTLESS.to_owned());
+        if self.scope == SplitScope::All {
+            for partition in partitions.all() {
+                self.record_rootless_coverage(partition.effective_rootless_coverage());
+            }
         }
         let new_sources = self.live.len() + unlisted.len();
         if new_sources == 0 || new_sources + indexed.len() == 1 {
@@ -195,16 +213,13 @@ impl SplitTraceLocator {
             scope: self.scope,
             max_nearby_bytes: max_bytes,
             max_rootless_bytes: max_bytes,
+            looks_up_joined_traces: false,
         };
         let found = Box::pin(context.store().find_split_traces(search)).await;
-        for (is_skipped, reason) in [
-            (found.has_skipped_nearby, TOO_MANY_TRACES),
-            (found.has_skipped_rootless, TOO_MANY_ROOTLESS),
-        ] {
-            if is_skipped {
-                handle.mark_partial(reason.to_owned());
-            }
+        if found.has_skipped_nearby {
+            handle.mark_partial(TOO_MANY_TRACES.to_owned());
         }
+        self.record_rootless_coverage(found.rootless_coverage);
         for (block, error) in found.failed_blocks {
             handle.record_skipped_block((indexed[0].tenant.clone(), block), error);
         }

@@ -400,6 +400,7 @@ impl<'a> IndexPartitionBuilder<'a> {
             values,
             compared: ComparisonCoverage::Nothing,
             has_unchecked_traces: false,
+            rootless_coverage: None,
             splits: Vec::new(),
         };
         if let Some(comparison) = comparison {

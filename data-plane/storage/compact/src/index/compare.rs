@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use takt_block::partition::{
-    ComparisonCoverage, IndexPartition, Posting, SortedPostingRun, SplitTrace, SplitTraceLists,
-    StripeId, decode_split_traces, encode_split_traces,
+    ComparisonCoverage, IndexPartition, Posting, RootlessCoverage, SortedPostingRun, SplitTrace,
+    SplitTraceLists, StripeId, decode_split_traces, encode_split_traces,
 };
 use takt_block::{BlockMeta, TraceFilter, covering_range};
 use takt_model::BlockId;
@@ -38,7 +38,7 @@ pub(super) struct SplitTraceLister<'a> {
     /// The other partitions in which every trace of the new partition is looked up. Empty if no full comparison is made.
     others: Vec<Arc<IndexPartition>>,
     compared: ComparisonCoverage,
-    has_unchecked_traces: bool,
+    rootless_coverage: RootlessCoverage,
     /// The confirmed split traces, by fingerprint. Initially those that the replaced partitions list.
     known: BTreeMap<u64, SplitTrace>,
     /// Candidate split traces that are not verified yet: maps each trace fingerprint to the stripes that contain it.
@@ -66,7 +66,7 @@ impl<'a> SplitTraceLister<'a> {
             replaced: replaced.to_vec(),
             others: Vec::new(),
             compared: ComparisonCoverage::All,
-            has_unchecked_traces: false,
+            rootless_coverage: RootlessCoverage::All,
             known: BTreeMap::new(),
             found: BTreeMap::new(),
         };
@@ -110,7 +110,8 @@ impl<'a> SplitTraceLister<'a> {
             self.others = others;
         } else {
             self.compared = ComparisonCoverage::Overlapping;
-            self.has_unchecked_traces = replaced.iter().any(|it| it.has_unchecked_traces);
+            let coverages = replaced.iter().map(|it| it.effective_rootless_coverage());
+            self.rootless_coverage = coverages.max().unwrap_or_default();
         }
     }
 
@@ -177,11 +178,12 @@ impl<'a> SplitTraceLister<'a> {
             scope: SplitScope::All,
             max_nearby_bytes: u64::MAX,
             max_rootless_bytes: self.job.sizes.max_rootless_lookup_bytes(),
+            looks_up_joined_traces: false,
         };
         let found = Box::pin(self.store.find_split_traces(search))
             .await
             .fail_if_unreadable()?;
-        self.has_unchecked_traces |= found.has_skipped_rootless;
+        self.rootless_coverage = self.rootless_coverage.max(found.rootless_coverage);
         for (fingerprint, parts) in found.traces {
             self.add_found(
                 fingerprint,
@@ -243,7 +245,10 @@ impl<'a> SplitTraceLister<'a> {
         if self.compared == ComparisonCoverage::Nothing {
             return Ok(());
         }
-        partition.has_unchecked_traces = self.has_unchecked_traces;
+        if self.compared == ComparisonCoverage::Overlapping {
+            partition.rootless_coverage = Some(self.rootless_coverage);
+            partition.has_unchecked_traces = self.rootless_coverage != RootlessCoverage::All;
+        }
         self.verify_candidates().await?;
         let write = write_corrections(self.job, &self.blocks, &self.known, &self.replaced, upload);
         let mut corrections = Box::pin(write).await?;

@@ -131,7 +131,8 @@ pub(super) fn is_partition_full(traces: u64, sizes: &SizeLimits) -> bool {
 /// Whether a partition is due for a full check for split traces, which looks up each of its traces in all other partitions.
 pub(super) fn is_due_for_full_comparison(partition: &IndexPartition, now: UnixNano) -> bool {
     // Release 613eef3b did not look up traces without a root span, so queries are partial until its partitions are checked.
-    let is_from_earlier_release = partition.version == 0 && partition.may_lack_split_traces();
+    let is_from_earlier_release =
+        partition.version == 0 && partition.compared == ComparisonCoverage::Overlapping;
     is_from_earlier_release
         || partition.compared != ComparisonCoverage::All
             && now.since(partition.created_at()) >= MAX_STALE

@@ -136,6 +136,7 @@ async fn parts_of_trace_two(tenant: &Tenant, hints: SplitHints) -> BTreeSet<Stri
         scope: SplitScope::All,
         max_nearby_bytes: u64::MAX,
         max_rootless_bytes: u64::MAX,
+        looks_up_joined_traces: false,
     };
     let found = Box::pin(catalogue.store().find_split_traces(search)).await;
     found

@@ -157,6 +157,7 @@ fn partition(id: u128, object: Extent) -> IndexPartition {
         compared: ComparisonCoverage::All,
         version: IndexPartition::VERSION,
         has_unchecked_traces: false,
+        rootless_coverage: None,
         splits: Vec::new(),
     }
 }

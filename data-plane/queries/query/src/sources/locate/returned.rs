@@ -1,4 +1,5 @@
-//! Looks up the traces that a search returns in the index, to find the distant parts that the split hints have missed (ADR 132).
+//! Looks up the traces that a search returns in the index, to find the parts that the split search
+//! has missed, such as a distant second root (ADR 132).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +27,6 @@ const TOO_MANY_LOOKUPS: &str = "some returned traces may lack parts that are mor
 #[derive(Debug, Clone, Copy)]
 struct ReturnedTrace {
     id: TraceId,
-    has_root: bool,
     /// Whether the trace may have a part in data that was compared only by its hints. Its other parts can then be in any partition.
     is_uncompared: bool,
 }
@@ -39,6 +39,7 @@ struct PartitionLookup<'a> {
 
 impl SplitTraceLocator {
     /// Returns all sources of the `returned` traces that have more sources than `known` has evaluated.
+    /// Returns none if there are too many traces to look up.
     pub(crate) async fn find_missed_parts(
         &mut self,
         returned: &BTreeMap<TraceId, TraceSummary>,
@@ -47,9 +48,9 @@ impl SplitTraceLocator {
         let Some(index) = self.index.as_ref().map(|it| Arc::clone(&it.1)) else {
             return Vec::new();
         };
-        let mut traces = self.traces_to_look_up(&index, returned);
+        let traces = self.traces_to_look_up(&index, returned);
         if bucket_count(&plan_lookups(&index, &traces)) > MAX_BUCKETS {
-            traces.retain(|it| !it.has_root);
+            return Vec::new();
         }
         let mut found = Box::pin(self.look_up(&traces)).await;
         // A trace that turns out to have a part in uncompared data must also be looked up in the other partitions.
@@ -95,7 +96,6 @@ impl SplitTraceLocator {
             };
             ReturnedTrace {
                 id: trace.id,
-                has_root: trace.root_start.is_some(),
                 is_uncompared: !self.new_sources_of(trace.id).is_empty()
                     || uncompared.iter().any(|meta| meta.overlaps(time)),
             }
