@@ -5,7 +5,7 @@ use takt_query::Settings;
 
 use super::SIZES;
 use crate::fixture::{Fixture, Span, span};
-use crate::results::{Results, comparable, differences, partial_reason, search};
+use crate::results::{Results, comparable, differences, instant_query, partial_reason, search};
 
 const SERVER: i32 = 2;
 const AROUND_EARLY: &str = "&start=900&end=1100";
@@ -50,10 +50,58 @@ async fn expected_results(spans: &[Span], paths: &[String]) -> Results {
     results
 }
 
+/// Checks the results of a large tenant that has indexed the blocks `old`, wherever `new` is.
+async fn check_large_tenant(old: &[Vec<Span>], new: &[Span], paths: &[String]) {
+    let all = [old.concat(), new.to_vec()].concat();
+    let expected = Box::pin(expected_results(&all, paths)).await;
+    for placement in ["live", "stored", "indexed"] {
+        // The filters of 200 traces take 1,000 bytes, which is too much for a full comparison.
+        let fixture = with_trace_index_bytes(2_000);
+        let maintenance = fixture.maintenance(TenantId::SINGLE, SIZES);
+        for block in old {
+            fixture.store_spans(TenantId::SINGLE, block).await;
+            Box::pin(maintenance.index_each_block()).await;
+        }
+        match placement {
+            "live" => fixture.send(TenantId::SINGLE, new).await,
+            _ => fixture.store_spans(TenantId::SINGLE, new).await,
+        }
+        if placement == "indexed" {
+            Box::pin(maintenance.index_each_block()).await;
+        }
+        let found = Box::pin(results(&fixture, paths)).await;
+        let wrong = differences(placement, &found, &expected);
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
+async fn queries_join_a_distant_server_span_with_its_parent_whichever_arrives_first() {
+    let history = Vec::from_iter((2..=200).map(early));
+    let order = vec![early(1)];
+    let webhook = vec![late("1").under(1).kind(SERVER)];
+    let count = |filter: &str| {
+        let query = format!("{filter} | count_over_time()");
+        instant_query(&query, "start=900&end=9900")
+    };
+    let paths = [
+        search(r#"{ name = "early" } > { name = "late" }"#, AROUND_LATE),
+        search("{ trace:duration > 5m }", AROUND_EARLY),
+        search(r#"{ name = "early" }"#, AROUND_LATE),
+        count(r#"{ name = "early" } && !{ name = "late" }"#),
+        count(r#"{ name = "late" && rootName = "early" }"#),
+    ];
+    for (first, second) in [(&order, &webhook), (&webhook, &order)] {
+        let old = [history.clone(), first.clone()];
+        Box::pin(check_large_tenant(&old, second, &paths)).await;
+    }
+}
+
 #[tokio::test]
 async fn a_search_of_a_large_tenant_returns_whole_traces() {
-    let history = Vec::from_iter((1..=200).map(early));
-    // No hint leads to a part that begins with a server span, or to a second root.
+    let history = [Vec::from_iter((1..=200).map(early))];
+    // No hint leads to the second root of trace 2.
     let parts = [late("1").under(1).kind(SERVER), late("2")];
     let paths = [
         search(r#"{ name = "late" }"#, AROUND_LATE),
@@ -61,26 +109,35 @@ async fn a_search_of_a_large_tenant_returns_whole_traces() {
         search(r#"{ name = "late" && traceDuration < 1h }"#, AROUND_LATE),
         search("{ }", "&limit=1"),
     ];
-    let all = [&history[..], &parts[..]].concat();
-    let expected = Box::pin(expected_results(&all, &paths)).await;
-    for placement in ["live", "stored", "indexed"] {
-        // The filters of the history take 1,000 bytes, which is too much for a full comparison.
-        let fixture = with_trace_index_bytes(2_000);
-        let maintenance = fixture.maintenance(TenantId::SINGLE, SIZES);
-        fixture.store_spans(TenantId::SINGLE, &history).await;
-        Box::pin(maintenance.index_each_block()).await;
-        match placement {
-            "live" => fixture.send(TenantId::SINGLE, &parts).await,
-            _ => fixture.store_spans(TenantId::SINGLE, &parts).await,
-        }
-        if placement == "indexed" {
-            Box::pin(maintenance.index_each_block()).await;
-        }
-        let found = Box::pin(results(&fixture, &paths)).await;
-        let wrong = differences(placement, &found, &expected);
-        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-        fixture.close().await;
-    }
+    Box::pin(check_large_tenant(&history, &parts, &paths)).await;
+}
+
+#[tokio::test]
+async fn a_tenant_behind_an_untraced_proxy_is_partial_only_if_parts_are_known_to_be_missing() {
+    // Looking up all new traces would read 8,000 bytes.
+    let fixture = with_trace_index_bytes(6_000);
+    let history = Vec::from_iter((1..=1000).map(|trace| early(trace).under(9).kind(SERVER)));
+    fixture.store_spans(TenantId::SINGLE, &history).await;
+    let maintenance = fixture.maintenance(TenantId::SINGLE, SIZES);
+    Box::pin(maintenance.index_each_block()).await;
+    let request = |trace: u64| late(&format!("{trace:x}")).under(9).kind(SERVER);
+    let structural = search("{ } > { }", AROUND_LATE);
+
+    let unrelated = Vec::from_iter((2001..=2100).map(request));
+    fixture.send(TenantId::SINGLE, &unrelated).await;
+    let response = fixture.get(&search("{ }", AROUND_LATE)).await;
+    assert_eq!(partial_reason(&response), None);
+    assert_eq!(response.warning, None);
+    let response = fixture.get(&structural).await;
+    assert_eq!(partial_reason(&response), None);
+    let warning = response.warning.unwrap();
+    assert!(warning.contains("only a sample"), "{warning}");
+
+    let continued = Vec::from_iter((1..=100).map(request));
+    fixture.send(TenantId::SINGLE, &continued).await;
+    let reason = partial_reason(&fixture.get(&structural).await).unwrap();
+    assert!(reason.contains("without a root span"), "{reason}");
+    fixture.close().await;
 }
 
 #[tokio::test]

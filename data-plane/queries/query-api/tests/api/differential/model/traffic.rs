@@ -122,7 +122,8 @@ impl Traffic {
         )
     }
 
-    /// Plans a request to `web`. It may call `cart`, query a database, and start work in `mail` much later.
+    /// Plans a request to `web`. It may call `cart`, query a database, and start work in `mail` much later,
+    /// through a queue or a webhook.
     fn plan_trace(&self, random: &mut Random, trace: u64, is_skewed: bool) -> Vec<PlannedSpan> {
         let is_long = !is_skewed && random.below(8) == 0;
         let seconds = if is_long {
@@ -149,7 +150,12 @@ impl Traffic {
         if !is_skewed && random.below(3) == 0 {
             let delay = seconds + [1, 400, 2 * HOUR][random.below(3)];
             let parent = Some(1).filter(|_| !self.has_second_roots || random.below(4) > 0);
-            plan.push((5, parent, "mail", CONSUMER, delay, 1500));
+            let kind = if trace.is_multiple_of(3) {
+                CONSUMER
+            } else {
+                SERVER
+            };
+            plan.push((5, parent, "mail", kind, delay, 1500));
             plan.extend((random.below(2) == 0).then_some((
                 6,
                 Some(5),
