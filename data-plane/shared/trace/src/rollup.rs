@@ -75,9 +75,43 @@ pub struct SpanGroupRollup {
     /// How much these spans add to the sampling variance of a span count. The variance depends on how many spans of a
     /// trace a query matches, so there is one value for each grouping of [`Rollup::variance_group_keys`]. Each value sums the
     /// spans' [`span_variance_contribution`], assuming that the query matches one whole group.
-    pub variances: [f64; PEER_GROUPINGS],
+    pub variances: Variances,
     /// A span of the trace with the lowest [pseudo-random rank](crate::span_groups::exemplar_trace_rank).
     pub exemplar: SpanExemplar,
+}
+
+/// A sampling variance for each grouping of [`Rollup::variance_group_keys`]. Spans that were not
+/// sampled have none, so the values are allocated only once one of them is above 0.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Variances(Option<Box<[f64; PEER_GROUPINGS]>>);
+
+impl Variances {
+    #[must_use]
+    pub fn to_array(&self) -> [f64; PEER_GROUPINGS] {
+        self.0.as_deref().copied().unwrap_or_default()
+    }
+
+    #[inline]
+    fn add(&mut self, amounts: [f64; PEER_GROUPINGS]) {
+        if amounts.iter().any(|amount| *amount > 0.0) {
+            let sums = self.0.get_or_insert_default();
+            for (sum, amount) in sums.iter_mut().zip(amounts) {
+                *sum += amount;
+            }
+        }
+    }
+
+    fn memory(&self) -> usize {
+        usize::from(self.0.is_some()) * size_of::<[f64; PEER_GROUPINGS]>()
+    }
+}
+
+impl From<[f64; PEER_GROUPINGS]> for Variances {
+    fn from(values: [f64; PEER_GROUPINGS]) -> Self {
+        let mut variances = Self::default();
+        variances.add(values);
+        variances
+    }
 }
 
 /// The durations of those spans of a [`SpanGroupRollup`] that share a [`SpanWorkKind`] and a service node. The node stands
@@ -177,7 +211,7 @@ impl SpanGroupRollup {
             .parts
             .iter()
             .map(|it| size_of::<NodeRoleDurations>() + it.durations.memory());
-        self.powers.memory() + parts.sum::<usize>()
+        self.powers.memory() + self.variances.memory() + parts.sum::<usize>()
     }
 }
 

@@ -219,9 +219,9 @@ fn sampling_stats(rollup: &Rollup, cells: &[&KeyedRollupCell]) -> SamplingStats 
         sampling.matched += cell.powers.count() as f64;
         sampling.weight += cell.powers.weight();
         // The first grouping has only one group, so there is always a bound.
-        let variances = cell.variances.iter().zip(is_shared);
+        let variances = cell.variances.to_array().into_iter().zip(is_shared);
         let bounds = variances.filter(|(_, is_shared)| *is_shared);
-        sampling.variance += bounds.fold(f64::INFINITY, |min, (bound, _)| min.min(*bound));
+        sampling.variance += bounds.fold(f64::INFINITY, |min, (bound, _)| min.min(bound));
     }
     // A scan also rounds up, so that partials add up to the same value in any order.
     sampling.variance = sampling.variance.ceil();

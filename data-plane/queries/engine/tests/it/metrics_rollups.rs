@@ -302,7 +302,7 @@ fn the_variance_is_exact_for_filters_that_select_one_peer_group() {
     let is_sampled_server = |(key, cell): &&(SpanGroupKey, SpanGroupRollup)| {
         rollup.resources.value(key.resource, 0).is_some()
             && key.kind == SpanKind::SERVER.0
-            && cell.variances[0] > 0.0
+            && cell.variances.to_array()[0] > 0.0
     };
     let (key, _) = rollup.cells.iter().find(is_sampled_server).unwrap();
     let service = format!(

@@ -213,10 +213,9 @@ impl<'a> RollupBuilder<'a> {
                 }
             }
             for (cell, weight) in &spans {
-                let sums = self.rollup.cells[*cell].1.variances.iter_mut();
-                for (sum, group) in sums.zip(groups_of_cell[*cell]) {
-                    *sum += span_variance_contribution(*weight, sizes[group]);
-                }
+                let groups = groups_of_cell[*cell];
+                let amounts = groups.map(|group| span_variance_contribution(*weight, sizes[group]));
+                self.rollup.cells[*cell].1.variances.add(amounts);
             }
             for (cell, _) in &spans {
                 for group in groups_of_cell[*cell] {

@@ -5,6 +5,7 @@ use takt_model::TimeRange;
 
 use super::{ResourceGroups, Rollup};
 use crate::Dict;
+use crate::services::ENVIRONMENT;
 use crate::span_groups::{MINUTE, SpanGroupKey};
 
 /// The lengths in minutes that a rollup's cells can have. Each is a multiple of the previous one.
@@ -118,7 +119,8 @@ pub(super) fn finest_layout(
     )
 }
 
-/// Leaves out the attributes with the most values per service, until `keys` form at most `max_cells` cells.
+/// Chooses attributes with which `keys` form at most `max_cells` cells. The environment comes
+/// first, because most dashboards filter by it, and then those with the fewest values per service.
 fn fit_attributes(
     keys: &[SpanGroupKey],
     resources: &ResourceGroups,
@@ -133,6 +135,10 @@ fn fit_attributes(
         return None;
     }
     layout.attributes = resources.attributes().to_vec();
+    if is_within(keys, resources, &layout, max_cells) {
+        return Some(layout);
+    }
+
     let values_by_service = |position: usize| {
         let pair = |group| {
             (
@@ -142,13 +148,26 @@ fn fit_attributes(
         };
         resources.codes().map(pair).collect::<HashSet<_>>().len()
     };
-    let mut by_values = Vec::from_iter(resources.attributes().iter().zip(1..));
-    by_values.sort_by_cached_key(|(_, position)| values_by_service(*position));
-    while !is_within(keys, resources, &layout, max_cells) {
-        let (most, _) = by_values.pop()?;
-        layout.attributes.retain(|it| it != most);
+    let mut by_priority = Vec::from_iter(resources.attributes().iter().zip(1..));
+    by_priority.sort_by_cached_key(|(key, position)| {
+        let is_environment = ENVIRONMENT.contains(&key.as_str());
+        (!is_environment, values_by_service(*position))
+    });
+
+    layout.attributes.clear();
+    for (key, _) in by_priority {
+        layout.attributes.push(key.clone());
+        if !is_within(keys, resources, &layout, max_cells) {
+            layout.attributes.pop();
+        }
     }
-    Some(layout)
+
+    let in_order = resources.attributes().iter();
+    let attributes = in_order.filter(|key| layout.attributes.contains(key));
+    Some(RollupLayout {
+        minutes,
+        attributes: attributes.cloned().collect(),
+    })
 }
 
 /// Whether `keys` form at most `max_cells` cells in `layout`.
@@ -183,6 +202,30 @@ mod tests {
 
     use super::*;
     use crate::span_groups::mix_bits;
+
+    #[test]
+    fn the_environment_is_kept_if_it_fits_and_does_not_displace_others_if_not() {
+        let names = ["service.version", "deployment.environment", "cloud.region"];
+        let mut resources = ResourceGroups::new(names.map(str::to_owned).to_vec());
+        let mut keys = Vec::new();
+        for version in ["1", "2"] {
+            for environment in ["production", "staging", "test"] {
+                let values = ["shop", version, environment, "east"].map(Some);
+                keys.push(SpanGroupKey {
+                    resource: resources.intern(values),
+                    ..SpanGroupKey::default()
+                });
+            }
+        }
+
+        let kept = |max_cells| {
+            let layout = fit_attributes(&keys, &resources, 1, max_cells);
+            layout.unwrap().attributes
+        };
+        assert_eq!(kept(6), names);
+        assert_eq!(kept(5), ["deployment.environment", "cloud.region"]);
+        assert_eq!(kept(2), ["service.version", "cloud.region"]);
+    }
 
     #[test]
     fn steps_that_keep_cells_whole_count_each_span_in_its_own_step() {

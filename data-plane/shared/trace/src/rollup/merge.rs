@@ -14,9 +14,9 @@ use crate::span_groups::SpanGroupKey;
 pub struct RollupMerger {
     sum: Rollup,
     /// The position of each cell in `sum`.
-    cells: HashMap<SpanGroupKey, usize>,
+    cells: HashMap<SpanGroupKey, u32>,
     /// The position of each activity entry in `sum`.
-    entries: HashMap<ActivityKey, usize>,
+    entries: HashMap<ActivityKey, u32>,
 }
 
 impl RollupMerger {
@@ -74,17 +74,13 @@ impl RollupMerger {
             let key = importer.import(*key, &mut self.sum);
             let cells = &mut self.sum.cells;
             let at = *self.cells.entry(key).or_insert_with(|| {
-                let exemplar = cell.exemplar;
-                cells.push((
-                    key,
-                    SpanGroupRollup {
-                        exemplar,
-                        ..SpanGroupRollup::default()
-                    },
-                ));
-                cells.len() - 1
+                let empty = SpanGroupRollup {
+                    exemplar: cell.exemplar,
+                    ..SpanGroupRollup::default()
+                };
+                push_compactly(cells, (key, empty))
             });
-            add_cell(&mut cells[at].1, cell, nodes.as_deref());
+            add_cell(&mut cells[at as usize].1, cell, nodes.as_deref());
         }
     }
 
@@ -108,14 +104,23 @@ impl RollupMerger {
                     .map_codes(|it| nodes[it as usize], |it| labels[it as usize]),
             };
             let entries = &mut sum.activity.entries;
-            let at = *self.entries.entry(key).or_insert_with(|| {
-                entries.push((key, ActivityMeasures::default()));
-                entries.len() - 1
-            });
-            entries[at].1.merge(measures);
+            let insert = || push_compactly(entries, (key, ActivityMeasures::default()));
+            let at = *self.entries.entry(key).or_insert_with(insert);
+            entries[at as usize].1.merge(measures);
         }
         nodes
     }
+}
+
+/// Appends an item, and returns its position. A full list grows by only an eighth, because its
+/// unused capacity counts against the memory limit of a rollup.
+fn push_compactly<T>(list: &mut Vec<T>, item: T) -> u32 {
+    let position = list.len();
+    if position == list.capacity() {
+        list.reserve_exact(position / 8 + 16);
+    }
+    list.push(item);
+    u32::try_from(position).expect("a rollup has fewer than 2^32 cells and entries")
 }
 
 /// Adds the measures of `other` to `sum`. `nodes` translates the node codes of `other`. Without it, the parts are not added.
@@ -127,9 +132,7 @@ fn add_cell(sum: &mut SpanGroupRollup, other: &SpanGroupRollup, nodes: Option<&[
                 .merge(&part.durations);
         }
     }
-    for (variance, more) in sum.variances.iter_mut().zip(other.variances) {
-        *variance += more;
-    }
+    sum.variances.add(other.variances.to_array());
     sum.exemplar.keep_lower_rank(other.exemplar);
 }
 

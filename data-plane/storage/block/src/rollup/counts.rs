@@ -5,7 +5,7 @@ use std::ops::Range;
 use takt_model::{SpanId, TraceId};
 use takt_trace::rollup::{
     MAX_POWER, PEER_GROUPINGS, RESOLUTIONS, ResourceGroups, Rollup, RollupDetailLevel,
-    RollupLayout, SpanGroupRollup, round_up_minute,
+    RollupLayout, SpanGroupRollup, Variances, round_up_minute,
 };
 use takt_trace::span_groups::{MINUTE, SpanExemplar, SpanGroupKey};
 
@@ -84,12 +84,13 @@ fn put_series(
 ) {
     let (before, mut previous) = ([measures.0.len(), exemplars.0.len()], 0);
     for (key, cell) in series {
-        let is_sampled = cell.variances.iter().any(|it| *it > 0.0);
+        let variances = cell.variances.to_array();
+        let is_sampled = variances.iter().any(|it| *it > 0.0);
         measures.put_varint(u64::from(key.minute - previous) * 2 + u64::from(is_sampled));
         previous = key.minute;
         put_histogram(measures, &cell.powers);
         if is_sampled {
-            put_variances(measures, cell.variances);
+            put_variances(measures, variances);
         }
         put_exemplar(exemplars, &cell.exemplar, key);
     }
@@ -173,7 +174,7 @@ fn read_cells(parts: [&[u8]; 2], series: &Series, rollup: &mut Rollup) -> Result
             powers: read_histogram(&mut measures, MAX_POWER)?,
             parts: Vec::new(),
             variances: match header % 2 {
-                0 => [0.0; PEER_GROUPINGS],
+                0 => Variances::default(),
                 _ => read_variances(&mut measures)?,
             },
             exemplar: read_exemplar(&mut exemplars, &key, rollup.minutes)?,
@@ -257,13 +258,13 @@ fn put_variances(out: &mut ByteWriter, variances: [f64; PEER_GROUPINGS]) {
     }
 }
 
-pub(super) fn read_variances(input: &mut ByteReader<'_>) -> Result<[f64; PEER_GROUPINGS], Error> {
+pub(super) fn read_variances(input: &mut ByteReader<'_>) -> Result<Variances, Error> {
     let (mut variances, mut high) = ([0.0; PEER_GROUPINGS], 0_u64);
     for variance in &mut variances {
         high ^= u64::from(input.read_varint32()?);
         *variance = non_negative_float(input, high << DROPPED_BITS)?;
     }
-    Ok(variances)
+    Ok(variances.into())
 }
 
 fn put_exemplar(out: &mut ByteWriter, exemplar: &SpanExemplar, key: &SpanGroupKey) {

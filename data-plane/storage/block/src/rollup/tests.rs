@@ -126,7 +126,7 @@ fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
                     role: SpanWorkKind::Request,
                     durations: fine,
                 }],
-                variances: [variance; PEER_GROUPINGS],
+                variances: [variance; PEER_GROUPINGS].into(),
                 exemplar: example(seed, &key),
             };
             rollup.cells.push((key, cell));
@@ -297,7 +297,7 @@ fn version_1_gives_its_counts_fine_histograms_and_first_exemplar() {
         (5, Some("shop"))
     );
     assert_eq!(
-        (cell.powers.count(), cell.variances),
+        (cell.powers.count(), cell.variances.to_array()),
         (2, [2.0; PEER_GROUPINGS])
     );
     assert_eq!(
@@ -314,12 +314,13 @@ fn version_1_gives_its_counts_fine_histograms_and_first_exemplar() {
 fn variances_are_rounded_up_only_once() {
     let mut rollup = generate(1, 3, SampleWeights::Uniform(1.0));
     let exact = [1e40, 0.1, 0.0, 1e6 / 3.0, 2.0, 2.0, 123_456_789.0];
-    rollup.cells[1].1.variances = exact;
+    rollup.cells[1].1.variances = exact.into();
     let decoded = decode(&encode(&rollup), None).unwrap();
-    for (stored, exact) in decoded.cells[1].1.variances.into_iter().zip(exact) {
+    let variances = |cell: usize| decoded.cells[cell].1.variances.to_array();
+    for (stored, exact) in variances(1).into_iter().zip(exact) {
         assert!((exact..=exact * 1.000_001).contains(&stored), "{stored}");
     }
-    assert_eq!(decoded.cells[2].1.variances, [0.0; PEER_GROUPINGS]);
+    assert_eq!(variances(2), [0.0; PEER_GROUPINGS]);
     assert_eq!(
         decode(&encode(&decoded), None).unwrap().cells,
         decoded.cells

@@ -21,7 +21,7 @@ const TRACES_PER_SPLIT_TRACE: u64 = 32;
 /// A group may always have this many traces.
 const SMALL_GROUP_TRACES: u64 = 64;
 /// Maximum number of traces in a group.
-const MAX_GROUP_TRACES: u64 = 4096;
+const MAX_GROUP_TRACES: u64 = 16_384;
 /// Maximum memory for the spans of a group. Joining them takes up to three times as much.
 const MAX_GROUP_BYTES: usize = 64 << 20;
 

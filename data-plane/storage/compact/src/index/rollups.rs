@@ -11,11 +11,15 @@ const SPANS_PER_CELL: usize = 24;
 const EXTRA_CELLS: usize = 16;
 /// A rollup that is still being built has a looser limit, because later spans may fall into the cells that it already has.
 const SPANS_PER_UNFINISHED_CELL: usize = 16;
-const EXTRA_UNFINISHED_CELLS: usize = 4096;
+/// A stripe of a busy tenant covers only seconds, but has a cell for each of thousands of series,
+/// and two if a minute ends within it.
+const EXTRA_UNFINISHED_CELLS: usize = 16_384;
 /// A coarser rollup with the same attributes is stored only if the finer one has at least this many times its cells.
 const MIN_REDUCTION: usize = 3;
 /// A rollup with this many cells, which take about 50 kB, is also stored without its attributes.
 const LARGE_ROLLUP_CELLS: usize = 1024;
+/// The coarsest resolution, in minutes.
+const HOUR: u32 = 60;
 
 /// The counts of one stripe or row group, as finely grouped as they can usefully be.
 #[derive(Debug)]
@@ -74,7 +78,8 @@ pub(crate) struct BlockRollupBuilder {
 }
 
 impl BlockRollupBuilder {
-    /// `max_bytes` limits the memory of the finest resolution. The others share a quarter as much, so that they cannot displace it.
+    /// `max_bytes` limits the memory of the finest resolution. The others have [their own
+    /// limits](max_tier_bytes), so that none displaces another.
     pub(crate) fn new(extra: &RollupAttributes, max_bytes: usize) -> Self {
         let set = RollupSet::new(extra.keys());
         let finest = RollupMerger::new(RollupLayout {
@@ -97,33 +102,22 @@ impl BlockRollupBuilder {
         let Some(counts) = &stripe.rollup else {
             return self.tiers.clear();
         };
-        let (max_cells, mut free_bytes) = (max_unfinished_cells(self.spans), self.max_bytes / 4);
+        let max_cells = max_unfinished_cells(self.spans);
+        let max_bytes = self.max_bytes;
         self.start_coarser_tiers(|coarsest| coarsest.sum().minutes < counts.minutes);
         self.tiers
             .retain(|tier| tier.sum().minutes >= counts.minutes);
         for tier in &mut self.tiers {
             tier.add(counts);
         }
-        // Two coarser rollups of this size would still fit into the memory that they share.
-        let small_bytes = free_bytes / 2;
+        // A coarser rollup of this size still fits into its own memory.
+        let small_bytes = max_bytes / 8;
         self.start_coarser_tiers(|coarsest| {
             coarsest.sum().span_group_count() > max_cells || coarsest.memory() > small_bytes
         });
         self.tiers.retain_mut(|tier| {
-            let mut fits = shrink(tier, max_cells);
-            if tier.sum().minutes == RESOLUTIONS[0] {
-                free_bytes = self.max_bytes;
-                // The detail takes most of the memory, and the coarser rollups have it too.
-                if tier.memory() > free_bytes {
-                    tier.drop_detail();
-                }
-            }
-            while fits && tier.memory() > free_bytes {
-                let fewer = tier.sum().span_group_count().checked_sub(1);
-                fits = fewer.is_some_and(|max_cells| shrink(tier, max_cells));
-            }
-            free_bytes -= if fits { tier.memory() } else { 0 };
-            fits
+            let max_bytes = max_tier_bytes(tier.sum().minutes, max_bytes);
+            shrink(tier, max_cells) && shrink_memory(tier, max_bytes)
         });
     }
 
@@ -181,6 +175,34 @@ fn push_without_attributes(set: &mut RollupSet<Bytes>, rollup: &Rollup) {
     if 2 * smaller.sum().span_group_count() <= cells {
         set.push(smaller.sum(), false);
     }
+}
+
+/// Returns the memory limit of a resolution, given that of the finest one.
+fn max_tier_bytes(minutes: u32, max_bytes: usize) -> usize {
+    match minutes {
+        1 => max_bytes,
+        HOUR => max_bytes / 2,
+        _ => max_bytes / 4,
+    }
+}
+
+/// Reduces a rollup to `max_bytes` of memory. Returns false if that is not possible.
+///
+/// The detail takes most of the memory, so it goes before the attributes. The rollup by hour keeps
+/// it, because analyses read their history from there.
+fn shrink_memory(tier: &mut RollupMerger, max_bytes: usize) -> bool {
+    while tier.memory() > max_bytes {
+        let sum = tier.sum();
+        if sum.detail == RollupDetailLevel::Full && sum.minutes != HOUR {
+            tier.drop_detail();
+            continue;
+        }
+        let fewer = sum.span_group_count().checked_sub(1);
+        if !fewer.is_some_and(|max_cells| shrink(tier, max_cells)) {
+            return false;
+        }
+    }
+    true
 }
 
 fn max_unfinished_cells(spans: usize) -> usize {
@@ -307,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rollup_by_minute_that_exceeds_the_memory_loses_its_detail_first() {
+    fn a_rollup_that_exceeds_its_memory_loses_its_detail_first() {
         let tiers = |max_bytes| {
             let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), max_bytes);
             builder.add(&busy_stripe());
@@ -321,7 +343,8 @@ mod tests {
         };
         assert_eq!(tiers(2 << 20), [(1, true), (10, true), (60, true)]);
         assert_eq!(tiers(500 << 10), [(1, false), (10, true), (60, true)]);
-        assert_eq!(tiers(200 << 10), [(60, true)]);
+        assert_eq!(tiers(120 << 10), [(10, false), (60, true)]);
+        assert_eq!(tiers(48 << 10), [(60, true)]);
     }
 
     /// Returns one minute of the load generator's shop, with an eighth of its spans, cells and activity entries.
