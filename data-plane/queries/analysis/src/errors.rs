@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use takt_model::TenantId;
-use takt_query::scan::ServiceSelection;
+use takt_query::scan::{ReportContent, ServiceSelection};
 use takt_query::{QueryError, QueryResponse, RequestContext};
 
 use crate::status_and_message;
@@ -71,7 +71,8 @@ pub async fn error_report(
 ) -> Result<QueryResponse<ErrorReport>, QueryError> {
     let selection = request.selection.clone();
     let build = move |timeline: &Timeline<'_>| build_report(timeline, &selection);
-    let mut response = Box::pin(analyze_timeline(context, tenants, request, build)).await?;
+    let analysis = analyze_timeline(context, tenants, request, ReportContent::Failures, build);
+    let mut response = Box::pin(analysis).await?;
     (response.message.status, response.message.message) = status_and_message(&response);
     Ok(response)
 }
@@ -166,7 +167,7 @@ fn fails_by(steps: Steps, series: &FailureSeries<'_>, time: u64) -> bool {
 fn most_frequent(series: &BTreeMap<&str, Series<'_>>, steps: Steps) -> Vec<NamedCount> {
     let counts = series.iter().map(|(name, series)| NamedCount {
         name: (*name).to_owned(),
-        count: total(&series.by_step(steps)[steps.history..]),
+        count: series.total_in_range(steps),
     });
     let mut counts = Vec::from_iter(counts.filter(|it| it.count > 0.0 && !it.name.is_empty()));
     counts.sort_by(|a, b| b.count.total_cmp(&a.count));

@@ -21,7 +21,7 @@ use std::ops::Range;
 use std::sync::atomic::AtomicU64;
 
 use takt_model::TenantId;
-use takt_query::scan::ServiceSelection;
+use takt_query::scan::{ReportContent, ServiceSelection};
 use takt_query::{QueryError, QueryResponse, RequestContext};
 use takt_trace::services::ServiceName;
 
@@ -65,7 +65,8 @@ pub async fn find_incidents(
         let is_known = nodes.any(|it| selection.includes(it.service_name()));
         (timeline.steps, find_episodes(timeline), is_known)
     };
-    let detected = Box::pin(analyze_timeline(context, tenants, request, detect)).await?;
+    let analysis = analyze_timeline(context, tenants, request, ReportContent::Timeline, detect);
+    let detected = Box::pin(analysis).await?;
     let (steps, mut episodes, is_service_known) = detected.message;
     let is_detection_complete = detected.partial_reasons.is_empty();
     let mut notices = QueryResponse::new((), detected.partial_reasons);

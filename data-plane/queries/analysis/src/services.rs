@@ -10,7 +10,8 @@ pub(crate) mod stats;
 use takt_engine::PartialMetrics;
 use takt_model::{TenantId, TimeRange};
 use takt_query::scan::{
-    ServiceReportCounts, ServiceReportQuery, ServiceSelection, count_spans_by_service,
+    ReportContent, ServiceReportCounts, ServiceReportQuery, ServiceSelection,
+    count_spans_by_service,
 };
 use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext};
 
@@ -51,7 +52,7 @@ pub async fn service_report(
         start: periods.start,
         end: periods.end,
         step: periods.step,
-        is_timeline: false,
+        content: ReportContent::Totals,
     };
     // The filter can exclude the spans that show which service an address belongs to. This count ends before the next
     // one starts, so that the two do not compete for memory.

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use serde::Serialize;
 use takt_model::{TenantId, TimeRange};
-use takt_query::scan::ServiceSelection;
+use takt_query::scan::{ReportContent, ServiceSelection};
 use takt_query::{QueryError, QueryResponse, RequestContext};
 use takt_trace::services::NodeKind;
 use takt_trace_view::statement::SYSTEM_KEYS;
@@ -60,7 +60,8 @@ pub async fn statement_report(
 ) -> Result<QueryResponse<StatementReport>, QueryError> {
     let selection = request.selection.clone();
     let count = move |timeline: &Timeline<'_>| count_calls(timeline, &selection);
-    let counted = Box::pin(analyze_timeline(context, tenants, request, count)).await?;
+    let analysis = analyze_timeline(context, tenants, request, ReportContent::Timeline, count);
+    let counted = Box::pin(analysis).await?;
     let mut response = QueryResponse::new(StatementReport::default(), counted.partial_reasons);
     response.add_warnings(counted.warnings);
     let Some(DatabaseCalls { totals, range }) = counted.message else {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use takt_engine::{GroupStepValues, PartialMetrics};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_query::scan::{
-    CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNodeId, ServiceReportKey,
+    CELLS_PER_SLOT, FIRST_TALLY, ReportContent, STORED_COUNT, ServiceMapNodeId, ServiceReportKey,
     ServiceReportQuery, ServiceSelection, count_spans_by_service,
 };
 use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext};
@@ -143,6 +143,19 @@ impl<'a> Series<'a> {
             .map(|it| it as usize)
     }
 
+    /// Returns the total of the steps in the requested range.
+    pub(crate) fn total_in_range(&self, steps: Steps) -> f64 {
+        let slots = steps.history + 1..=steps.count();
+        let mut total = 0.0;
+        for &(index, amount) in self.0.iter().copied().flatten() {
+            let slot = (index / CELLS_PER_SLOT) as usize;
+            if index % CELLS_PER_SLOT < FIRST_TALLY && slots.contains(&slot) {
+                total += amount;
+            }
+        }
+        total
+    }
+
     pub(crate) fn by_step(&self, steps: Steps) -> Vec<StepCounts> {
         let mut counts = vec![StepCounts::default(); steps.count()];
         for &(index, amount) in self.0.iter().copied().flatten() {
@@ -274,11 +287,13 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// Counts the timeline of a request, and calls `analyze` with it on a worker thread.
+/// Counts the timeline of a request, or the part that `content` selects, and calls `analyze` with it
+/// on a worker thread.
 pub(crate) async fn analyze_timeline<T: Send + 'static>(
     context: &RequestContext,
     tenants: &[TenantId],
     request: &TimelineRequest,
+    content: ReportContent,
     analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
 ) -> Result<QueryResponse<T>, QueryError> {
     let steps = Steps::new(request.window, context.executor().now())
@@ -293,7 +308,7 @@ pub(crate) async fn analyze_timeline<T: Send + 'static>(
         start: steps.first_minute,
         end: steps.end_minute,
         step: steps.minutes,
-        is_timeline: true,
+        content,
     };
     let counts = Box::pin(count_spans_by_service(context, tenants, query)).await?;
     let convert = move |counts: QueryResponse<PartialMetrics>| {

@@ -5,6 +5,7 @@
 //! `docs/developers/rollup-format.md` defines the measures and the stored bytes.
 
 mod activity;
+mod activity_builder;
 mod build;
 mod histogram;
 mod layout;
@@ -21,10 +22,10 @@ use crate::span_groups::{SpanExemplar, SpanGroupKey};
 pub use activity::{
     ActivityKey, ActivityKind, ActivityMeasures, ServiceActivity, TALLIES, WeightedCount, tally,
 };
-pub use build::can_count_in_rollup;
+pub use build::{can_count_all_in_rollup, can_count_in_rollup};
 pub use histogram::{
-    DurationBucket, DurationHistogram, FINE_PER_COARSE, FINE_PER_POWER, MAX_FINE, MAX_POWER,
-    coarse_bucket_index, fine_bucket_duration, fine_bucket_index,
+    DurationBucket, DurationHistogram, FINE_PER_COARSE, FINE_PER_POWER, HistogramSum, MAX_FINE,
+    MAX_POWER, coarse_bucket_index, fine_bucket_duration, fine_bucket_index,
 };
 pub use layout::{
     RESOLUTIONS, RollupLayout, STANDARD_ATTRIBUTES, round_up_minute, steps_keep_cells_whole,

@@ -10,6 +10,7 @@ mod detail;
 mod frame;
 mod histogram;
 mod set;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod version_1;
@@ -24,6 +25,7 @@ pub use self::correction::SplitTraceCorrection;
 use self::counts::{Chunk, Series};
 use self::frame::{COUNTS, DETAIL, DecodedFrame, FRAME_CRC, first_frame};
 pub use self::set::{RollupLocations, RollupSet, RollupTier};
+pub use self::summary::{ServiceSummaryWriter, decode_service_summary};
 use crate::codec::{ByteReader, ByteWriter};
 use crate::{Error, Extent};
 

@@ -19,7 +19,7 @@ use takt_store::{BlockDisposal, Catalogue, Error, PartitionChange, RowGroupSpans
 pub(crate) use self::builder::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
 pub(crate) use self::plan::plan_empty_partition_removal;
 pub use self::plan::{IndexStep, next_step, plan_rollup_rebuild};
-use self::rollups::{BlockRollupBuilder, StripeCounts};
+use self::rollups::{BlockRollupBuilder, StripeCounts, max_summary_bytes};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
@@ -149,7 +149,8 @@ impl TenantCompactor<'_> {
             };
             rollups = takt_kit::blocking(add).await;
         }
-        Ok(takt_kit::blocking(move || rollups.finish()).await)
+        let max_bytes = max_summary_bytes(meta);
+        Ok(takt_kit::blocking(move || rollups.finish(max_bytes)).await)
     }
 
     async fn merge_partitions(

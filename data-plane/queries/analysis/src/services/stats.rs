@@ -1,7 +1,5 @@
 //! Computes rates, errors and latency percentiles from the span counts of one service, operation or edge.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use takt_engine::metrics::fine_quantile;
 use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY};
@@ -53,15 +51,26 @@ struct RequestTimeSeries {
 impl PeriodTotals {
     /// Computes the totals from the counts of a period that lasts `seconds`. Returns `None` if it has no requests.
     fn from_counts(cells: &SparseCounts, seconds: f64) -> Option<Self> {
-        let mut sums = BTreeMap::<u32, f64>::new();
-        for (index, amount) in cells {
-            *sums.entry(index % CELLS_PER_SLOT).or_default() += amount;
+        let mut buckets = Vec::with_capacity(cells.len());
+        let mut tallies = [0.0; TALLIES];
+        for &(index, amount) in cells {
+            let offset = index % CELLS_PER_SLOT;
+            if offset < FIRST_TALLY {
+                buckets.push((offset, amount));
+            } else if let Some(tally) = tallies.get_mut((offset - FIRST_TALLY) as usize) {
+                *tally += amount;
+            }
         }
-        let (sums_of_tallies, mut tallies) = (sums.split_off(&FIRST_TALLY), [0.0; TALLIES]);
-        for (offset, tally) in (FIRST_TALLY..).zip(&mut tallies) {
-            *tally = sums_of_tallies.get(&offset).copied().unwrap_or(0.0);
-        }
-        let buckets = Vec::from_iter(sums);
+        // Each slot is already sorted, so the stable sort only merges them.
+        buckets.sort_by_key(|(offset, _)| *offset);
+        buckets.dedup_by(|later, earlier| {
+            let is_same = later.0 == earlier.0;
+            if is_same {
+                earlier.1 += later.1;
+            }
+            is_same
+        });
+
         let requests: f64 = buckets.iter().map(|(_, amount)| amount).sum();
         let percentile = |fraction| fine_quantile(fraction, &buckets).round() / 1e9;
         (requests > 0.0).then(|| Self {

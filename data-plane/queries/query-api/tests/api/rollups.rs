@@ -57,7 +57,9 @@ async fn live_and_merged() -> [Fixture; 2] {
 /// read the block.
 async fn rollup_bytes([live, merged]: &[Fixture; 2], path: &str) -> Option<u64> {
     let without_cost = |mut body: Value| {
-        let rows = body.get("series").or_else(|| body.get("services"));
+        let rows = ["series", "services", "groups"]
+            .into_iter()
+            .find_map(|key| body.get(key));
         assert!(rows.is_some_and(|it| it[0].is_object()), "{path}: {body}");
         body.as_object_mut().unwrap().remove("metrics");
         body
@@ -128,6 +130,51 @@ async fn a_service_report_with_a_filter_on_the_environment_reads_no_spans() {
             has_rollup,
             "{path}"
         );
+    }
+    for fixture in fixtures {
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_tenant_with_too_many_operations_for_rollups_gets_its_reports_without_a_scan() {
+    // Each of 1,000 operations has only two spans, so no resolution is small enough.
+    let trace = |n: u64| {
+        let step = |id, service| {
+            span(&format!("{:x}", n + 1), id)
+                .of(service)
+                .named(&format!("operation-{}", n % 500))
+                .kind(SERVER)
+                .at(3601 + n % 7 * 60, 1 + n % 3)
+                .with_resource("deployment.environment", "production")
+                .with("request", format!("{:x}", mix_bits(n)).repeat(2).as_str())
+        };
+        let mut child = step(2, "cart").under(1);
+        if n.is_multiple_of(250) {
+            child = child.failed("out of stock");
+        }
+        [step(1, "web"), child]
+    };
+    let spans = Vec::from_iter((0..1000).flat_map(trace));
+    let fixtures = [(); 2].map(|()| Fixture::open(Settings::default()));
+    for fixture in &fixtures {
+        fixture.send(SINGLE, &spans).await;
+    }
+    fixtures[1].store_live(SINGLE).await;
+    let maintenance = fixtures[1].maintenance(SINGLE, stripes_of(4096));
+    maintenance.index_each_block().await;
+
+    for (path, has_summary) in [
+        ("/api/services?start=3780&end=4020&points=2", true),
+        (
+            "/api/services?start=3600&end=3900&environment=production",
+            true,
+        ),
+        ("/api/errors?start=3660&end=4020", true),
+        ("/api/services?start=3600&end=4020&service=cart", false),
+    ] {
+        let bytes = rollup_bytes(&fixtures, path).await;
+        assert_eq!(bytes.is_some(), has_summary, "{path}");
     }
     for fixture in fixtures {
         fixture.close().await;

@@ -14,8 +14,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use takt_block::partition::{IndexPartition, PartitionId};
-use takt_block::rollup::{RollupReader, RollupSet, RollupTier, chunk_within};
+use takt_block::partition::PartitionId;
+use takt_block::rollup::{
+    RollupReader, RollupSet, RollupTier, chunk_within, decode_service_summary,
+};
 use takt_block::{BlockKey, BlockMeta, Extent, StripeKey};
 use takt_engine::metrics::{accumulate_rollup, filter_rollup_rows};
 use takt_model::TimeRange;
@@ -29,6 +31,7 @@ use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
 use crate::plan::QueryPlan;
+use crate::plan::services::ServiceSpanCounter;
 use crate::sources::stripes::IndexPartitionsByTenant;
 
 /// A smaller rollup is read whole, because reading less would save too little to pay for another round trip.
@@ -37,7 +40,7 @@ const MIN_SELECTIVE_BYTES: u64 = 128 << 10;
 /// A rollup as it is stored.
 #[derive(Debug, Clone)]
 pub(crate) struct EncodedRollup {
-    /// All of the counts, or only their head.
+    /// All of the counts, only their head, or a service summary.
     counts: Bytes,
     /// If `counts` has only the head, the chunks that the query needs, by their offset.
     chunks: BTreeMap<u64, Bytes>,
@@ -58,9 +61,20 @@ impl EncodedRollup {
         self.counts.len() + parts.map(Bytes::len).sum::<usize>()
     }
 
-    /// Decodes what a service report needs from the rollup of the block `meta`.
-    pub(crate) fn decode_detail(&self, meta: &BlockMeta) -> Result<Rollup, takt_block::Error> {
-        let detail = self.detail.as_deref().unwrap_or_default();
+    /// Decodes what a service report needs from the rollup or the service summary of the block `meta`.
+    pub(crate) fn decode_for_report(
+        &self,
+        counter: &ServiceSpanCounter,
+        meta: &BlockMeta,
+    ) -> Result<Rollup, takt_block::Error> {
+        // A report reads any other rollup with its detail.
+        let Some(detail) = &self.detail else {
+            return decode_service_summary(
+                &self.counts,
+                |subject| counter.needs_subject(subject),
+                |subject, minute| counter.merged_minute(subject, minute),
+            );
+        };
         let rollup = RollupReader::open(&self.counts)?.read_only_detail(detail)?;
         Ok(end_with_block(rollup, meta))
     }
@@ -157,58 +171,80 @@ fn are_stripes_cheaper(
     // The stripes have the attributes of the block's largest rollup.
     let largest = rollups.tiers.iter().map(|it| it.counts.length).max();
     let in_stripes = OVERHEAD * u128::from(largest.unwrap_or(0)) * overlap.as_millis();
-    (tier.minutes, tier.detail) == (1, None)
+    plan.service_counter().is_none()
+        && (tier.minutes, tier.detail) == (1, None)
         && tier.counts.length > MIN_BYTES
         && !is_read_selectively(tier, plan)
         && in_stripes < u128::from(tier.counts.length) * meta.end.since(meta.start).as_millis()
 }
 
-/// Returns the smallest rollup of a block or stripe that can answer the query. It has a detail only if the query needs that,
-/// and for a service report only the head of its counts.
+/// Returns the rollups that have all that the query needs, in any resolution. They have a detail
+/// only if the query needs that, and for a service report only the head of their counts.
+pub(super) fn usable_tiers(rollups: &RollupSet, plan: &QueryPlan) -> Vec<RollupTier> {
+    let QueryPlan::Metrics(metrics) = plan else {
+        return Vec::new();
+    };
+    let counter = plan.service_counter();
+    let attributes = match counter {
+        _ if metrics.access_filter.is_some() => None,
+        Some(_) if !rollups.has_service_activity() => None,
+        Some(counter) => counter.rollup_attributes(),
+        None => metrics.rollup_attributes(),
+    };
+    let Some(attributes) = attributes else {
+        return Vec::new();
+    };
+
+    let needs_detail = counter.is_some() || plan.uses_fine_buckets();
+    let mut usable = Vec::new();
+    for mut tier in rollups.tiers_with(&attributes).copied() {
+        tier.detail = tier.detail.filter(|_| needs_detail);
+        if counter.is_some() {
+            tier.counts = tier.head();
+        }
+        if tier.detail.is_some() == needs_detail {
+            usable.push(tier);
+        }
+    }
+    if attributes.is_empty() && counter.is_some_and(ServiceSpanCounter::can_use_summary) {
+        usable.extend(rollups.service_summary().copied());
+    }
+    usable
+}
+
+/// Returns the smallest rollup of a block or stripe that can answer the query.
 fn choose_rollup(rollups: &RollupSet, meta: &BlockMeta, plan: &QueryPlan) -> Option<RollupTier> {
-    let (QueryPlan::Metrics(metrics), Some(starts)) = (plan, meta.takt.starts) else {
-        return None;
+    let starts = meta.takt.starts?;
+    let is_fine_enough = |tier: &RollupTier| match plan.service_counter() {
+        Some(counter) => counter.can_use_rollups(tier.minutes, starts),
+        None => {
+            let mut plans = plan.metrics_plans().iter();
+            plans.all(|it| it.can_use_rollups(tier.minutes, starts))
+        }
     };
-    let (attributes, needs_detail) = match &metrics.services {
-        _ if metrics.access_filter.is_some() => return None,
-        Some(_) if !rollups.has_service_activity() => return None,
-        Some(counter) => (counter.rollup_attributes()?, true),
-        None => (metrics.rollup_attributes()?, plan.uses_fine_buckets()),
-    };
-    let is_fine_enough = |minutes: u32| match &metrics.services {
-        Some(counter) => counter.can_use_rollups(minutes, starts),
-        None => metrics
-            .plans
-            .iter()
-            .all(|it| it.can_use_rollups(minutes, starts)),
-    };
-    let usable = rollups
-        .tiers_with(&attributes)
-        .copied()
-        .filter_map(|mut tier| {
-            tier.detail = tier.detail.filter(|_| needs_detail);
-            if metrics.services.is_some() {
-                tier.counts = tier.head();
-            }
-            (tier.detail.is_some() == needs_detail && is_fine_enough(tier.minutes)).then_some(tier)
-        });
-    usable.min_by_key(stored_size)
+    let usable = usable_tiers(rollups, plan).into_iter();
+    usable.filter(is_fine_enough).min_by_key(stored_size)
 }
 
 pub(super) fn stored_size(tier: &RollupTier) -> u64 {
     tier.counts.length + tier.detail.map_or(0, |it| it.length)
 }
 
-/// Returns the rollup of a whole block that can answer the query, and the partition that contains it.
-pub(super) fn choose_block_rollup<'a>(
+/// Returns the rollup of a whole block that can answer the query.
+pub(super) fn choose_block_rollup(
     meta: &BlockMeta,
-    partitions: &'a IndexPartitionsByTenant,
+    partitions: &IndexPartitionsByTenant,
     plan: &QueryPlan,
-) -> Option<(&'a IndexPartition, RollupTier)> {
-    let (partition, indexed) = partitions.find_block(meta)?;
+) -> Option<RollupTier> {
+    let (_, indexed) = partitions.find_block(meta)?;
     let rollups = indexed.rollups.as_set();
     let tier = choose_rollup(&rollups, meta, plan)?;
-    (!are_stripes_cheaper(&tier, &rollups, meta, plan)).then_some((partition, tier))
+    (!are_stripes_cheaper(&tier, &rollups, meta, plan)).then_some(tier)
+}
+
+/// Returns the rollup of a stripe if it can answer the query. Such a rollup has no detail.
+pub(super) fn choose_stripe_rollup(meta: &BlockMeta, plan: &QueryPlan) -> Option<RollupTier> {
+    choose_rollup(&meta.takt.stripe.as_ref()?.rollups.as_set(), meta, plan)
 }
 
 /// Reads the block-level rollups of `blocks` that can answer the query. Unreadable rollups are omitted.
@@ -219,13 +255,30 @@ pub(crate) async fn read_block_rollups(
     partitions: &IndexPartitionsByTenant,
     plan: &Arc<QueryPlan>,
 ) -> HashMap<BlockKey, EncodedRollup> {
+    let mut chosen = Vec::new();
+    for meta in blocks {
+        if let Some(tier) = choose_block_rollup(meta, partitions, plan) {
+            chosen.push((Arc::clone(meta), tier));
+        }
+    }
+    read_chosen_rollups(context, handle, &chosen, partitions, plan).await
+}
+
+/// Reads one rollup for each of the `chosen` blocks. Unreadable rollups are omitted.
+pub(super) async fn read_chosen_rollups(
+    context: &RequestContext,
+    handle: &QueryHandle,
+    chosen: &[(Arc<BlockMeta>, RollupTier)],
+    partitions: &IndexPartitionsByTenant,
+    plan: &Arc<QueryPlan>,
+) -> HashMap<BlockKey, EncodedRollup> {
     let mut requests =
         BTreeMap::<PartitionId, (PartitionReader<'_>, Vec<(BlockKey, RollupTier)>)>::new();
-    for meta in blocks {
-        if let Some((partition, tier)) = choose_block_rollup(meta, partitions, plan) {
+    for (meta, tier) in chosen {
+        if let Some((partition, _)) = partitions.find_block(meta) {
             let reader = context.store().partition_reader(&meta.tenant, partition);
             let (_, tiers) = requests.entry(partition.id).or_insert((reader, Vec::new()));
-            tiers.push((meta.key(), tier));
+            tiers.push((meta.key(), *tier));
         }
     }
     let mut reads = Vec::new();
@@ -302,9 +355,8 @@ pub(super) async fn read_stripe_rollups(
 ) -> HashMap<StripeKey, EncodedRollup> {
     let mut reads = Vec::new();
     for of_block in stripes.chunk_by(|one, next| one.key() == next.key()) {
-        // The rollup of a stripe has no detail.
         let extent = |meta: &Arc<BlockMeta>| {
-            let tier = choose_rollup(&meta.takt.stripe.as_ref()?.rollups.as_set(), meta, plan)?;
+            let tier = choose_stripe_rollup(meta, plan)?;
             Some((meta.stripe_key(), tier.counts))
         };
         let (keys, extents): (Vec<_>, Vec<_>) = of_block.iter().filter_map(extent).unzip();

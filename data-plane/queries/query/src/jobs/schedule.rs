@@ -383,7 +383,7 @@ fn job_rollup(
 ) -> Option<RollupTier> {
     match plan {
         QueryPlan::Metrics(metrics) if metrics.services.is_none() => {
-            rollups::choose_block_rollup(meta, partitions, plan).map(|(_, tier)| tier)
+            rollups::choose_block_rollup(meta, partitions, plan)
         }
         _ => None,
     }

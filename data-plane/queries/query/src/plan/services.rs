@@ -40,6 +40,19 @@ impl ServiceSelection {
     }
 }
 
+/// The kind of counts that a report needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReportContent {
+    /// The totals of both periods, and time series for the selected services.
+    Totals,
+    /// A time series for each service, endpoint, call, queue and error group, in coarse duration
+    /// buckets. The selection's service and namespace have no effect on it.
+    Timeline,
+    /// The part of the timeline with the error groups and the number of each service's requests. A
+    /// process of an earlier release counts the whole timeline instead.
+    Failures,
+}
+
 /// The spans that [`count_spans_by_service`](crate::scan::count_spans_by_service) counts. Times are
 /// minutes since the Unix epoch.
 #[derive(Debug, Clone, Copy)]
@@ -52,9 +65,7 @@ pub struct ServiceReportQuery<'a> {
     pub start: u32,
     pub end: u32,
     pub step: u32,
-    /// Whether to count a *timeline*: a time series for each service, endpoint, call, queue and error group, in coarse
-    /// duration buckets. The selection's service and namespace have no effect on it.
-    pub is_timeline: bool,
+    pub content: ReportContent,
 }
 
 impl ServiceReportQuery<'_> {

@@ -3,20 +3,16 @@
 
 use hashbrown::HashMap;
 
-use super::histogram::HistogramsBuilder;
-use super::{DurationHistogram, coarse_bucket_index, fine_bucket_index};
-use crate::services::{
-    CallFailureEffect, CallOutcome, NodeTable, ServiceCall, ServiceModel, mask_pattern,
-};
-use crate::span_groups::SpanGroupKey;
-use crate::{Dict, SpanColumns};
+use super::{DurationHistogram, HistogramSum};
+use crate::Dict;
+use crate::services::{NodeTable, SpanWorkKind, mask_pattern};
 
 /// Number of counters in [`ActivityMeasures::tallies`]. The constants in [`tally`] say what each one counts.
 pub const TALLIES: usize = 4;
 
 /// The positions in [`ActivityMeasures::tallies`]. They are part of the stored format.
 pub mod tally {
-    /// The index of the counter of failed calls.
+    /// The index of the counter of failed calls or spans.
     pub const ERRORS: usize = 0;
     /// The index of the counter of calls that failed although the callee reported no failure, as when it was
     /// unreachable.
@@ -41,9 +37,9 @@ pub struct ServiceActivity {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActivityKey {
-    /// The [`SpanGroupKey::minute`] of the counted spans.
+    /// The [minute](crate::span_groups::SpanGroupKey::minute) of the counted spans.
     pub minute: u32,
-    /// The [`SpanGroupKey::resource`] of the counted spans.
+    /// The [resource group](crate::span_groups::SpanGroupKey::resource) of the counted spans.
     pub resource: u32,
     pub subject: ActivityKind,
 }
@@ -75,8 +71,11 @@ pub enum ActivityKind {
     /// The calls from `service` to the LLM `model`, with their token counts.
     Model { service: u32, model: u32 },
     /// The requests to one operation of a service. The recorded duration is their
-    /// [own time](crate::services::HandledRequest), in [coarse buckets](coarse_bucket_index).
+    /// [own time](crate::services::HandledRequest), in [coarse buckets](super::coarse_bucket_index).
     OwnTime { service: u32, operation: u32 },
+    /// The spans of a service that have one role. Only a
+    /// [service summary](super::Rollup::summarize_services) has these entries, instead of cells.
+    Spans { service: u32, role: SpanWorkKind },
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -138,13 +137,35 @@ impl ActivityKind {
                 service: node(service),
                 operation: label(operation),
             },
+            Self::Spans { service, role } => Self::Spans {
+                service: node(service),
+                role,
+            },
         }
     }
 }
 
 impl ActivityMeasures {
+    /// Returns the sum of `all`.
+    #[must_use]
+    pub fn sum<'a>(all: impl Iterator<Item = &'a Self>, buffer: &mut HistogramSum) -> Self {
+        let mut sum = Self::default();
+        for measures in all {
+            for bucket in &measures.durations.buckets {
+                buffer.add(*bucket);
+            }
+            sum.add_tallies(measures);
+        }
+        sum.durations = buffer.take();
+        sum
+    }
+
     pub(super) fn merge(&mut self, other: &Self) {
         self.durations.merge(&other.durations);
+        self.add_tallies(other);
+    }
+
+    fn add_tallies(&mut self, other: &Self) {
         for (sum, more) in self.tallies.iter_mut().zip(other.tallies) {
             sum.count = sum.count.saturating_add(more.count);
             sum.weight += more.weight;
@@ -153,95 +174,6 @@ impl ActivityMeasures {
 }
 
 impl ServiceActivity {
-    /// Counts the calls, own times, errors and LLM tokens that `model` has found in `spans`. `key_and_weight` returns the cell and
-    /// the sample weight of the span at a row, or `None` if that span must not be counted.
-    pub(super) fn from_model(
-        model: ServiceModel<'_>,
-        spans: &SpanColumns,
-        key_and_weight: impl Fn(u32) -> Option<(SpanGroupKey, f64)>,
-    ) -> Self {
-        let mut labels = Dict::default();
-        // A call is often counted twice, because it also has an address or a queue delay.
-        let samples = 2 * model.calls.len() + model.requests.len();
-        let mut histograms = HistogramsBuilder::with_capacity(samples);
-        let mut tallies = HashMap::<ActivityKey, [WeightedCount; TALLIES]>::new();
-        let mut count = |row: u32, subject, bucket: u16, amounts: &[u64]| {
-            let Some((cell, weight)) = key_and_weight(row) else {
-                return;
-            };
-            let key = ActivityKey {
-                minute: cell.minute,
-                resource: cell.resource,
-                subject,
-            };
-            histograms.record(key, bucket, weight);
-            if amounts.iter().all(|amount| *amount == 0) {
-                return;
-            }
-            for (sum, amount) in tallies.entry(key).or_default().iter_mut().zip(amounts) {
-                sum.count = sum.count.saturating_add(*amount);
-                sum.weight += *amount as f64 * weight;
-            }
-        };
-        for call in &model.calls {
-            let (row, caller, callee, is_batch) =
-                (call.row, call.caller, call.callee, call.is_batch);
-            let subject = ActivityKind::Calls {
-                caller,
-                callee,
-                is_batch,
-            };
-            let bucket = fine_bucket_index(spans.duration[row as usize]);
-            count(row, subject, bucket, &call_failure_counts(call));
-            if let Some(delay) = call.queue_delay {
-                let (queue, consumer) = (caller, callee);
-                let subject = ActivityKind::QueueDelay { queue, consumer };
-                count(row, subject, fine_bucket_index(delay), &[]);
-            }
-            if let Some((peer, service)) = call.address.zip(Some(callee)) {
-                count(row, ActivityKind::Address { peer, service }, 0, &[]);
-            }
-        }
-        let service = |row: u32| model.resource_nodes[spans.resource[row as usize] as usize];
-        let mut name_labels = vec![None; spans.names.len()];
-        let mut operation = |row: u32, labels: &mut Dict| {
-            let name = spans.name[row as usize];
-            *name_labels[name as usize].get_or_insert_with(|| labels.intern(spans.names.get(name)))
-        };
-        for request in &model.requests {
-            let subject = ActivityKind::OwnTime {
-                service: service(request.row),
-                operation: operation(request.row, &mut labels),
-            };
-            let bucket = coarse_bucket_index(fine_bucket_index(request.own_nanos));
-            count(request.row, subject, bucket, &[]);
-        }
-        for origin in &model.failure_origins {
-            let subject = ActivityKind::Errors {
-                service: service(origin.row),
-                operation: operation(origin.row, &mut labels),
-                description: labels.intern(origin.description.as_bytes()),
-            };
-            count(origin.row, subject, 0, &[]);
-        }
-        for call in &model.model_calls {
-            let subject = ActivityKind::Model {
-                service: service(call.row),
-                model: labels.intern(call.model.as_bytes()),
-            };
-            count(call.row, subject, 0, &call.tokens);
-        }
-        let entries = histograms.finish().map(|(key, durations)| {
-            let tallies = tallies.get(&key).copied().unwrap_or_default();
-            (key, ActivityMeasures { durations, tallies })
-        });
-        Self {
-            nodes: model.nodes,
-            labels,
-            entries: entries.collect(),
-        }
-    }
-
     /// Masks the values and credentials that earlier releases left in error descriptions and in the
     /// names of nodes, and merges the entries that become equal. The unmasked texts keep their
     /// codes, but no entry refers to them.
@@ -306,15 +238,6 @@ fn mask_description(labels: &mut Dict, code: u32) -> u32 {
     }
     let description = format!("{kind}\n{masked}");
     labels.intern(description.as_bytes())
-}
-
-fn call_failure_counts(call: &ServiceCall) -> [u64; TALLIES] {
-    let mut amounts = [false; TALLIES];
-    amounts[tally::ERRORS] = call.outcome != CallOutcome::Succeeded;
-    amounts[tally::UNANSWERED] = call.outcome == CallOutcome::Unanswered;
-    amounts[tally::FAILED_REQUESTS] = call.effect == CallFailureEffect::RequestFailed;
-    amounts[tally::TOLERATING_REQUESTS] = call.effect == CallFailureEffect::RequestSucceeded;
-    amounts.map(u64::from)
 }
 
 #[cfg(test)]

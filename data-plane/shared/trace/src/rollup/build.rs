@@ -3,15 +3,17 @@
 use hashbrown::HashMap;
 use takt_policy::trace_state;
 
+use super::activity_builder::ActivityBuilder;
 use super::histogram::HistogramsBuilder;
 use super::merge::KeyImporter;
 use super::{
-    PEER_GROUPINGS, ResourceGroups, Rollup, RollupLayout, ServiceActivity, SpanGroupRollup,
-    durations_for_node_role, fine_bucket_index, layout, span_variance_contribution,
+    PEER_GROUPINGS, ResourceGroups, Rollup, RollupDetailLevel, RollupLayout, ServiceActivity,
+    SpanGroupRollup, durations_for_node_role, fine_bucket_index, layout,
+    span_variance_contribution,
 };
 use crate::services::ServiceModel;
 use crate::span_groups::{MINUTE, SERVICE, SpanExemplar, SpanGroupKey, exemplar_trace_rank};
-use crate::{NO_ROW, SpanColumns, ValueRef};
+use crate::{Dict, NO_ROW, SpanColumns, ValueRef};
 
 /// How far the number of service map nodes and labels in a rollup may exceed `max_cells`. Beyond that, the rollup drops
 /// its optional data for service reports.
@@ -21,14 +23,25 @@ const EXTRA_NODES: usize = 1024;
 /// time must not overflow when rounded up to a minute. Otherwise [`Rollup::from_spans`] returns `None`.
 #[must_use]
 pub fn can_count_in_rollup(spans: &SpanColumns, row: u32) -> bool {
-    let service = spans
-        .resources
-        .attrs
-        .get(spans.resource[row as usize], SERVICE);
+    is_countable_resource(spans, spans.resource[row as usize])
+        && is_countable_start(spans.start[row as usize])
+}
+
+/// Returns whether a rollup [can count](can_count_in_rollup) all spans.
+#[must_use]
+pub fn can_count_all_in_rollup(spans: &SpanColumns) -> bool {
+    let mut resources = (0..).take(spans.resources.service.len());
+    resources.all(|resource| is_countable_resource(spans, resource))
+        && spans.start.iter().all(|start| is_countable_start(*start))
+}
+
+fn is_countable_resource(spans: &SpanColumns, resource: u32) -> bool {
+    let service = spans.resources.attrs.get(resource, SERVICE);
     matches!(service, None | Some(ValueRef::String(_)))
-        && spans.start[row as usize]
-            .checked_next_multiple_of(MINUTE)
-            .is_some()
+}
+
+fn is_countable_start(start: u64) -> bool {
+    start.checked_next_multiple_of(MINUTE).is_some()
 }
 
 impl Rollup {
@@ -45,14 +58,19 @@ impl Rollup {
         attributes: &[String],
         max_cells: usize,
     ) -> Option<Self> {
-        Self::from_selected_spans(columns, attributes, max_cells, |_| true)
+        if !can_count_all_in_rollup(columns) {
+            return None;
+        }
+        let model = ServiceModel::new(columns);
+        Self::from_selected_spans(columns, &model, attributes, max_cells, |_| true)
     }
 
-    /// Like [`from_spans`](Self::from_spans), but counts only the rows for which `is_selected` is true. The service
-    /// model still reads all rows, because a span's role depends on its parent and children.
+    /// Like [`from_spans`](Self::from_spans), but counts only the rows for which `is_selected` is true. `model`
+    /// must be that of all rows, because a span's role depends on its parent and children.
     #[must_use]
     pub fn from_selected_spans(
         columns: &SpanColumns,
+        model: &ServiceModel<'_>,
         attributes: &[String],
         max_cells: usize,
         is_selected: impl Fn(u32) -> bool,
@@ -61,17 +79,18 @@ impl Rollup {
         let (keys, key_of_row) = distinct_keys(columns, &groups, is_selected)?;
         let layout = layout::finest_layout(&keys, &resources, max_cells)?;
         let mut builder = RollupBuilder::new(columns, layout, &resources, &keys, key_of_row);
-        let model = ServiceModel::new(columns);
-        builder.count_spans(&model);
+        builder.count_spans(model);
         if !builder.weights.is_empty() {
             builder.sum_variances();
         }
         // The keys alone stay in the processor's cache, but the cells would not.
         let cell_keys = Vec::from_iter(builder.rollup.cells.iter().map(|(key, _)| *key));
-        let activity = ServiceActivity::from_model(model, columns, |row| {
+        let mut activity = ActivityBuilder::new(model, columns, |row: u32| {
             let key = cell_keys.get(builder.cell_of_row[row as usize] as usize)?;
             Some((*key, builder.weight(row as usize)))
         });
+        activity.count_own_times();
+        let activity = activity.finish();
         let texts = activity.nodes.as_slice().len() + activity.labels.len();
         let mut rollup = Self {
             activity,
@@ -81,6 +100,48 @@ impl Rollup {
             rollup.drop_detail();
         }
         Some(rollup)
+    }
+
+    /// Computes the *service summary* of the selected spans: a rollup by minute without attributes,
+    /// cells or own times. It counts spans [by service and role](super::ActivityKind::Spans), so
+    /// its size hardly depends on the number of span names.
+    ///
+    /// Returns `None` if a span is not [countable](can_count_in_rollup).
+    #[must_use]
+    pub fn summarize_services(
+        columns: &SpanColumns,
+        model: &ServiceModel<'_>,
+        is_selected: impl Fn(u32) -> bool,
+    ) -> Option<Self> {
+        let (resources, groups) = ResourceGroups::from_resources(columns, &[])?;
+        if !columns.start.iter().all(|start| is_countable_start(*start)) {
+            return None;
+        }
+
+        let weights = row_weights(columns);
+        let mut activity = ActivityBuilder::new(model, columns, |row: u32| {
+            let key = SpanGroupKey::from_row(columns, row as usize, &groups)?;
+            let weight = weights.get(row as usize).copied().unwrap_or(1.0);
+            is_selected(row).then_some((key, weight))
+        });
+        activity.count_spans();
+        Some(Self::from_service_summary(resources, activity.finish()))
+    }
+
+    /// Assembles a [service summary](Self::summarize_services) from its parts.
+    #[must_use]
+    pub fn from_service_summary(resources: ResourceGroups, activity: ServiceActivity) -> Self {
+        // The rows that stand for the resource groups refer to the first name.
+        let mut names = Dict::default();
+        names.intern(b"");
+        Self {
+            minutes: 1,
+            resources,
+            names,
+            cells: Vec::new(),
+            activity,
+            detail: RollupDetailLevel::Full,
+        }
     }
 }
 

@@ -155,6 +155,58 @@ impl DurationHistogram {
     }
 }
 
+/// Number of 64-bit words that have a bit for each fine bucket.
+const WORDS: usize = MAX_FINE as usize / 64 + 1;
+const EMPTY_BUCKET: DurationBucket = DurationBucket {
+    index: 0,
+    count: 0,
+    weight: 0.0,
+};
+
+/// A reusable buffer that adds up fine buckets in any order, without searching or moving them.
+#[derive(Debug)]
+pub struct HistogramSum {
+    /// Every fine bucket, by its index.
+    sums: Vec<DurationBucket>,
+    /// A bit for each bucket of `sums` that has spans.
+    used: [u64; WORDS],
+}
+
+impl Default for HistogramSum {
+    fn default() -> Self {
+        Self {
+            sums: vec![EMPTY_BUCKET; WORDS * 64],
+            used: [0; WORDS],
+        }
+    }
+}
+
+impl HistogramSum {
+    #[inline]
+    pub(super) fn add(&mut self, bucket: DurationBucket) {
+        let at = usize::from(bucket.index);
+        self.used[at / 64] |= 1_u64 << (at % 64);
+        let sum = &mut self.sums[at];
+        sum.index = bucket.index;
+        sum.add(bucket);
+    }
+
+    /// Returns the sum, and empties the buffer.
+    pub(super) fn take(&mut self) -> DurationHistogram {
+        let used = std::mem::take(&mut self.used);
+        let length = used.iter().map(|word| word.count_ones() as usize).sum();
+        let mut buckets = Vec::with_capacity(length);
+        for (number, mut word) in used.into_iter().enumerate() {
+            while word != 0 {
+                let at = number * 64 + word.trailing_zeros() as usize;
+                buckets.push(std::mem::replace(&mut self.sums[at], EMPTY_BUCKET));
+                word &= word - 1;
+            }
+        }
+        DurationHistogram { buckets }
+    }
+}
+
 /// Builds one fine histogram for each key. Unlike [`DurationHistogram::record`], it never searches or moves buckets, and it
 /// allocates each histogram once.
 pub(super) struct HistogramsBuilder<K> {
@@ -192,38 +244,21 @@ impl<K: Copy + Eq + Hash> HistogramsBuilder<K> {
 
     /// Returns each key with its histogram.
     pub(super) fn finish(self) -> impl Iterator<Item = (K, DurationHistogram)> {
-        const WORDS: usize = MAX_FINE as usize / 64 + 1;
-        const EMPTY: DurationBucket = DurationBucket {
-            index: 0,
-            count: 0,
-            weight: 0.0,
-        };
         let (order, ends) = self.sort_samples_by_key();
         let Self { keys, samples, .. } = self;
-        let (mut sums, mut start) = (vec![EMPTY; WORDS * 64], 0);
+        let mut sum = HistogramSum::default();
+        let mut start = 0;
         keys.into_iter().zip(ends).map(move |(key, end)| {
-            // A bit for each bucket of `sums` that has spans.
-            let mut used = [0_u64; WORDS];
             for position in &order[start..end] {
                 let sample = &samples[*position as usize];
-                let at = usize::from(sample.index);
-                used[at / 64] |= 1_u64 << (at % 64);
-                let sum = &mut sums[at];
-                sum.index = sample.index;
-                sum.count += 1;
-                sum.weight += sample.weight;
+                sum.add(DurationBucket {
+                    index: sample.index,
+                    count: 1,
+                    weight: sample.weight,
+                });
             }
             start = end;
-            let length = used.iter().map(|word| word.count_ones() as usize).sum();
-            let mut buckets = Vec::with_capacity(length);
-            for (number, mut word) in used.into_iter().enumerate() {
-                while word != 0 {
-                    let at = number * 64 + word.trailing_zeros() as usize;
-                    buckets.push(std::mem::replace(&mut sums[at], EMPTY));
-                    word &= word - 1;
-                }
-            }
-            (key, DurationHistogram { buckets })
+            (key, sum.take())
         })
     }
 

@@ -185,7 +185,7 @@ fn read_cells(parts: [&[u8]; 2], series: &Series, rollup: &mut Rollup) -> Result
     exemplars.expect_end()
 }
 
-fn put_resources(out: &mut ByteWriter, resources: &ResourceGroups) {
+pub(super) fn put_resources(out: &mut ByteWriter, resources: &ResourceGroups) {
     out.put_usize(resources.attributes().len());
     for key in resources.attributes() {
         out.put_length_prefixed(key.as_bytes());
@@ -199,7 +199,7 @@ fn put_resources(out: &mut ByteWriter, resources: &ResourceGroups) {
     }
 }
 
-fn read_resources(input: &mut ByteReader<'_>) -> Result<ResourceGroups, Error> {
+pub(super) fn read_resources(input: &mut ByteReader<'_>) -> Result<ResourceGroups, Error> {
     let attributes = input.read_list_length(1)?;
     let mut resources =
         ResourceGroups::new(input.read_list(attributes, |it| it.read_str().map(str::to_owned))?);

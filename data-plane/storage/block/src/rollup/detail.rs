@@ -26,13 +26,7 @@ pub(super) fn put_detail(out: &mut ByteWriter, activity: &ServiceActivity, cells
         labels,
         entries,
     } = activity;
-    out.put_usize(nodes.as_slice().len());
-    for node in nodes.as_slice() {
-        out.put_byte(node.kind as u8);
-        for text in node.text_fields() {
-            out.put_length_prefixed(text.as_bytes());
-        }
-    }
+    put_nodes(out, nodes);
     put_dict(out, labels);
     for series in split_into_series(cells) {
         let (mut parts, mut previous) = (ByteWriter::default(), 0);
@@ -56,9 +50,7 @@ pub(super) fn put_detail(out: &mut ByteWriter, activity: &ServiceActivity, cells
         out.put_varint((key.minute - previous).into());
         previous = key.minute;
         out.put_varint(key.resource.into());
-        for number in encode_activity_kind(key.subject) {
-            out.put_varint(number.into());
-        }
+        put_activity_kind(out, key.subject);
         put_measures(out, measures);
     }
 }
@@ -114,7 +106,17 @@ pub(super) fn read_detail<'a>(
     Ok(())
 }
 
-fn read_nodes(input: &mut ByteReader<'_>) -> Result<NodeTable, Error> {
+pub(super) fn put_nodes(out: &mut ByteWriter, nodes: &NodeTable) {
+    out.put_usize(nodes.as_slice().len());
+    for node in nodes.as_slice() {
+        out.put_byte(node.kind as u8);
+        for text in node.text_fields() {
+            out.put_length_prefixed(text.as_bytes());
+        }
+    }
+}
+
+pub(super) fn read_nodes(input: &mut ByteReader<'_>) -> Result<NodeTable, Error> {
     let mut nodes = NodeTable::default();
     for code in 0..input.read_list_length(MIN_NODE_BYTES)? {
         let Some(&kind) = NodeKind::ALL.get(usize::from(input.read_byte()?)) else {
@@ -162,9 +164,9 @@ fn read_node_role_durations(
     Ok(parts)
 }
 
-/// Encodes an `ActivityKind` as a variant tag followed by three fields.
-fn encode_activity_kind(subject: ActivityKind) -> [u32; 4] {
-    match subject {
+/// Writes an `ActivityKind` as a variant tag followed by three fields.
+pub(super) fn put_activity_kind(out: &mut ByteWriter, subject: ActivityKind) {
+    let numbers: [u32; 4] = match subject {
         ActivityKind::Calls {
             caller,
             callee,
@@ -179,10 +181,14 @@ fn encode_activity_kind(subject: ActivityKind) -> [u32; 4] {
         } => [3, service, operation, description],
         ActivityKind::Model { service, model } => [4, service, model, 0],
         ActivityKind::OwnTime { service, operation } => [5, service, operation, 0],
+        ActivityKind::Spans { service, role } => [6, service, role as u32, 0],
+    };
+    for number in numbers {
+        out.put_varint(number.into());
     }
 }
 
-fn read_activity_kind(
+pub(super) fn read_activity_kind(
     input: &mut ByteReader<'_>,
     nodes: usize,
     labels: usize,
@@ -203,6 +209,10 @@ fn read_activity_kind(
         },
         [4, service, model, 0] => ActivityKind::Model { service, model },
         [5, service, operation, 0] => ActivityKind::OwnTime { service, operation },
+        [6, service, role @ 0..=2, 0] => ActivityKind::Spans {
+            service,
+            role: SpanWorkKind::ALL[role as usize],
+        },
         _ => return Err(input.corruption_error("an entry has an unknown subject")),
     };
     // `check` changes a code only if it is out of range, so the mapped subject is equal only if all codes are valid.
@@ -216,7 +226,7 @@ fn read_activity_kind(
 }
 
 /// Writes the duration histogram and the counters (`tallies`) of a service activity entry. Omits trailing counters that are zero.
-fn put_measures(out: &mut ByteWriter, measures: &ActivityMeasures) {
+pub(super) fn put_measures(out: &mut ByteWriter, measures: &ActivityMeasures) {
     put_histogram(out, &measures.durations);
     let last = measures.tallies.iter().rposition(|it| it.count > 0);
     let tallies = &measures.tallies[..last.map_or(0, |last| last + 1)];
@@ -227,7 +237,7 @@ fn put_measures(out: &mut ByteWriter, measures: &ActivityMeasures) {
     }
 }
 
-fn read_measures(input: &mut ByteReader<'_>) -> Result<ActivityMeasures, Error> {
+pub(super) fn read_measures(input: &mut ByteReader<'_>) -> Result<ActivityMeasures, Error> {
     let mut measures = ActivityMeasures {
         durations: read_histogram(input, MAX_FINE)?,
         ..ActivityMeasures::default()

@@ -23,8 +23,12 @@ pub(super) const DETAIL: RollupFrameFormat = RollupFrameFormat {
     name: "rollup detail",
     magic: *b"TAKTRUD\n",
 };
+pub(super) const SUMMARY: RollupFrameFormat = RollupFrameFormat {
+    name: "service summary",
+    magic: *b"TAKTRUS\n",
+};
 
-/// The frame format of one of the two stored parts of a rollup: the counts or the detail.
+/// The frame format of the counts or the detail of a rollup, or of a service summary.
 pub(super) struct RollupFrameFormat {
     /// The part's name in error messages.
     pub(super) name: &'static str,

@@ -9,14 +9,26 @@ use super::frame::{FRAME_CRC, first_frame};
 use super::{VERSION, encode, encode_with_detail};
 use crate::Extent;
 
+/// The revision of the rules by which this build counts spans and chooses the rollups to store.
+/// Raising it makes the index job rebuild the stored rollups. Unlike after a new format version,
+/// earlier releases can still read the results.
+const REVISION: u32 = 1;
+
 /// The rollups of the same spans in different resolutions. `T` stands for a stored part: its location, or its bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollupSet<T = Extent> {
     version: u32,
+    /// The [`REVISION`] of the writer, or 0 if it had none.
+    #[serde(default)]
+    revision: u32,
     /// The attributes that the tenant had added to the standard ones when the rollups were built.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     extra: Vec<String>,
     pub tiers: Vec<RollupTier<T>>,
+    /// The service summary, as the counts of a rollup that have only a head. Earlier releases would
+    /// misread it among the `tiers`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    summary: Option<RollupTier<T>>,
 }
 
 /// One rollup of a [`RollupSet`].
@@ -78,35 +90,46 @@ impl<T> RollupSet<T> {
             .filter(move |tier| needed.is_some_and(|bits| tier.attributes & bits == bits))
     }
 
+    /// Returns the [service summary](super::decode_service_summary), if this build can read it.
+    #[must_use]
+    pub fn service_summary(&self) -> Option<&RollupTier<T>> {
+        self.summary.as_ref().filter(|_| self.version <= VERSION)
+    }
+
     /// Whether the details have the activity of services.
     #[must_use]
     pub fn has_service_activity(&self) -> bool {
         self.version > 1
     }
 
-    /// Whether the rollups have an earlier format, or were built before the tenant added one of `extra`.
+    /// Whether the rollups have an earlier format or revision, or were built before the tenant added one of `extra`.
     #[must_use]
     pub fn is_outdated(&self, extra: &[String]) -> bool {
         let is_new = |key: &String| self.attributes().all(|it| it != key);
-        self.version < VERSION || self.version == VERSION && extra.iter().any(is_new)
+        (self.version, self.revision) < (VERSION, REVISION)
+            || (self.version == VERSION && extra.iter().any(is_new))
     }
 
-    /// Converts each part. `convert` also gets the part's rollup, and whether the part is its detail.
+    /// Converts each part. `convert` also gets the part's rollup, and whether the part is a detail or the
+    /// service summary.
     pub fn map<'a, U>(
         &'a self,
         mut convert: impl FnMut(&'a T, &'a RollupTier<T>, bool) -> U,
     ) -> RollupSet<U> {
-        let tiers = self.tiers.iter().map(|tier| RollupTier {
+        let mut map_tier = |tier: &'a RollupTier<T>, is_summary: bool| RollupTier {
             minutes: tier.minutes,
             attributes: tier.attributes,
             head: tier.head,
-            counts: convert(&tier.counts, tier, false),
+            counts: convert(&tier.counts, tier, is_summary),
             detail: tier.detail.as_ref().map(|it| convert(it, tier, true)),
-        });
+        };
+        let tiers = Vec::from_iter(self.tiers.iter().map(|tier| map_tier(tier, false)));
         RollupSet {
             version: self.version,
+            revision: self.revision,
             extra: self.extra.clone(),
-            tiers: tiers.collect(),
+            tiers,
+            summary: self.summary.as_ref().map(|tier| map_tier(tier, true)),
         }
     }
 }
@@ -136,8 +159,10 @@ impl RollupLocations {
         };
         let version_1 = || RollupSet {
             version: 1,
+            revision: 0,
             extra: Vec::new(),
             tiers: Vec::from_iter(self.rollup.map(tier)),
+            summary: None,
         };
         self.rollups
             .as_ref()
@@ -170,9 +195,22 @@ impl RollupSet<bytes::Bytes> {
             .filter(|it| !STANDARD_ATTRIBUTES.contains(&it.as_str()));
         Self {
             version: VERSION,
+            revision: REVISION,
             extra: extra.cloned().collect(),
             tiers: Vec::new(),
+            summary: None,
         }
+    }
+
+    /// Adds an [encoded](super::ServiceSummaryWriter) service summary.
+    pub fn set_service_summary(&mut self, summary: Vec<u8>) {
+        self.summary = Some(RollupTier {
+            minutes: 1,
+            attributes: 0,
+            head: summary.len() as u64,
+            counts: summary.into(),
+            detail: None,
+        });
     }
 
     /// Encodes a rollup and adds it to the set.

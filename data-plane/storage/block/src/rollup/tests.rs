@@ -3,11 +3,12 @@
 use takt_model::{SpanId, TraceId};
 use takt_trace::rollup::{
     ActivityKey, ActivityKind, ActivityMeasures, DurationBucket, DurationHistogram,
-    NodeRoleDurations, PEER_GROUPINGS, RollupLayout, RollupMerger, WeightedCount,
+    NodeRoleDurations, PEER_GROUPINGS, ResourceGroups, RollupLayout, RollupMerger, WeightedCount,
 };
 use takt_trace::services::{Node, NodeKind, SpanWorkKind};
 use takt_trace::span_groups::{MINUTE, SpanExemplar, mix_bits};
 
+use super::frame::SUMMARY;
 use super::histogram::put_histogram;
 use super::*;
 
@@ -270,6 +271,100 @@ fn a_correction_is_decoded_unchanged_and_a_truncated_one_is_rejected() {
         let truncated = SplitTraceCorrection::parse(&stored.slice(..length));
         assert!(truncated.and_then(|it| it.decode_rollups()).is_err());
     }
+}
+
+/// Returns a service summary of `minutes` minutes, with one series for each subject.
+fn summary(minutes: u32) -> Rollup {
+    let mut activity = generate(minutes, 0, SampleWeights::Mixed).activity;
+    for (key, _) in &mut activity.entries {
+        key.resource = 0;
+        if let ActivityKind::OwnTime { service, .. } = key.subject {
+            let role = SpanWorkKind::Other;
+            key.subject = ActivityKind::Spans { service, role };
+        }
+    }
+    let mut resources = ResourceGroups::new(Vec::new());
+    resources.intern([Some("shop")]);
+    Rollup::from_service_summary(resources, activity)
+}
+
+fn encode_summaries(summaries: &[Rollup]) -> Vec<u8> {
+    let mut writer = ServiceSummaryWriter::default();
+    for summary in summaries {
+        writer.add(summary);
+    }
+    writer.finish()
+}
+
+#[test]
+fn a_service_summary_adds_up_its_inputs_in_the_minutes_that_the_reader_chooses() {
+    let summaries = [summary(25), summary(3)];
+    let stored = encode_summaries(&summaries);
+    let is_wanted = |subject| !matches!(subject, ActivityKind::Address { .. });
+    let last = 29_000_020;
+    for minutes in [1, 10] {
+        let mut merger = RollupMerger::new(RollupLayout {
+            minutes,
+            attributes: Vec::new(),
+        });
+        for summary in &summaries {
+            merger.add(summary);
+        }
+        let mut expected = merger.sum().activity.entries.clone();
+        expected.retain(|(key, _)| is_wanted(key.subject) && key.minute <= last);
+        expected.sort_by_key(|(key, _)| (key.subject, key.minute));
+
+        let merged = |_, minute: u32| (minute <= last).then_some(minute.next_multiple_of(minutes));
+        let decoded = decode_service_summary(&stored, is_wanted, merged).unwrap();
+        assert_eq!(expected.len(), 5 * (1 + 20 / minutes as usize));
+        assert_eq!(decoded.activity.entries, expected);
+        assert_eq!(decoded.resources.value(0, 0), Some("shop"));
+        assert_eq!(
+            decoded.activity.nodes.as_slice(),
+            summaries[0].activity.nodes.as_slice()
+        );
+    }
+}
+
+#[test]
+fn a_damaged_service_summary_is_rejected_or_safe_to_use() {
+    let stored = encode_summaries(&[summary(1)]);
+    let payload = SUMMARY.decode_frame(&stored).unwrap().payload;
+    let decode_payload = |payload: &[u8]| {
+        let frame = SUMMARY.encode_frame(payload);
+        decode_service_summary(&frame, |_| true, |_, minute| Some(minute))
+    };
+    for at in 0..payload.len() {
+        assert!(decode_payload(&payload[..at]).is_err());
+        for byte in [0, 0x7f, 0xff] {
+            let mut damaged = payload.clone();
+            damaged[at] = byte;
+            if let Ok(decoded) = decode_payload(&damaged) {
+                // The merger looks up every code.
+                let mut merger = RollupMerger::new(decoded.layout());
+                merger.add(&decoded);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_set_without_a_revision_is_outdated_but_usable() {
+    let mut set = RollupSet::new(&[]);
+    set.push(&generate(1, 1, SampleWeights::Mixed), true);
+    set.set_service_summary(encode_summaries(&[summary(1)]));
+    let set = set.map(|bytes, _, _| Extent::from_bytes(0, bytes));
+    assert!(set.service_summary().is_some() && !set.is_outdated(&[]));
+
+    let mut json = serde_json::to_value(&set).unwrap();
+    let decoded: RollupSet = serde_json::from_value(json.clone()).unwrap();
+    assert_eq!(decoded, set);
+    for key in ["revision", "summary"] {
+        json.as_object_mut().unwrap().remove(key).unwrap();
+    }
+    let earlier: RollupSet = serde_json::from_value(json).unwrap();
+    assert!(earlier.service_summary().is_none() && earlier.is_outdated(&[]));
+    assert_eq!(earlier.tiers_with(&[]).count(), 1);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use takt_store::{BlockDisposal, Error, ObjectUpload, PartitionChange, Store, Ten
 use takt_trace::SpanColumns;
 
 use super::compare::SplitTraceLister;
-use super::rollups::{BlockRollupBuilder, StripeCounts};
+use super::rollups::{BlockRollupBuilder, StripeCounts, max_summary_bytes};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
@@ -183,10 +183,12 @@ impl<'a> IndexPartitionBuilder<'a> {
 
     pub(crate) async fn finish_block(&mut self, meta: Arc<BlockMeta>) {
         let (rollups, rootless) = (self.take_rollups(), self.encode_rootless_traces(meta.block));
+        let max_bytes = max_summary_bytes(&meta);
+        let rollups = takt_kit::blocking(move || rollups.finish(max_bytes)).await;
         let added = AddedBlock {
             meta,
             partition: None,
-            rollups: new_sections(&takt_kit::blocking(move || rollups.finish()).await),
+            rollups: new_sections(&rollups),
             rootless: rootless.map(|it| Section::New(it.into())),
             decisions: SamplingDecisionBounds::union(self.new_decisions.drain(..)),
         };

@@ -1,10 +1,14 @@
 //! Builds the rollups of stripes and blocks, and decides which of them are small enough to be stored (ADR 114).
 
 use bytes::Bytes;
-use takt_block::rollup::RollupSet;
+use takt_block::BlockMeta;
+use takt_block::rollup::{RollupSet, ServiceSummaryWriter};
 use takt_model::RollupAttributes;
 use takt_trace::SpanColumns;
-use takt_trace::rollup::{RESOLUTIONS, Rollup, RollupDetailLevel, RollupLayout, RollupMerger};
+use takt_trace::rollup::{
+    RESOLUTIONS, Rollup, RollupDetailLevel, RollupLayout, RollupMerger, can_count_all_in_rollup,
+};
+use takt_trace::services::ServiceModel;
 
 /// A stored rollup has at most one cell for this many spans, plus [`EXTRA_CELLS`] for each stripe. With more, a scan reads less.
 const SPANS_PER_CELL: usize = 24;
@@ -18,6 +22,8 @@ const EXTRA_UNFINISHED_CELLS: usize = 16_384;
 const MIN_REDUCTION: usize = 3;
 /// A rollup with this many cells, which take about 50 kB, is also stored without its attributes.
 const LARGE_ROLLUP_CELLS: usize = 1024;
+/// A smaller detail by minute is cheap to read, so its block needs no service summary.
+const LARGE_DETAIL_BYTES: usize = 64 << 10;
 /// The coarsest resolution, in minutes.
 const HOUR: u32 = 60;
 
@@ -26,15 +32,28 @@ const HOUR: u32 = 60;
 pub(crate) struct StripeCounts {
     /// `None` if the spans cannot be counted, or are too diverse.
     rollup: Option<Rollup>,
+    /// The service summary, or `None` if the spans cannot be counted.
+    summary: Option<Rollup>,
     spans: usize,
 }
 
 impl StripeCounts {
     pub(crate) fn from_spans(spans: &SpanColumns, extra: &RollupAttributes) -> Self {
+        if !can_count_all_in_rollup(spans) {
+            return Self {
+                rollup: None,
+                summary: None,
+                spans: spans.len(),
+            };
+        }
+
         let attributes =
             Vec::from_iter(RollupSet::new(extra.keys()).attributes().map(str::to_owned));
+        let max_cells = max_unfinished_cells(spans.len());
+        let model = ServiceModel::new(spans);
         Self {
-            rollup: Rollup::from_spans(spans, &attributes, max_unfinished_cells(spans.len())),
+            rollup: Rollup::from_selected_spans(spans, &model, &attributes, max_cells, |_| true),
+            summary: Rollup::summarize_services(spans, &model, |_| true),
             spans: spans.len(),
         }
     }
@@ -72,14 +91,16 @@ pub(crate) struct BlockRollupBuilder {
     tiers: Vec<RollupMerger>,
     /// The resolutions that have not been started, finest first.
     pending: &'static [u32],
+    /// `None` once a stripe has no service summary, or the sum has grown too large.
+    summary: Option<ServiceSummaryWriter>,
     spans: usize,
     max_stored_cells: usize,
     max_bytes: usize,
 }
 
 impl BlockRollupBuilder {
-    /// `max_bytes` limits the memory of the finest resolution. The others have [their own
-    /// limits](max_tier_bytes), so that none displaces another.
+    /// `max_bytes` limits the memory of the finest resolution, and that of the service summary. The
+    /// others have [their own limits](max_tier_bytes), so that none displaces another.
     pub(crate) fn new(extra: &RollupAttributes, max_bytes: usize) -> Self {
         let set = RollupSet::new(extra.keys());
         let finest = RollupMerger::new(RollupLayout {
@@ -89,6 +110,7 @@ impl BlockRollupBuilder {
         Self {
             tiers: vec![finest],
             pending: &RESOLUTIONS[1..],
+            summary: Some(ServiceSummaryWriter::default()),
             set,
             spans: 0,
             max_stored_cells: 0,
@@ -99,6 +121,7 @@ impl BlockRollupBuilder {
     pub(crate) fn add(&mut self, stripe: &StripeCounts) {
         self.spans += stripe.spans;
         self.max_stored_cells += stripe.max_stored_cells();
+        self.add_summary(stripe.summary.as_ref());
         let Some(counts) = &stripe.rollup else {
             return self.tiers.clear();
         };
@@ -121,6 +144,15 @@ impl BlockRollupBuilder {
         });
     }
 
+    fn add_summary(&mut self, summary: Option<&Rollup>) {
+        if let Some(mut writer) = self.summary.take()
+            && let Some(summary) = summary
+        {
+            writer.add(summary);
+            self.summary = (writer.memory() <= self.max_bytes).then_some(writer);
+        }
+    }
+
     /// Derives the next resolution from the coarsest one, as long as `is_needed` is true for the coarsest one.
     fn start_coarser_tiers(&mut self, is_needed: impl Fn(&RollupMerger) -> bool) {
         while let Some((&minutes, rest)) = self.pending.split_first()
@@ -138,7 +170,7 @@ impl BlockRollupBuilder {
     }
 
     /// Encodes the rollups that are small enough, and that save a query more than the next finer one does.
-    pub(crate) fn finish(mut self) -> RollupSet<Bytes> {
+    pub(crate) fn finish(mut self, max_summary_bytes: u64) -> RollupSet<Bytes> {
         self.start_coarser_tiers(|_| true);
         self.tiers
             .retain_mut(|tier| shrink(tier, self.max_stored_cells));
@@ -156,7 +188,32 @@ impl BlockRollupBuilder {
                 finer = Some(rollup);
             }
         }
+        if let Some(summary) = self.summary {
+            push_summary(&mut self.set, summary, max_summary_bytes);
+        }
         self.set
+    }
+}
+
+/// Returns the size limit for the service summary of a block. A block that was never merged gets a
+/// higher one, because it is small and short-lived, but still has most of the tenant's series.
+pub(super) fn max_summary_bytes(meta: &BlockMeta) -> u64 {
+    let divisor = if meta.compaction_level == 0 { 8 } else { 32 };
+    (meta.size + meta.takt.index_size) / divisor
+}
+
+/// Adds the service summary, unless the detail by minute is small, or less than twice as large.
+fn push_summary(set: &mut RollupSet<Bytes>, writer: ServiceSummaryWriter, max_bytes: u64) {
+    let mut by_minute = set.tiers.iter().filter(|tier| tier.minutes == 1);
+    let detail_bytes = by_minute.find_map(|tier| tier.detail.as_ref().map(Bytes::len));
+    if detail_bytes.is_some_and(|bytes| bytes < LARGE_DETAIL_BYTES) {
+        return;
+    }
+
+    let summary = writer.finish();
+    let saves_reading = detail_bytes.is_none_or(|bytes| 2 * summary.len() <= bytes);
+    if saves_reading && max_bytes >= summary.len() as u64 {
+        set.set_service_summary(summary);
     }
 }
 
@@ -221,7 +278,7 @@ fn shrink(tier: &mut RollupMerger, max_cells: usize) -> bool {
 mod tests {
     use takt_trace::rollup::{
         ActivityKey, ActivityKind, ActivityMeasures, NodeRoleDurations, ResourceGroups,
-        SpanGroupRollup,
+        ServiceActivity, SpanGroupRollup,
     };
     use takt_trace::services::{Node, NodeKind, SpanWorkKind};
     use takt_trace::span_groups::{SpanExemplar, SpanGroupKey};
@@ -271,6 +328,7 @@ mod tests {
         }
         StripeCounts {
             rollup: Some(rollup),
+            summary: None,
             spans: 60_000,
         }
     }
@@ -298,6 +356,7 @@ mod tests {
         by_hour.add(&busy_stripe().rollup.unwrap());
         builder.add(&StripeCounts {
             rollup: Some(by_hour.sum().clone()),
+            summary: None,
             spans: 60_000,
         });
         assert_eq!(counts(&builder), [(60, 180_000)]);
@@ -318,7 +377,7 @@ mod tests {
         }
         let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), 64 << 20);
         builder.add(&stripe);
-        let set = builder.finish();
+        let set = builder.finish(u64::MAX);
         let minutes =
             |attributes: &[&str]| Vec::from_iter(set.tiers_with(attributes).map(|it| it.minutes));
         assert_eq!(minutes(&[]), [1, 1, 10, 60]);
@@ -335,7 +394,7 @@ mod tests {
             builder.add(&busy_stripe());
             Vec::from_iter(
                 builder
-                    .finish()
+                    .finish(u64::MAX)
                     .tiers
                     .iter()
                     .map(|it| (it.minutes, it.detail.is_some())),
@@ -393,8 +452,65 @@ mod tests {
         for minute in 1..=65 {
             builder.add(&shop_minute(minute));
         }
-        let set = builder.finish();
+        let set = builder.finish(u64::MAX);
         let tiers = Vec::from_iter(set.tiers.iter().map(|it| (it.minutes, it.detail.is_some())));
         assert_eq!(tiers, [(1, true), (10, true), (60, true)]);
+    }
+
+    #[test]
+    fn a_block_with_thousands_of_series_keeps_its_environment_on_a_small_server() {
+        let attributes = vec!["deployment.environment".to_owned()];
+        let mut rollup = Rollup::empty(RollupLayout {
+            minutes: 1,
+            attributes,
+        });
+        for environment in ["production", "staging"] {
+            let resource = rollup.resources.intern([Some("shop"), Some(environment)]);
+            for number in 0..5000 {
+                let key = SpanGroupKey {
+                    resource,
+                    name: rollup.names.intern(format!("GET /{number}").as_bytes()),
+                    minute: 1,
+                    ..SpanGroupKey::default()
+                };
+                let mut cell = SpanGroupRollup::default();
+                cell.powers.record(1, 1.0);
+                cell.exemplar.start = key.minute_end();
+                rollup.cells.push((key, cell));
+            }
+        }
+        rollup.detail = RollupDetailLevel::None;
+
+        // The first stripe has every series of the block, but only a fifth of its spans.
+        let stripe = StripeCounts {
+            rollup: Some(rollup),
+            summary: None,
+            spans: 60_000,
+        };
+        let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), 4 << 20);
+        for _ in 0..5 {
+            builder.add(&stripe);
+        }
+        let set = builder.finish(u64::MAX);
+        let mut with_environment = set.tiers_with(&["deployment.environment"]);
+        assert_eq!(with_environment.next().map(|it| it.minutes), Some(1));
+    }
+
+    #[test]
+    fn a_service_summary_is_stored_if_it_replaces_a_scan_and_is_small_enough() {
+        let has_summary = |rollup: Option<Rollup>, max_bytes: u64| {
+            let resources = ResourceGroups::new(Vec::new());
+            let summary = Rollup::from_service_summary(resources, ServiceActivity::default());
+            let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), 64 << 20);
+            builder.add(&StripeCounts {
+                rollup,
+                summary: Some(summary),
+                spans: 60_000,
+            });
+            builder.finish(max_bytes).service_summary().is_some()
+        };
+        assert!(has_summary(None, 1000));
+        assert!(!has_summary(None, 10));
+        assert!(!has_summary(busy_stripe().rollup, 1000));
     }
 }

@@ -13,22 +13,24 @@ use takt_engine::{
 };
 use takt_model::TimeRange;
 use takt_trace::rollup::{
-    ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_in_rollup,
-    steps_keep_cells_whole, tally,
+    ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_all_in_rollup,
+    can_count_in_rollup, steps_keep_cells_whole, tally,
 };
-use takt_trace::services::{self, Node, NodeTable, SpanWorkKind, replace_ids};
+use takt_trace::services::{self, Node, NodeTable, ServiceModel, SpanWorkKind, replace_ids};
 use takt_trace::span_groups::MINUTE;
 use takt_trace::{Dict, Projection, SpanColumns, SpanKind, SpanStatusCode, reorder};
 use takt_traceql::{Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
 
 use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId, ServiceReportKey};
-use super::{ServiceReportQuery, ServiceSelection};
+use super::{ReportContent, ServiceReportQuery, ServiceSelection};
 use crate::plan::hints::{
     REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START, REPORT_TIMELINE,
 };
 
 /// Estimated peak memory for counting one span.
 const BYTES_PER_SPAN: usize = 192;
+/// The value of [`REPORT_TIMELINE`] for [`ReportContent::Failures`].
+const FAILURES: &str = "failures";
 
 /// Counts the spans or the rollup of one source for a service report. Times are minutes since the Unix epoch.
 #[derive(Debug, Clone)]
@@ -40,7 +42,7 @@ pub(crate) struct ServiceSpanCounter {
     end: u64,
     step: u64,
     is_weighted: bool,
-    is_timeline: bool,
+    content: ReportContent,
 }
 
 impl ServiceSpanCounter {
@@ -48,12 +50,14 @@ impl ServiceSpanCounter {
     pub(super) fn hints(request: ServiceReportQuery<'_>) -> Vec<Hint> {
         let selection = request.selection;
         let text = |value: &Option<String>| value.clone().map(Static::String);
+        let timeline = match request.content {
+            ReportContent::Totals => None,
+            ReportContent::Timeline => Some(Static::Bool(true)),
+            ReportContent::Failures => Some(Static::String(FAILURES.to_owned())),
+        };
         let values = [
             (REPORT_START, Some(Static::Int(request.start.into()))),
-            (
-                REPORT_TIMELINE,
-                request.is_timeline.then_some(Static::Bool(true)),
-            ),
+            (REPORT_TIMELINE, timeline),
             (REPORT_SERVICE, text(&selection.service)),
             (REPORT_NAMESPACE, text(&selection.namespace)),
             (REPORT_ENVIRONMENT, text(&selection.environment)),
@@ -95,7 +99,11 @@ impl ServiceSpanCounter {
             end: interval.end / MINUTE,
             step: interval.step.div_ceil(MINUTE),
             is_weighted: options.extrapolate,
-            is_timeline: query.hint(REPORT_TIMELINE).is_some(),
+            content: match query.hint(REPORT_TIMELINE) {
+                None => ReportContent::Totals,
+                Some(Static::String(part)) if part == FAILURES => ReportContent::Failures,
+                Some(_) => ReportContent::Timeline,
+            },
         })
     }
 
@@ -136,7 +144,41 @@ impl ServiceSpanCounter {
 
     /// Whether operations and error groups are counted.
     fn has_details(&self) -> bool {
-        self.is_timeline || self.selection.service.is_some()
+        self.content != ReportContent::Totals || self.selection.service.is_some()
+    }
+
+    /// Whether a [service summary](Rollup::summarize_services) has all that the report counts. It
+    /// lacks the requests of each operation.
+    pub(crate) fn can_use_summary(&self) -> bool {
+        match self.content {
+            ReportContent::Totals => self.selection.service.is_none(),
+            ReportContent::Timeline => false,
+            ReportContent::Failures => true,
+        }
+    }
+
+    /// Whether the report may count the entries with this subject.
+    pub(crate) fn needs_subject(&self, subject: ActivityKind) -> bool {
+        let is_failures = self.content == ReportContent::Failures;
+        match subject {
+            ActivityKind::Errors { .. } => self.has_details(),
+            ActivityKind::Spans { role, .. } => !is_failures || role == SpanWorkKind::Request,
+            _ => !is_failures,
+        }
+    }
+
+    /// Returns the last minute that the report counts together with an entry's `minute`, or `None`
+    /// if that is outside both periods.
+    pub(crate) fn merged_minute(&self, subject: ActivityKind, minute: u32) -> Option<u32> {
+        let slot = self.time_slot(minute.into())?;
+        let has_series =
+            self.content != ReportContent::Totals || matches!(subject, ActivityKind::Spans { .. });
+        let last = if has_series || slot == 0 {
+            self.end.min(self.start + u64::from(slot) * self.step)
+        } else {
+            self.end
+        };
+        u32::try_from(last).ok()
     }
 
     /// Counts the spans that match the filter, except those of the traces that the scope skips.
@@ -146,9 +188,10 @@ impl ServiceSpanCounter {
         scope: &EvalContext<'_>,
     ) -> Result<PartialMetrics, EvalAborted> {
         let matching = takt_engine::filter_spans(spans, &self.filter, scope)?;
+        let can_count_all = can_count_all_in_rollup(spans);
         let (rows, uncountable): (Vec<u32>, Vec<u32>) = (0..)
             .take(spans.len())
-            .partition(|row| can_count_in_rollup(spans, *row));
+            .partition(|row| can_count_all || can_count_in_rollup(spans, *row));
         let copy_bytes = if uncountable.is_empty() {
             0
         } else {
@@ -159,12 +202,14 @@ impl ServiceSpanCounter {
         }
         let copy = (!uncountable.is_empty()).then(|| reorder::select_rows(spans, &rows));
         let is_selected = |row: u32| matching.contains(rows[row as usize]);
-        let rollup = Rollup::from_selected_spans(
-            copy.as_ref().unwrap_or(spans),
-            &[],
-            usize::MAX,
-            is_selected,
-        );
+        let countable = copy.as_ref().unwrap_or(spans);
+        let model = ServiceModel::new(countable);
+        let rollup = if self.can_use_summary() {
+            Rollup::summarize_services(countable, &model, is_selected)
+        } else {
+            Rollup::from_selected_spans(countable, &model, &[], usize::MAX, is_selected)
+        };
+        drop(model);
         let mut partial =
             self.count_resources(&rollup.expect("all spans are countable"), &|_| true);
 
@@ -209,12 +254,12 @@ impl ServiceSpanCounter {
             is_selected,
             cells: HashMap::new(),
         };
-        if self.is_timeline {
-            counts.add_request_series(rollup, &names);
-            counts.add_activity_series(rollup, &labels);
-        } else {
+        if self.content == ReportContent::Totals {
             counts.add_spans(rollup, &names);
             counts.add_activity(rollup, &labels);
+        } else {
+            counts.add_request_series(rollup, &names);
+            counts.add_activity_series(rollup, &labels);
         }
         let sorted: BTreeMap<_, _> = counts
             .cells
@@ -241,7 +286,7 @@ impl ServiceSpanCounter {
     fn has_series(&self, key: ServiceReportKey<'_>) -> bool {
         match key {
             ServiceReportKey::Uncountable => false,
-            _ if self.is_timeline => true,
+            _ if self.content != ReportContent::Totals => true,
             ServiceReportKey::Requests(service) | ServiceReportKey::OtherSpans(service) => {
                 self.selection.includes(service.service_name())
             }
@@ -269,7 +314,8 @@ impl ServiceSpanCounter {
             ActivityKind::Address { service, .. }
             | ActivityKind::Errors { service, .. }
             | ActivityKind::Model { service, .. }
-            | ActivityKind::OwnTime { service, .. } => service,
+            | ActivityKind::OwnTime { service, .. }
+            | ActivityKind::Spans { service, .. } => service,
         }))
     }
 
@@ -327,36 +373,12 @@ impl<'a> CountsByReportKey<'a> {
             let Some(slot) = self.time_slot(key.minute, key.resource) else {
                 continue;
             };
-            // In a key without a time series, all steps share one slot.
-            let period = slot.min(1);
             for part in &cell.parts {
-                let (node, durations) = (rollup.activity.nodes.get(part.node), &part.durations);
-                let total = durations.total();
-                let environment = &node.environment;
-                if !environment.is_empty() {
-                    self.add_tallies(ServiceReportKey::Environment(environment), 0, &[total]);
-                }
-                if !counter.is_in_environment(node) {
-                    continue;
-                }
-                let errors = Some(total).filter(|_| key.status == SpanStatusCode::ERROR.0);
-                let service = ServiceMapNodeId::new(node);
-                let subject = match part.role {
-                    SpanWorkKind::Request => ServiceReportKey::Requests(service),
-                    SpanWorkKind::Other => ServiceReportKey::OtherSpans(service),
-                    SpanWorkKind::Background => ServiceReportKey::BackgroundSpans(service),
-                };
-                let has_series = counter.has_series(subject);
-                let service_slot = if has_series { slot } else { period };
-                self.add(subject, service_slot, durations, errors.as_slice());
-                if part.role == SpanWorkKind::Request && counter.counts_by_environment(node) {
-                    let key = ServiceReportKey::RequestsInEnvironment {
-                        service,
-                        environment,
-                    };
-                    self.add(key, period, durations, errors.as_slice());
-                }
-                if !counter.is_selected_service(node) {
+                let node = rollup.activity.nodes.get(part.node);
+                let durations = &part.durations;
+                let errors = (key.status == SpanStatusCode::ERROR.0).then(|| durations.total());
+                self.add_service_spans(node, part.role, slot, durations, errors.as_slice());
+                if !counter.is_in_environment(node) || !counter.is_selected_service(node) {
                     continue;
                 }
                 let kind = SpanKind::NAMES
@@ -373,6 +395,46 @@ impl<'a> CountsByReportKey<'a> {
         }
     }
 
+    /// Counts the spans of a service that have one role.
+    fn add_service_spans(
+        &mut self,
+        node: &'a Node,
+        role: SpanWorkKind,
+        slot: u32,
+        durations: &DurationHistogram,
+        tallies: &[WeightedCount],
+    ) {
+        let counter = self.counter;
+        let environment = &node.environment;
+        if !environment.is_empty() {
+            let key = ServiceReportKey::Environment(environment);
+            self.add_tallies(key, 0, &[durations.total()]);
+        }
+        if !counter.is_in_environment(node) {
+            return;
+        }
+
+        let service = ServiceMapNodeId::new(node);
+        let subject = match role {
+            SpanWorkKind::Request => ServiceReportKey::Requests(service),
+            SpanWorkKind::Other => ServiceReportKey::OtherSpans(service),
+            SpanWorkKind::Background => ServiceReportKey::BackgroundSpans(service),
+        };
+        // In a key without a time series, all steps share one slot.
+        let period = slot.min(1);
+        let has_series = counter.has_series(subject);
+        let service_slot = if has_series { slot } else { period };
+        self.add(subject, service_slot, durations, tallies);
+
+        if role == SpanWorkKind::Request && counter.counts_by_environment(node) {
+            let key = ServiceReportKey::RequestsInEnvironment {
+                service,
+                environment,
+            };
+            self.add(key, period, durations, tallies);
+        }
+    }
+
     /// Counts a rollup's calls, queue delays and errors. `operations` maps labels to operations, in a single-service report only.
     fn add_activity(&mut self, rollup: &'a Rollup, operations: &'a [Cow<'_, str>]) {
         let (counter, activity) = (self.counter, &rollup.activity);
@@ -382,6 +444,11 @@ impl<'a> CountsByReportKey<'a> {
             let Some(slot) = self.time_slot(key.minute, key.resource) else {
                 continue;
             };
+            if let ActivityKind::Spans { service, role } = key.subject {
+                let durations = &measures.durations;
+                self.add_service_spans(node(service), role, slot, durations, &measures.tallies);
+                continue;
+            }
             if let (ActivityKind::Calls { caller, callee, .. }, 1..) = (key.subject, slot) {
                 self.add_affected_requests(node(caller), id(callee), &measures.tallies);
             }
@@ -436,10 +503,10 @@ impl<'a> CountsByReportKey<'a> {
     ) {
         let buckets = durations.buckets.iter().map(|it| {
             let (count, weight) = (it.count.into(), it.weight);
-            (it.index.into(), WeightedCount { count, weight })
+            (u32::from(it.index), WeightedCount { count, weight })
         });
-        self.add_indexed_counts(subject, slot, buckets);
-        self.add_tallies(subject, slot, tallies);
+        let tallies = (FIRST_TALLY..).zip(tallies.iter().copied());
+        self.add_indexed_counts(subject, slot, buckets.chain(tallies));
     }
 
     fn add_tallies(&mut self, subject: ServiceReportKey<'a>, slot: u32, tallies: &[WeightedCount]) {

@@ -9,6 +9,7 @@ use takt_trace::rollup::{
 use takt_trace::services::SpanWorkKind;
 
 use super::CountsByReportKey;
+use crate::plan::services::ReportContent;
 use crate::plan::services::report_key::{STORED_COUNT, ServiceMapNodeId, ServiceReportKey};
 
 impl<'a> CountsByReportKey<'a> {
@@ -24,6 +25,10 @@ impl<'a> CountsByReportKey<'a> {
                     continue;
                 }
                 let (service, name) = (ServiceMapNodeId::new(node), &*names[key.name as usize]);
+                if self.counter.content == ReportContent::Failures {
+                    self.add_request_count(service, slot, durations);
+                    continue;
+                }
                 let errors = (key.status == SpanStatusCode::ERROR.0).then(|| durations.total());
                 for subject in [
                     ServiceReportKey::Requests(service),
@@ -44,10 +49,19 @@ impl<'a> CountsByReportKey<'a> {
         let activity = &rollup.activity;
         let id = |code| ServiceMapNodeId::new(activity.nodes.get(code));
         for (key, measures) in &activity.entries {
+            if !self.counter.needs_subject(key.subject)
+                || !self.counter.counts_activity(key.subject, &activity.nodes)
+            {
+                continue;
+            }
             let Some(slot) = self.time_slot(key.minute, key.resource) else {
                 continue;
             };
             let subject = match key.subject {
+                ActivityKind::Spans { service, .. } => {
+                    self.add_request_count(id(service), slot, &measures.durations);
+                    continue;
+                }
                 ActivityKind::OwnTime { service, operation } => ServiceReportKey::OwnTime {
                     service: id(service),
                     name: &operations[operation as usize],
@@ -67,10 +81,19 @@ impl<'a> CountsByReportKey<'a> {
                     None => continue,
                 },
             };
-            if self.counter.counts_activity(key.subject, &activity.nodes) {
-                self.add_to_series(subject, slot, &measures.durations, &measures.tallies);
-            }
+            self.add_to_series(subject, slot, &measures.durations, &measures.tallies);
         }
+    }
+
+    /// Counts requests in bucket 0, for a report that does not need their durations.
+    fn add_request_count(
+        &mut self,
+        service: ServiceMapNodeId<'a>,
+        slot: u32,
+        durations: &DurationHistogram,
+    ) {
+        let total = std::iter::once((0, durations.total()));
+        self.add_indexed_counts(ServiceReportKey::Requests(service), slot, total);
     }
 
     fn add_to_series(
