@@ -16,6 +16,7 @@ mod batch;
 mod codes;
 mod compare;
 mod confidence;
+mod divided_cells;
 mod evaluate;
 mod exemplar;
 mod first_value;
@@ -48,6 +49,7 @@ pub use compare::{
     TRACE_BUCKETS, ValueCount,
 };
 pub use confidence::ConfidenceBound;
+pub use divided_cells::DividedCells;
 pub use evaluate::evaluate;
 pub use from_series::to_mergeable_queries;
 pub use interval::SteppedTimeRange;

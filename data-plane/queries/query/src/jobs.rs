@@ -7,6 +7,7 @@
 pub(crate) mod candidates;
 mod corrections;
 mod dispatch;
+mod divided_cells;
 pub(crate) mod job;
 pub(crate) mod job_cache;
 pub(crate) mod rollups;

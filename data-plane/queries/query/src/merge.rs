@@ -437,8 +437,13 @@ impl QueryExecution {
 
     fn start_task(&mut self, task: ScanTask, schedule: &mut ScanSchedule) {
         let jobs = self.job_row_groups(&task);
+        let (plan, interval) = match &task.work {
+            ScanAction::ScanInterval(narrow, interval) => (Arc::clone(narrow), Some(*interval)),
+            _ => (Arc::clone(&self.input.plan), None),
+        };
         let (source, rollup) = match task.work {
             ScanAction::Scan(source) | ScanAction::FindSplits(source) => (Some(source), None),
+            ScanAction::ScanInterval(..) => (None, None),
             ScanAction::Rollup(rollup) => (None, Some(rollup)),
         };
         let skip = source.map_or_else(Arc::default, |it| self.take_traces_to_skip(it, schedule));
@@ -447,7 +452,7 @@ impl QueryExecution {
         self.started_jobs += count;
         for (at, groups) in jobs.into_iter().enumerate() {
             let job = BlockJob {
-                plan: Arc::clone(&self.input.plan),
+                plan: Arc::clone(&plan),
                 meta: Arc::clone(&task.meta),
                 groups,
                 skip: Arc::clone(&skip),
@@ -457,8 +462,13 @@ impl QueryExecution {
                 source,
                 newest_left: (at + 1 == count).then_some(newest_left),
             };
-            let job = run_block_job(Arc::clone(&self.input), job);
-            let job = job.map_ok(|output| CompletedJob { output, kind });
+            let whole = Arc::clone(&self.input.plan);
+            let job = run_block_job(Arc::clone(&self.input), job).map_ok(move |mut output| {
+                if let Some(interval) = interval {
+                    output.result.remap_steps(&whole, interval);
+                }
+                CompletedJob { output, kind }
+            });
             self.in_flight.push_back(job.boxed());
         }
     }
@@ -471,7 +481,7 @@ impl QueryExecution {
         let target = match task.work {
             ScanAction::FindSplits(_) => return Vec::new(),
             // A job reads its row groups one after another, so a block with several is divided among the workers.
-            ScanAction::Scan(_) => {
+            ScanAction::Scan(_) | ScanAction::ScanInterval(..) => {
                 let share = task.meta.size / settings.workers.max(1) as u64;
                 settings.target_bytes_per_job.min(share.max(MIN_JOB_BYTES))
             }

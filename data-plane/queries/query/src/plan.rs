@@ -203,6 +203,16 @@ impl CompiledMetrics {
         let times = self.span_times(meta)?;
         let (interval, options) =
             takt_engine::metrics::narrow_interval(self.interval, self.options, times)?;
+        self.with_interval(interval, options)
+    }
+
+    /// Returns this query, which must not be a service report, on other steps. Returns `None` if
+    /// they are invalid.
+    pub(crate) fn with_interval(
+        &self,
+        interval: SteppedTimeRange,
+        options: MetricsOptions,
+    ) -> Option<Self> {
         Some(Self {
             text: self.text.clone(),
             expr: self.expr.clone(),

@@ -49,19 +49,26 @@ impl MetricsPlan {
     /// a rollup with cells of `minutes` and with the [plan's attributes](Self::rollup_attributes).
     #[must_use]
     pub fn can_use_rollups(&self, minutes: u32, starts: TimeRange) -> bool {
+        self.steps_for_rollups(starts)
+            .is_some_and(|it| steps_keep_cells_whole(it.start, it.step, it.end, minutes, starts))
+    }
+
+    /// Returns the plan's steps in a form in which each excludes its start, like a cell. Returns
+    /// `None` if the plan's options rule out rollups.
+    pub(super) fn steps_for_rollups(&self, starts: TimeRange) -> Option<SteppedTimeRange> {
         let SteppedTimeRange { start, end, step } = self.interval;
         // An instant query includes its start.
         let (start, step) = match (self.interval.is_instant(), start.checked_sub(1)) {
             (false, _) => (start, step),
             (true, Some(before)) => (before, step + 1),
             (true, None) if starts.start.0 > 0 => (start, step),
-            (true, None) => return false,
+            (true, None) => return None,
         };
         // A bound needs the exact variance of every step, and rollups count spans by their start.
-        self.options.bound.is_none()
+        let fits = self.options.bound.is_none()
             && !self.options.by_end_time
-            && self.sample_fraction().is_none()
-            && steps_keep_cells_whole(start, step, end, minutes, starts)
+            && self.sample_fraction().is_none();
+        fits.then_some(SteppedTimeRange { start, end, step })
     }
 }
 

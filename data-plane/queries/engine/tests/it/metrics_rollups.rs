@@ -257,6 +257,58 @@ fn merged_rollups_give_the_result_of_a_scan() {
 }
 
 #[test]
+fn undivided_cells_and_scans_of_the_others_give_the_result_of_a_scan() {
+    const SECOND: u64 = MINUTE / 60;
+    let spans = sampled(&spans(), 11);
+    let starts = starts(&spans);
+    let scope = EvalContext::new(TimeRange::ALL, &|| true);
+    let rollup = count(&spans, usize::MAX).unwrap();
+    let best_exemplars = |partial: &PartialMetrics| {
+        let mut best = Vec::from_iter(partial.exemplars.iter().map(|it| (it.slot, it.trace)));
+        best.dedup_by_key(|(slot, _)| *slot);
+        best
+    };
+
+    for (offset, step, steps) in [(0, 90, 40), (7, 61, 5), (50, 168, 2), (20, 200, 1)] {
+        let start = WITHIN - 3 * MINUTE + offset * SECOND;
+        let interval = (start, start + steps * step * SECOND, step * SECOND);
+        for query in [QUERIES[1], QUERIES[6]] {
+            let whole = plan(query, interval, 10_000);
+            let divided = whole.divided_cells(1, starts).unwrap();
+            assert!(!divided.minutes.is_empty(), "{interval:?}");
+
+            let mut undivided = rollup.clone();
+            let is_divided = |minute: u32| divided.minutes.contains(&minute);
+            undivided.cells.retain(|(key, _)| !is_divided(key.minute));
+            let mut sum = accumulate_rollup(&undivided, &whole, &scope).unwrap();
+            for narrow in &divided.intervals {
+                let part = plan(query, (narrow.start, narrow.end, narrow.step), 10_000);
+                let mut partial = compute_partial_metrics(&spans, &part, &scope).unwrap();
+                whole.remap_to_full_interval(&mut partial, *narrow);
+                sum.merge(partial);
+            }
+
+            let scanned = compute_partial_metrics(&spans, &whole, &scope).unwrap();
+            assert!(!scanned.groups.is_empty(), "{interval:?}");
+            assert_eq!(sum.groups, scanned.groups, "{query} {interval:?}");
+            if steps > 1 {
+                assert_eq!(best_exemplars(&sum), best_exemplars(&scanned));
+            }
+        }
+    }
+
+    let divides = |query: &str, step: u64| {
+        let plan = plan(query, (WITHIN, WITHIN + 10 * step, step), 10);
+        plan.divided_cells(1, starts).is_some()
+    };
+    assert!(!divides("{ } | rate()", 59 * SECOND));
+    assert!(!divides(
+        "{ } | rate() with (extrapolate=true)",
+        90 * SECOND
+    ));
+}
+
+#[test]
 fn a_query_with_few_steps_takes_its_exemplars_from_all_cells() {
     let (spans, scope) = (spans(), EvalContext::new(TimeRange::ALL, &|| true));
     let plan = plan(

@@ -110,6 +110,41 @@ async fn longer_steps_read_smaller_rollups() {
 }
 
 #[tokio::test]
+async fn steps_that_divide_a_minute_scan_only_the_stripes_of_that_minute() {
+    // Each of 16 stripes covers half a minute, and has too many operations for a rollup of its own.
+    let fixture = Fixture::open(Settings::default());
+    for stripe in 0..16_u64 {
+        let spans = (0..500).map(|n| {
+            let id = format!("{:x}", mix_bits(1 + stripe * 500 + n));
+            let it = span(&id, 1).named(&format!("operation-{}", n % 40));
+            it.at(3601 + stripe * 30 + n % 30, 1 + n)
+        });
+        fixture.store_spans(SINGLE, &Vec::from_iter(spans)).await;
+    }
+    let maintenance = fixture.maintenance(SINGLE, stripes_of(500));
+    maintenance.merge_all_blocks().await;
+
+    // One process runs all queries, because its cache must tell the results of their jobs apart.
+    let process = fixture.start_process(Settings::default());
+    let run = async |filter: &str, step: u32| {
+        let query = format!("{{ {filter} }} | count_over_time() by (name) with (exemplars=false)");
+        let path = range_query(&query, &format!("start=3000&end=4800&step={step}"));
+        let body = process.get(&path).await.json();
+        assert_eq!(body["series"].as_array().unwrap().len(), 40);
+        let jobs = body["metrics"]["completedJobs"].as_u64().unwrap();
+        (body["series"].clone(), jobs)
+    };
+    // The steps end at the seconds 3750 and 4050, and at 3800 and 4000.
+    for (step, expected_jobs) in [(150, 1 + 2 + 2), (200, 1 + 3 + 2)] {
+        let (series, jobs) = run("", step).await;
+        let (scanned, scan_jobs) = run("duration < 1000h", step).await;
+        assert_eq!(series, scanned, "step {step}");
+        assert_eq!((jobs, scan_jobs), (expected_jobs, 16), "step {step}");
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_service_report_with_a_filter_on_the_environment_reads_no_spans() {
     let fixtures = live_and_merged().await;
     let pod = r#"{ resource.k8s.pod.name = "pod-1" }"#;
@@ -147,7 +182,6 @@ async fn a_tenant_with_too_many_operations_for_rollups_gets_its_reports_without_
                 .kind(SERVER)
                 .at(3601 + n % 7 * 60, 1 + n % 3)
                 .with_resource("deployment.environment", "production")
-                .with("request", format!("{:x}", mix_bits(n)).repeat(2).as_str())
         };
         let mut child = step(2, "cart").under(1);
         if n.is_multiple_of(250) {

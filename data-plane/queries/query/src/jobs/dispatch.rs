@@ -14,7 +14,6 @@ use crate::base::work::QueryHandle;
 use crate::executor::context::{KeptOrDropped, RequestContext};
 use crate::executor::queriers::{QuerierClient, QuerierPool};
 use crate::plan::QueryPlan;
-use crate::plan::partial_result::PartialResult;
 
 /// Returns the output of `job`, from the cache or by running it.
 ///
@@ -40,10 +39,7 @@ pub(super) async fn run(
             handle,
         ))
         .await?;
-        if let PartialResult::Metrics(partials) = &mut output.result {
-            let each = metrics.plans.iter().zip(partials);
-            each.for_each(|(plan, partial)| plan.remap_to_full_interval(partial, interval));
-        }
+        output.result.remap_steps(&original, interval);
         return Ok(output);
     }
     run_cached(context, job, handle).await

@@ -108,7 +108,13 @@ impl<'a> JobCacheEntry<'a> {
             QueryPlan::Search(_) | QueryPlan::List(_) => return None,
             QueryPlan::Metrics(metrics) => {
                 let times = metrics.span_times(&job.meta).unwrap_or(TimeRange::ALL);
-                metrics_key(metrics, times)
+                let (mut key, skipped_steps) = metrics_key(metrics, times);
+                if let Some(rollup) = &job.rollup
+                    && !rollup.omitted_minutes.is_empty()
+                {
+                    key = format!("without {:?} {key}", rollup.omitted_minutes);
+                }
+                (key, skipped_steps)
             }
         };
         let input = JobInput::RowGroups {

@@ -5,9 +5,9 @@
 //! - Recent spans in memory, and blocks that are neither indexed nor merged.
 //! - Stripes that contain a span which is also stored elsewhere, or that share a trace with
 //!   unindexed data.
-//! - Blocks whose rollups lack the query's attributes, or have cells that do not fit its steps.
-//! - For an instant query, the stripes at the start of the range, and those at its end unless it
-//!   ends on a whole minute.
+//! - Blocks whose rollups lack the query's attributes, or have cells that are longer than its steps.
+//! - The spans of the [cells that a step divides](super::divided_cells), or the stripes with such
+//!   spans if that is cheaper.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -45,6 +45,8 @@ pub(crate) struct EncodedRollup {
     /// If `counts` has only the head, the chunks that the query needs, by their offset.
     chunks: BTreeMap<u64, Bytes>,
     detail: Option<Bytes>,
+    /// The sorted minutes of the [cells](super::divided_cells) that scans count instead.
+    pub(super) omitted_minutes: Vec<u32>,
 }
 
 impl EncodedRollup {
@@ -53,6 +55,7 @@ impl EncodedRollup {
             counts,
             chunks: BTreeMap::new(),
             detail,
+            omitted_minutes: Vec::new(),
         }
     }
 
@@ -112,7 +115,9 @@ impl EncodedRollup {
             Some(bytes) => Some(&bytes[..]),
             None => chunk_within(&self.counts, extent),
         };
-        let rollup = reader.read_series(is_wanted, chunk, self.detail.as_deref())?;
+        let mut rollup = reader.read_series(is_wanted, chunk, self.detail.as_deref())?;
+        let is_counted = |minute: u32| self.omitted_minutes.binary_search(&minute).is_err();
+        rollup.cells.retain(|(key, _)| is_counted(key.minute));
         Ok(end_with_block(rollup, meta))
     }
 }

@@ -3,18 +3,20 @@
 //! A block is *expanded* when the query reaches it: the schedule then reads its list of stripes, its split traces and its rollup. The
 //! cost of a search that ends early therefore does not depend on the number of older blocks.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
 use takt_block::rollup::RollupTier;
+use takt_block::{BlockKey, BlockMeta};
+use takt_engine::SteppedTimeRange;
 use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
 use takt_store_reader::splits::SplitScope;
 use takt_trace::TraceSummary;
 
 use super::candidates::CandidateStripes;
 use super::corrections::{apply_corrections, read_corrections};
+use super::divided_cells;
 use super::job::JobOutput;
 use super::rollups::{self, EncodedRollup};
 use crate::base::error::QueryError;
@@ -55,6 +57,8 @@ pub(crate) struct ScanTask {
 #[derive(Debug)]
 pub(crate) enum ScanAction {
     Scan(SpanSourceId),
+    /// A scan for the cells that its block's rollup leaves out, with a plan for only that interval.
+    ScanInterval(Arc<QueryPlan>, SteppedTimeRange),
     Rollup(EncodedRollup),
     /// The stripe needs no scan, but the query must evaluate its split traces.
     FindSplits(SpanSourceId),
@@ -317,18 +321,28 @@ impl ScanSchedule {
                 _ => by_stripe.push(meta),
             }
         }
-        Box::pin(self.add_stripes(&by_stripe)).await;
+        Box::pin(self.add_stripes(&by_stripe, &with_splits)).await;
         let order = |task: &ScanTask| (task.meta.end, std::cmp::Reverse(task.meta.stripe_id()));
         self.ready.sort_by_key(order);
     }
 
-    async fn add_stripes(&mut self, blocks: &[Arc<BlockMeta>]) {
+    async fn add_stripes(&mut self, blocks: &[Arc<BlockMeta>], with_splits: &HashSet<BlockKey>) {
         let input = Arc::clone(&self.input);
         let (store, plan) = (input.context.store(), &input.plan);
         let mut stripes = list_stripes(store, blocks, &|_| true)
             .await
             .skip_failed_blocks(&input.handle);
         stripes.retain(|meta| plan.may_match_in(meta) || plan.selects_traces_by_time());
+        let replace = divided_cells::replace_stripes(
+            &input,
+            &self.partitions,
+            &self.candidates,
+            blocks,
+            with_splits,
+            &mut stripes,
+        );
+        let tasks = Box::pin(replace).await;
+        self.ready.extend(tasks);
         let ids = Vec::from_iter(stripes.iter().map(|meta| self.locator.sources.add(meta)));
         let countable = stripes
             .iter()
@@ -369,7 +383,7 @@ impl ScanSchedule {
     pub(crate) fn memory(&self) -> usize {
         let rollups = self.ready.iter().map(|task| match &task.work {
             ScanAction::Rollup(rollup) => rollup.size(),
-            ScanAction::Scan(_) | ScanAction::FindSplits(_) => 0,
+            ScanAction::Scan(_) | ScanAction::ScanInterval(..) | ScanAction::FindSplits(_) => 0,
         });
         48 * self.sources().all.len() + self.splits.memory() + rollups.sum::<usize>()
     }
@@ -402,6 +416,9 @@ fn estimate_expansion_memory(
     };
     let (lists, scope) = (of_tenant.split_trace_lists(meta.block), plan.split_scope());
     let lists = lists.filter_map(|(_, lists)| scope.list_extent(lists));
-    let rollup = job_rollup(meta, partitions, plan).map_or(0, |it| rollups::stored_size(&it));
+    let rollup = match job_rollup(meta, partitions, plan) {
+        Some(tier) => rollups::stored_size(&tier),
+        None => divided_cells::max_rollup_size(meta, partitions, plan),
+    };
     GROWTH * lists.map(|it| it.length).sum::<u64>() + rollup
 }

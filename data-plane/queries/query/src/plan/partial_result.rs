@@ -1,6 +1,6 @@
 //! The result of evaluating a plan on some spans. The results of all sources are merged into one.
 
-use takt_engine::{MetricsPlan, PartialMetrics, TraceHit};
+use takt_engine::{MetricsPlan, PartialMetrics, SteppedTimeRange, TraceHit};
 
 use super::QueryPlan;
 use super::tag_list::TagListResult;
@@ -40,6 +40,15 @@ impl PartialResult {
             }
             (Self::List(mine), Self::List(theirs)) => mine.merge(theirs),
             _ => debug_assert!(false, "pieces of one query answer one question"),
+        }
+    }
+
+    /// Converts the result of a metrics query on the steps `narrow` to the steps of `plan`.
+    pub(crate) fn remap_steps(&mut self, plan: &QueryPlan, narrow: SteppedTimeRange) {
+        if let Self::Metrics(partials) = self {
+            for (plan, partial) in plan.metrics_plans().iter().zip(partials) {
+                plan.remap_to_full_interval(partial, narrow);
+            }
         }
     }
 
