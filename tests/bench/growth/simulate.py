@@ -153,7 +153,8 @@ class Simulation:
         for entry in entries:
             indexed = deepcopy(self.indexed[entry["block"]])
             entry |= {key: indexed[key] for key in ("rollups", "rollup", "rollupDetail") if key in indexed}
-            tiers = entry.get("rollups", {}).get("tiers", [])
+            rollups = entry.get("rollups", {})
+            tiers = [*rollups.get("tiers", []), rollups.get("summary", {})]
             for owner, part in itertools.product([entry, *tiers], ("rollup", "rollupDetail", "counts", "detail")):
                 # A rollup ends with its own CRC-32, so the extents of real rollups also have one constant checksum.
                 if extent := owner.get(part):

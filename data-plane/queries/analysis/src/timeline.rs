@@ -287,8 +287,8 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// Counts the timeline of a request, or the part that `content` selects, and calls `analyze` with it
-/// on a worker thread.
+/// Counts the timeline of a request, or the part that `content` selects, and calls `analyze` with
+/// it on a worker thread.
 pub(crate) async fn analyze_timeline<T: Send + 'static>(
     context: &RequestContext,
     tenants: &[TenantId],

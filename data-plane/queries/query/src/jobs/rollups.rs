@@ -5,7 +5,8 @@
 //! - Recent spans in memory, and blocks that are neither indexed nor merged.
 //! - Stripes that contain a span which is also stored elsewhere, or that share a trace with
 //!   unindexed data.
-//! - Blocks whose rollups lack the query's attributes, or have cells that are longer than its steps.
+//! - Blocks whose rollups lack the query's attributes, or have cells that are longer than its
+//!   steps.
 //! - The spans of the [cells that a step divides](super::divided_cells), or the stripes with such
 //!   spans if that is cheaper.
 
@@ -64,7 +65,8 @@ impl EncodedRollup {
         self.counts.len() + parts.map(Bytes::len).sum::<usize>()
     }
 
-    /// Decodes what a service report needs from the rollup or the service summary of the block `meta`.
+    /// Decodes what a service report needs from the rollup or the service summary of the block
+    /// `meta`.
     pub(crate) fn decode_for_report(
         &self,
         counter: &ServiceSpanCounter,

@@ -1,7 +1,8 @@
 //! Counts the requests of services and operations, and the calls between services, for the service report (ADR 111).
 //!
-//! For a block with a rollup or a service summary, the report counts that. A metrics query reads all other spans: each job builds a rollup of
-//! its spans and counts that. The report therefore shares the scheduling, label policies, limits and protocol of metrics queries.
+//! For a block with a rollup or a service summary, the report counts that. A metrics query reads
+//! all other spans: each job builds a rollup of its spans and counts that. The report therefore
+//! shares the scheduling, label policies, limits and protocol of metrics queries.
 //!
 //! A rollup counts the part of a split trace as if it were whole. The query subtracts those parts again, and counts the whole trace.
 //!

@@ -16,7 +16,8 @@ pub(crate) const REPORT_START: &str = "takt_report_start";
 pub(crate) const REPORT_SERVICE: &str = "takt_report_service";
 pub(crate) const REPORT_NAMESPACE: &str = "takt_report_namespace";
 pub(crate) const REPORT_ENVIRONMENT: &str = "takt_report_environment";
-/// Makes a service report count a [timeline](crate::scan::ReportContent::Timeline), or only its failures.
+/// Makes a service report count a [timeline](crate::scan::ReportContent::Timeline), or only its
+/// failures.
 pub(crate) const REPORT_TIMELINE: &str = "takt_report_timeline";
 /// Limits the number of pages of each stripe from which a scan takes exemplars.
 pub(crate) const EXEMPLAR_PAGES: &str = "takt_exemplar_pages";

@@ -71,7 +71,8 @@ pub enum ActivityKind {
     /// The calls from `service` to the LLM `model`, with their token counts.
     Model { service: u32, model: u32 },
     /// The requests to one operation of a service. The recorded duration is their
-    /// [own time](crate::services::HandledRequest), in [coarse buckets](super::coarse_bucket_index).
+    /// [own time](crate::services::HandledRequest), in [coarse
+    /// buckets](super::coarse_bucket_index).
     OwnTime { service: u32, operation: u32 },
     /// The spans of a service that have one role. Only a
     /// [service summary](super::Rollup::summarize_services) has these entries, instead of cells.

@@ -65,8 +65,9 @@ impl Rollup {
         Self::from_selected_spans(columns, &model, attributes, max_cells, |_| true)
     }
 
-    /// Like [`from_spans`](Self::from_spans), but counts only the rows for which `is_selected` is true. `model`
-    /// must be that of all rows, because a span's role depends on its parent and children.
+    /// Like [`from_spans`](Self::from_spans), but counts only the rows for which `is_selected` is
+    /// true. `model` must be that of all rows, because a span's role depends on its parent and
+    /// children.
     #[must_use]
     pub fn from_selected_spans(
         columns: &SpanColumns,

@@ -18,14 +18,14 @@ const REVISION: u32 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollupSet<T = Extent> {
     version: u32,
-    /// The [`REVISION`] of the writer, or 0 if it had none.
-    #[serde(default)]
-    revision: u32,
+    /// The [`REVISION`] of the writer, if it had one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u32>,
     /// The attributes that the tenant had added to the standard ones when the rollups were built.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     extra: Vec<String>,
     pub tiers: Vec<RollupTier<T>>,
-    /// The service summary, as the counts of a rollup that have only a head. Earlier releases would
+    /// The service summary, as a rollup whose counts are only a head. Earlier releases would
     /// misread it among the `tiers`.
     #[serde(skip_serializing_if = "Option::is_none")]
     summary: Option<RollupTier<T>>,
@@ -102,16 +102,17 @@ impl<T> RollupSet<T> {
         self.version > 1
     }
 
-    /// Whether the rollups have an earlier format or revision, or were built before the tenant added one of `extra`.
+    /// Whether the rollups have an earlier format or revision, or were built before the tenant
+    /// added one of `extra`.
     #[must_use]
     pub fn is_outdated(&self, extra: &[String]) -> bool {
         let is_new = |key: &String| self.attributes().all(|it| it != key);
-        (self.version, self.revision) < (VERSION, REVISION)
+        (self.version, self.revision) < (VERSION, Some(REVISION))
             || (self.version == VERSION && extra.iter().any(is_new))
     }
 
-    /// Converts each part. `convert` also gets the part's rollup, and whether the part is a detail or the
-    /// service summary.
+    /// Converts each part. `convert` also gets the part's rollup, and whether the part is a detail
+    /// or the service summary.
     pub fn map<'a, U>(
         &'a self,
         mut convert: impl FnMut(&'a T, &'a RollupTier<T>, bool) -> U,
@@ -159,7 +160,7 @@ impl RollupLocations {
         };
         let version_1 = || RollupSet {
             version: 1,
-            revision: 0,
+            revision: None,
             extra: Vec::new(),
             tiers: Vec::from_iter(self.rollup.map(tier)),
             summary: None,
@@ -195,7 +196,7 @@ impl RollupSet<bytes::Bytes> {
             .filter(|it| !STANDARD_ATTRIBUTES.contains(&it.as_str()));
         Self {
             version: VERSION,
-            revision: REVISION,
+            revision: Some(REVISION),
             extra: extra.cloned().collect(),
             tiers: Vec::new(),
             summary: None,

@@ -77,7 +77,8 @@ pub fn plan_rollup_rebuild(
     Some(IndexStep::RebuildRollups(Arc::clone(partition)))
 }
 
-/// Returns the blocks whose rollups have an earlier format or revision, or predate one of `attributes`, newest first, with their partitions.
+/// Returns the blocks whose rollups have an earlier format or revision, or predate one of
+/// `attributes`, newest first, with their partitions.
 pub(super) fn blocks_with_outdated_rollups<'a>(
     blocks: &'a TenantBlocks,
     attributes: &'a RollupAttributes,

@@ -10,7 +10,8 @@ use super::CountsByReportKey;
 use crate::plan::services::report_key::{FIRST_TALLY, ServiceMapNodeId, ServiceReportKey};
 
 impl<'a> CountsByReportKey<'a> {
-    /// Counts a rollup's spans. `names` maps span names to operations, and is empty unless the report is about one service.
+    /// Counts a rollup's spans. `names` maps span names to operations, and is empty unless the
+    /// report is about one service.
     pub(super) fn add_spans(&mut self, rollup: &'a Rollup, names: &'a [Cow<'_, str>]) {
         let counter = self.counter;
         for (key, cell) in &rollup.cells {
@@ -79,7 +80,8 @@ impl<'a> CountsByReportKey<'a> {
         }
     }
 
-    /// Counts a rollup's calls, queue delays and errors. `operations` maps labels to operations, in a single-service report only.
+    /// Counts a rollup's calls, queue delays and errors. `operations` maps labels to operations, in
+    /// a single-service report only.
     pub(super) fn add_activity(&mut self, rollup: &'a Rollup, operations: &'a [Cow<'_, str>]) {
         let (counter, activity) = (self.counter, &rollup.activity);
         let node = |code| activity.nodes.get(code);
@@ -121,7 +123,8 @@ impl<'a> CountsByReportKey<'a> {
         }
     }
 
-    /// Counts the failed requests of `caller` that were affected by its calls to `callee`. `tallies` are the counters of the calls.
+    /// Counts the failed requests of `caller` that were affected by its calls to `callee`.
+    /// `tallies` are the counters of the calls.
     fn add_affected_requests(
         &mut self,
         caller: &'a Node,
