@@ -304,7 +304,8 @@ impl<'c, 'a> QueryGenerator<'c, 'a> {
         }
     }
 
-    fn expression(&mut self, depth: usize) -> String {
+    /// Returns a condition on a span, with logical operators nested up to `depth` levels.
+    pub fn expression(&mut self, depth: usize) -> String {
         if depth == 0 || self.rng.chance(50) {
             return self.condition();
         }
@@ -391,7 +392,8 @@ impl<'c, 'a> QueryGenerator<'c, 'a> {
         }
     }
 
-    fn field(&mut self) -> String {
+    /// Returns an attribute or an intrinsic.
+    pub fn field(&mut self) -> String {
         if self.rng.chance(60) {
             let scope = self.rng.pick_weighted(&[
                 (5, 1),

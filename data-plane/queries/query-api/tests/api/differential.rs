@@ -1,5 +1,6 @@
 //! Compares the results from striped and indexed blocks with the results from the live store, on random traces.
 
+mod cliffs;
 mod corpus;
 mod exemplars;
 mod model;

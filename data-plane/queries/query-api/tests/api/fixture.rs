@@ -544,6 +544,11 @@ impl Fixture {
         store_block(&self.catalogue, tenant, spans, None).await;
     }
 
+    /// Writes an encoded `ExportTraceServiceRequest` of the single tenant straight to a block.
+    pub(crate) async fn store_request(&self, request: &Bytes) {
+        store_columns(&self.catalogue, TenantId::SINGLE, decode(request), None).await;
+    }
+
     /// Stores spans of the single tenant like Tempo: in its format, with an ID of version 4, and without a trace filter or hints.
     pub(crate) async fn store_as_tempo(&self, number: u64, spans: &[Span]) {
         let block = format!("00000000-0000-4000-8000-{number:012x}")
@@ -695,17 +700,29 @@ impl Fixture {
 }
 
 fn to_columns(spans: &[Span]) -> SpanColumns {
+    decode(&encode(spans))
+}
+
+fn decode(request: &Bytes) -> SpanColumns {
     let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
     let limits = DecodeLimits {
         max_attribute_bytes,
     };
-    let decoded = Decoder::default().append(&mut columns, &encode(spans), &limits);
+    let decoded = Decoder::default().append(&mut columns, request, &limits);
     decoded.unwrap();
     columns
 }
 
 async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span], group_rows: Option<u32>) {
-    let columns = to_columns(spans);
+    store_columns(catalogue, tenant, to_columns(spans), group_rows).await;
+}
+
+async fn store_columns(
+    catalogue: &Catalogue,
+    tenant: &str,
+    columns: SpanColumns,
+    group_rows: Option<u32>,
+) {
     let block = takt_kit::ids::new_block_id(&SystemClock);
     let spec = BlockSpec::new(block, TenantId::new(tenant).unwrap());
     let encoded = match group_rows {
