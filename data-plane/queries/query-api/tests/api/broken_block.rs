@@ -15,7 +15,7 @@ const META: &str = "meta.json";
 pub(crate) const INDEX: &str = "index";
 const DATA: &str = "data.parquet";
 
-/// Answered from the index of a block.
+/// Tag lists without a filter.
 pub(crate) const OF_NAMES: &[(&str, &str)] = &[
     ("/api/search/tags", "http.status_code"),
     ("/api/v2/search/tags", "http.status_code"),

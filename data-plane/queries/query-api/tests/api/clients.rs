@@ -121,7 +121,7 @@ async fn attribute_names_and_values_are_limited_to_the_time_range() {
 }
 
 #[tokio::test]
-async fn a_block_within_the_time_range_is_listed_from_its_index() {
+async fn the_tag_names_of_a_block_within_the_time_range_come_from_its_index() {
     let fixture = Fixture::open(Settings::default());
     fixture.fill(&shop(), Where::Blocks).await;
     for (start, query, reads_spans) in [
@@ -130,15 +130,13 @@ async fn a_block_within_the_time_range_is_listed_from_its_index() {
         (50, "{true && status=error}", true),
         (150, "", true),
     ] {
-        for list in ["tags", "tag/db.system/values"] {
-            let path = format!(
-                "/api/search/{list}?start={start}&end=400&q={}",
-                escaped(query)
-            );
-            let found = fixture.get(&path).await.json();
-            let has_read = !found["metrics"]["inspectedBytes"].is_null();
-            assert_eq!(has_read, reads_spans, "{list} {start} {query}: {found}");
-        }
+        let path = format!(
+            "/api/search/tags?start={start}&end=400&q={}",
+            escaped(query)
+        );
+        let found = fixture.get(&path).await.json();
+        let has_read = !found["metrics"]["inspectedBytes"].is_null();
+        assert_eq!(has_read, reads_spans, "{start} {query}: {found}");
     }
     fixture.close().await;
 }

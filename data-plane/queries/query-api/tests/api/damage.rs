@@ -210,7 +210,7 @@ async fn a_damaged_partition_changes_no_result_and_is_rebuilt() {
 #[derive(Debug, Clone, Copy)]
 enum BlockDamage {
     Head,
-    StripeIndex,
+    TraceTable,
     StripeFooter,
     StripeData,
 }
@@ -226,7 +226,7 @@ async fn damage_block(fixture: &Fixture, maintenance: &Maintenance, damage: Bloc
             flip_bit(&path("index"), block.stripe_list_range());
             return block.traces;
         }
-        BlockDamage::StripeIndex => flip_bit(&path("index"), first.index.range()),
+        BlockDamage::TraceTable => flip_bit(&path("index"), first.traces.unwrap().range()),
         BlockDamage::StripeFooter => flip_bit(&path("index"), first.tail.range()),
         // The columns of a stripe start four bytes after its base.
         BlockDamage::StripeData => {
@@ -241,7 +241,7 @@ async fn a_damaged_head_or_stripe_makes_results_partial() {
     let orders = BLOCKS * ORDERS_PER_BLOCK;
     for damage in [
         BlockDamage::Head,
-        BlockDamage::StripeIndex,
+        BlockDamage::TraceTable,
         BlockDamage::StripeFooter,
         BlockDamage::StripeData,
     ] {
@@ -256,17 +256,17 @@ async fn a_damaged_head_or_stripe_makes_results_partial() {
         };
 
         let all = search("{ duration > 5ms }", "&limit=100");
-        // A search on single spans does not need the stripe's footer.
+        // The scan index locates the columns, so no query needs the stripe's footer.
         let is_needed = !matches!(damage, BlockDamage::StripeFooter);
         assert_eq!(is_partial(&all).await, is_needed, "{damage:?}");
         let found = trace_ids(&process.get(&all).await).len() as u64;
         let missing = affected * u64::from(is_needed);
         assert!(found + missing >= orders, "{damage:?}: found {found}");
         let whole_traces = search("{ duration > 5ms } | count() > 0", "&limit=100");
-        assert!(is_partial(&whole_traces).await, "{damage:?}");
+        assert_eq!(is_partial(&whole_traces).await, is_needed, "{damage:?}");
 
         let sum = instant_query("{ } | sum_over_time(duration)", "start=3000&end=9000");
-        // A metrics query on single spans needs neither the stripe's index nor its footer.
+        // A metrics query on single spans does not need the trace table either.
         let is_needed = matches!(damage, BlockDamage::Head | BlockDamage::StripeData);
         assert_eq!(is_partial(&sum).await, is_needed, "{damage:?}");
 
@@ -276,7 +276,7 @@ async fn a_damaged_head_or_stripe_makes_results_partial() {
             let path = format!("/api/v2/traces/{}", trace_id(order));
             partial_lookups += u64::from(is_partial(&path).await);
         }
-        assert_eq!(partial_lookups, affected, "{damage:?}");
+        assert_eq!(partial_lookups, missing, "{damage:?}");
         fixture.close().await;
     }
 }

@@ -593,7 +593,7 @@ impl Fixture {
         listed.blocks.metas.to_vec()
     }
 
-    /// Overwrites the first half of an object of the n-th block with nonsense, and reads the list of blocks anew.
+    /// Overwrites an object of the n-th block with nonsense, and reads the list of blocks anew.
     pub(crate) fn damage(&self, block: usize, object: &str) {
         self.damage_in("blocks", block, object);
         self.catalogue
@@ -616,8 +616,14 @@ impl Fixture {
         let block = *ids.iter().nth(block).unwrap();
         let path = path.join(block.to_string()).join(object);
         let mut bytes = std::fs::read(&path).unwrap();
-        let half = bytes.len() / 2;
-        bytes[..half].fill(0xff);
+
+        // A query reads only some parts of an index. The other objects keep their second half.
+        let damaged = if object == "index" {
+            bytes.len()
+        } else {
+            bytes.len() / 2
+        };
+        bytes[..damaged].fill(0xff);
         std::fs::write(&path, bytes).unwrap();
     }
 

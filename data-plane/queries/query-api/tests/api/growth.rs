@@ -150,8 +150,8 @@ impl Shop {
         assert_eq!(spans(&essence(&response)).len(), 2);
         assert!(response.text().contains(&format!("order-{order}")));
         assert_eq!(usage.stripes, 1);
-        // The head, the stripe's index, its footer, and its spans.
-        assert!(usage.block_requests <= 4, "{}", usage.block_requests);
+        // The head, the trace table, the scan index, the resources and scopes, and the spans.
+        assert!(usage.block_requests <= 5, "{}", usage.block_requests);
         assert!(usage.partition_bytes <= max_partition_bytes);
         usage.assert_round_trips(MAX_TRACE_ROUND_TRIPS);
         bytes.push(("trace by id", usage.block_bytes));
@@ -161,13 +161,15 @@ impl Shop {
         assert!(usage.partition_bytes <= max_partition_bytes);
         usage.assert_round_trips(MAX_TRACE_ROUND_TRIPS);
 
-        for field in ["span.order.id", "anyAttribute"] {
+        // `anyAttribute` also needs the resources and scopes.
+        for (field, max_requests) in [("span.order.id", 5), ("anyAttribute", 6)] {
             let path = search(&format!(r#"{{ {field} = "order-{order}" }}"#), "");
             let (response, usage) = self.first_query(&path).await;
             assert_eq!(trace_ids(&response), [trace_id(order)], "{field}");
             assert_eq!(usage.stripes, 1, "{field}");
             // A search reads the spans twice: first to find the matches, and then to show them.
-            assert!(usage.block_requests <= 5, "{}", usage.block_requests);
+            let requests = usage.block_requests;
+            assert!(requests <= max_requests, "{field}: {requests}");
             assert!(usage.partition_bytes <= max_partition_bytes, "{field}");
             usage.assert_round_trips(MAX_SEARCH_ROUND_TRIPS);
             bytes.push((field, usage.block_bytes));
