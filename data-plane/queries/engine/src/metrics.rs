@@ -296,7 +296,10 @@ impl MetricsPlan {
             query.function,
             MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_)
         ) && !self.uses_fine_buckets();
+        let is_of_parent = |field: &&Field| field.parent && field.kind == duration.kind;
+
         matches!(query.function, MetricsFunction::Compare(_))
+            || self.fields_read().iter().any(is_of_parent)
             || measured_field(&query.function) == Some(&duration) && !is_by_power
             || query.by.contains(&duration)
             || self.options.by_end_time

@@ -23,6 +23,7 @@ fn spans() -> Vec<Span> {
             let it = it
                 .at(START + 3 * trace, 1 + random % 5000)
                 .with("route", format!("/{}", trace % 5).as_str());
+            let it = if id > 1 { it.under(1) } else { it };
             if random.is_multiple_of(97) {
                 it.failed("declined")
             } else {
@@ -64,6 +65,7 @@ async fn a_scan_gives_the_results_of_live_spans_without_opening_the_stripe() {
         r#"{ span.route = "/1" } | quantile_over_time(duration, .5, .99) by (resource.service.name)"#,
         "{ duration > 4s } | avg_over_time(duration) by (span.route)",
         "{ status = error } | rate() by (trace:id)",
+        "{ status = error } | max_over_time(parent.duration)",
         r#"{ span.absent = nil && span.route =~ "/[12]" && resource.service.name = "web" } | rate() by (status)"#,
         r#"({ span.route = "/1" && status = error } | rate()) / ({ span.route = "/1" } | rate())"#,
     ] {
