@@ -159,8 +159,6 @@ impl ScanRead {
             (Column::ParentId, needs_roots),
             (Column::Parent, is_derived && (needs_ids || needs_roots)),
             (Column::SpanId, is_derived && needs_ids),
-            (Column::Events, self.has_attributes(AttributeScope::Event)),
-            (Column::Links, self.has_attributes(AttributeScope::Link)),
         ] {
             if is_needed {
                 projection = projection.union(Projection::only([column]));
@@ -173,25 +171,22 @@ impl ScanRead {
         request.projection = projection;
     }
 
-    /// Whether the request's projection has attributes of `scope`.
-    fn has_attributes(&self, scope: AttributeScope) -> bool {
-        let Projection::Only(columns) = &self.request.projection else {
-            return true;
-        };
-
-        columns.iter().any(|column| match column {
-            Column::EventAttr(_) | Column::EventAttrs => scope == AttributeScope::Event,
-            Column::LinkAttr(_) | Column::LinkAttrs => scope == AttributeScope::Link,
-            _ => false,
-        })
-    }
-
-    /// Returns the projection of `request`, with the columns that have its unscoped keys.
+    /// Returns the projection of `request`, with the columns that have its unscoped keys, and the
+    /// events and links whose attributes it has.
     pub(super) fn resolve(&self, request: &ScanRequest) -> Projection {
         let keys = self.unscoped_keys.iter();
         let keys = keys.filter(|(_, key)| request.unscoped_keys.contains(key));
         let columns = keys.flat_map(|(scope, key)| attribute_columns(*scope, key));
-        request.projection.clone().union(Projection::only(columns))
+        let Projection::Only(named) = &request.projection else {
+            return Projection::All;
+        };
+
+        let lists = named.iter().filter_map(|column| match column {
+            Column::EventAttr(_) | Column::EventAttrs => Some(Column::Events),
+            Column::LinkAttr(_) | Column::LinkAttrs => Some(Column::Links),
+            _ => None,
+        });
+        Projection::only(named.iter().cloned().chain(columns).chain(lists))
     }
 
     fn needs(&self, scope: AttributeScope, column: &FixedColumn) -> bool {
