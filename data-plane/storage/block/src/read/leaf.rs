@@ -366,3 +366,6 @@ fn decode_list_levels<'p>(
     )?;
     Some(content)
 }
+
+#[cfg(test)]
+mod tests;
