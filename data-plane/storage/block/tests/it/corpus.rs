@@ -10,6 +10,7 @@ use takt_block::{BlockMeta, EncodedBlock};
 use takt_trace::rollup::Rollup;
 use takt_trace::{Projection, SpanColumns};
 
+use crate::round_trip::scan::assert_partial_reads;
 use crate::spans::{flat, opened, read, read_stripes, shop, shop_stripes, write_striped};
 
 /// What stands in the corpus of each version.
@@ -46,6 +47,20 @@ fn every_version_is_read() {
             opened.trace_table().summaries(&[0]).unwrap()[0].root_service,
             "web"
         );
+    }
+}
+
+#[test]
+fn any_column_of_every_version_is_read_at_any_rows() {
+    for block in [stored!("1"), stored!("2"), with_row_groups()] {
+        assert_partial_reads(&opened(&block), &block.data);
+    }
+
+    let striped = stored!("3");
+    for stripe in read_stripes(&striped).unwrap() {
+        let base = stripe.meta.takt.stripe.as_ref().unwrap().base;
+        let data = striped.data.slice(usize::try_from(base).unwrap()..);
+        assert_partial_reads(&stripe.opened, &data);
     }
 }
 

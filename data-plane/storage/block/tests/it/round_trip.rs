@@ -1,7 +1,6 @@
 //! What goes into a block comes back: requests -> columns -> block -> columns, compared span for span.
 
-mod reuse;
-mod scan;
+pub(crate) mod scan;
 mod striped;
 
 use proptest::prelude::*;

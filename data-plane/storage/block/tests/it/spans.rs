@@ -14,8 +14,8 @@ use proptest::prelude::*;
 use prost::Message as _;
 use takt_block::{
     AttributeKeyCounts, BlockMeta, BlockSpec, EncodedBlock, Error, Extent, FetchedRanges,
-    JournalRange, NativeBlock, RowSelector, ScanIndex, ScanRequest, StripeLocation,
-    StripedBlockWriter, rollup,
+    JournalRange, NativeBlock, RowSelector, ScanIndex, ScanRequest, ScanRows, SpansByService,
+    StripeLocation, StripedBlockWriter, rollup,
 };
 use takt_model::{BlockId, TenantId};
 use takt_test_spans::prelude::*;
@@ -98,9 +98,13 @@ pub(crate) fn write_striped(stripes: &[SpanColumns], keys: &AttributeKeyCounts) 
 
 /// Returns a part of a striped block's index, as far as it exists, after checking it.
 pub(crate) fn extent(block: &EncodedBlock, extent: Extent) -> Result<Bytes, Error> {
-    let within = |offset: u64| usize::try_from(offset).unwrap().min(block.index.len());
+    verified_part(&block.index, extent)
+}
+
+fn verified_part(object: &Bytes, extent: Extent) -> Result<Bytes, Error> {
+    let within = |offset: u64| usize::try_from(offset).unwrap().min(object.len());
     let range = extent.range();
-    let bytes = block.index.slice(within(range.start)..within(range.end));
+    let bytes = object.slice(within(range.start)..within(range.end));
     extent.verify_checksum(&bytes).map(|()| bytes)
 }
 
@@ -136,28 +140,49 @@ pub(crate) fn read_stripes(block: &EncodedBlock) -> Result<Vec<ReadStripe>, Erro
             .scan
             .map(|it| ScanIndex::parse(&meta, &extent(block, it)?));
         let scan = scan.transpose()?.flatten().map(Arc::new);
+        let spans = opened.decode(0, &Projection::All, &RowSelector::All, &data)?;
         if let Some(scan) = &scan {
-            let coarse = ScanRequest {
-                projection: Projection::only([Column::Start, Column::Duration]),
-                resource_keys: [].into(),
-                is_start_coarse: true,
-                is_duration_coarse: true,
-                traces: takt_block::TraceDetail::None,
-            };
-            let read = scan.plan(&coarse, None)?;
-            for part in read.unwrap().index_extents() {
-                extent(block, part)?;
-            }
+            verify_scan_parts(block, scan, &spans)?;
         }
         stripes.push(ReadStripe {
             scan,
             meta: meta.with_stored_filter(&extent(block, stripe.filter)?)?,
-            spans: opened.decode(0, &Projection::All, &RowSelector::All, &data)?,
+            spans,
             rollup: rollup.transpose()?,
             opened,
         });
     }
     Ok(stripes)
+}
+
+/// Checks every part that a scan index refers to.
+fn verify_scan_parts(
+    block: &EncodedBlock,
+    scan: &Arc<ScanIndex>,
+    spans: &SpanColumns,
+) -> Result<(), Error> {
+    let buckets = fetch(&block.index, &scan.key_name_extents())?;
+    let coarse = ScanRequest {
+        is_start_coarse: true,
+        is_duration_coarse: true,
+        ..ScanRequest::new(Projection::All)
+    };
+    let roots = ScanRequest::new(Projection::only([Column::IsRoot]));
+    for request in [coarse, roots] {
+        let read = scan.plan(&request, ScanRows::default(), None, &buckets)?;
+        fetch(&block.index, &read.index_extents())?;
+    }
+
+    let all = SpansByService::new(spans, &Vec::from_iter((0..).take(spans.len())));
+    fetch(&block.index, &scan.key_sets().extents(&all)).map(drop)
+}
+
+/// Returns only `extents` of an object, after checking them.
+pub(crate) fn fetch(object: &Bytes, extents: &[Extent]) -> Result<FetchedRanges, Error> {
+    let ranges = Vec::from_iter(extents.iter().map(Extent::range));
+    let parts = extents.iter().map(|it| verified_part(object, *it));
+    let parts = parts.collect::<Result<Vec<_>, _>>()?;
+    Ok(FetchedRanges::new(&ranges, parts))
 }
 
 /// Divides the traces of [`shop`] into stripes of ten, and counts their keys.
@@ -224,7 +249,7 @@ pub(crate) fn flat(columns: &SpanColumns) -> Vec<Flat> {
     spans
 }
 
-fn flat_span(columns: &SpanColumns, row: u32) -> Flat {
+pub(crate) fn flat_span(columns: &SpanColumns, row: u32) -> Flat {
     let at = row as usize;
     let text = |dict: &takt_trace::Dict, code: Option<u32>| code.map(|c| dict.text(c).to_owned());
     let (resources, scopes) = (&columns.resources, &columns.scopes);
@@ -301,7 +326,7 @@ fn flat_links(columns: &SpanColumns, row: u32) -> Vec<FlatLink> {
 }
 
 /// Values by their debug form: it tells types and NaNs apart.
-fn flat_attrs(table: &AttrTable, row: u32) -> Attrs {
+pub(crate) fn flat_attrs(table: &AttrTable, row: u32) -> Attrs {
     let mut attrs: Attrs = table
         .iter()
         .filter_map(|(key, column)| Some((key, column.get(row)?)))
