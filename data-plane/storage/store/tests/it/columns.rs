@@ -6,10 +6,13 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use takt_block::{BlockReader, BlockSpec, EncodedBlock, RowSelector, write_with_group_size};
+use takt_block::{
+    BlockMeta, BlockReader, BlockSpec, EncodedBlock, RowSelector, ScanRequest, ScanRows,
+    TraceDetail, write_with_group_size,
+};
 use takt_model::BlockFormat;
 use takt_store::{Metrics, Store};
-use takt_trace::Column::{Duration, IsRoot, Name, Resource, SpanId, Start};
+use takt_trace::Column::{Duration, IsRoot, Kind, Name, SpanId, Start};
 use takt_trace::{Column, Projection, SpanColumns};
 
 use crate::fixture::{block, block_of, spans};
@@ -20,6 +23,7 @@ const CACHE_BYTES: u64 = 16 << 20;
 struct Fixture {
     store: Store,
     registry: Registry,
+    stripe: Arc<BlockMeta>,
     opened: Arc<BlockReader>,
 }
 
@@ -31,10 +35,12 @@ impl Fixture {
         store.put_block(block).await.unwrap();
         let meta = Arc::new(block.meta.clone());
         let stripes = store.read_stripes(&meta).await.unwrap();
-        let opened = store.open_cached(stripes.last().unwrap()).await.unwrap();
+        let stripe = Arc::clone(stripes.last().unwrap());
+        let opened = store.open_cached(&stripe).await.unwrap();
         Self {
             store,
             registry,
+            stripe,
             opened,
         }
     }
@@ -51,6 +57,28 @@ impl Fixture {
             .store
             .read_columns(&self.opened, group, &projection, rows, worker);
         read.await.unwrap()
+    }
+
+    /// Scans some columns of the first row group, which the scan index or the opened stripe locates.
+    async fn scan(&self, columns: &[Column], is_indexed: bool) -> SpanColumns {
+        let group = if is_indexed {
+            let group = self.store.read_scan_index(&self.stripe).await;
+            group.unwrap().unwrap()
+        } else {
+            let groups = self.store.open_row_groups(&self.stripe).await;
+            groups.unwrap().remove(0)
+        };
+        let request = ScanRequest {
+            traces: TraceDetail::None,
+            ..ScanRequest::new(Projection::only(columns.to_vec()))
+        };
+
+        let read = self.store.plan_scan(&group, &request, ScanRows::default());
+        let read = Box::pin(read).await.unwrap();
+        let fetched = Box::pin(self.store.fetch_scan(&self.stripe, read)).await;
+        let fetched = fetched.unwrap();
+        let spans = fetched.scan().unwrap().finish().unwrap();
+        spans.columns
     }
 
     /// Returns the bytes fetched so far.
@@ -73,33 +101,46 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn a_read_fetches_only_the_columns_that_are_not_cached() {
-    let fixture = Fixture::new(&block(1, "a", 200), CACHE_BYTES).await;
-    let reads: [(&[Column], &[Column]); 5] = [
-        (&[Start, Resource], &[Start, Resource]),
-        (&[Start, Resource, Duration], &[Duration]),
-        (&[Name], &[Name]),
+async fn a_scan_fetches_only_the_columns_that_are_not_cached() {
+    let scans: [(&[Column], &[Column]); 5] = [
+        (&[Start], &[Start]),
+        (&[Start, Duration], &[Duration]),
+        (&[Name, Kind], &[Name, Kind]),
         (&[Duration, Name], &[]),
-        (&[Start, Resource], &[]),
+        (&[Start, Kind], &[]),
     ];
-    for (named, missing) in reads {
-        let (before, expected) = (fixture.fetched(), fixture.stored(missing));
-        assert_eq!(expected == 0, missing.is_empty());
-        fixture.columns(0, named, &RowSelector::All).await;
-        assert_eq!(fixture.fetched() - before, expected, "{named:?}");
+
+    for is_indexed in [true, false] {
+        let fixture = Fixture::new(&block(1, "a", 200), CACHE_BYTES).await;
+        Box::pin(fixture.scan(&[], is_indexed)).await;
+
+        for (named, missing) in scans {
+            let before = fixture.fetched();
+            let expected = fixture.stored(missing);
+            assert_eq!(expected == 0, missing.is_empty());
+
+            let found = Box::pin(fixture.scan(named, is_indexed)).await;
+            assert_eq!(fixture.fetched() - before, expected, "{named:?}");
+
+            let decoded = fixture.columns(0, named, &RowSelector::All).await;
+            assert_eq!(found.start, decoded.start);
+            assert_eq!(found.duration, decoded.duration);
+            assert_eq!(found.name, decoded.name);
+            assert_eq!(found.kind, decoded.kind);
+        }
     }
 }
 
 #[tokio::test]
-async fn identical_reads_share_one_fetch_and_one_result() {
+async fn a_repeated_read_fetches_nothing_and_shares_the_result() {
     let fixture = Fixture::new(&block(1, "a", 200), CACHE_BYTES).await;
-    fixture.columns(0, &[Start], &RowSelector::All).await;
-    let (before, named, rows) = (fixture.fetched(), [Start, Duration], RowSelector::All);
-    let read = || fixture.columns(0, &named, &rows);
-    let (first, concurrent) = futures::future::join(read(), read()).await;
-    let later = read().await;
-    assert!(Arc::ptr_eq(&first, &concurrent) && Arc::ptr_eq(&first, &later));
-    assert_eq!(fixture.fetched() - before, fixture.stored(&[Duration]));
+    let named = [Start, Duration];
+    let before = fixture.fetched();
+
+    let first = fixture.columns(0, &named, &RowSelector::All).await;
+    let later = fixture.columns(0, &named, &RowSelector::All).await;
+    assert!(Arc::ptr_eq(&first, &later));
+    assert_eq!(fixture.fetched() - before, fixture.stored(&named));
 }
 
 /// Runs every pair of reads, on the same or different row groups and rows.

@@ -1,6 +1,7 @@
 //! A thousand damaged blocks, in every part of them: each is named with its place, and the rest is served.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,10 +53,11 @@ fn block(number: usize) -> EncodedBlock {
 }
 
 /// One kind of damage after the other, each time elsewhere; `None` takes the object away. The damage does not start in `spared`.
-fn damaged(bytes: &Bytes, number: usize, spared: std::ops::Range<u64>) -> Option<Bytes> {
+fn damaged(bytes: &Bytes, number: usize, spared: &[Range<u64>]) -> Option<Bytes> {
     let mut damaged = bytes.to_vec();
     let mut offsets = (number * 7919..).map(|at| at % bytes.len());
-    let at = offsets.find(|at| !spared.contains(&(*at as u64))).unwrap();
+    let is_spared = |at: usize| spared.iter().any(|it| it.contains(&(at as u64)));
+    let at = offsets.find(|at| !is_spared(*at)).unwrap();
     match number % 5 {
         0 => damaged[at] ^= 1 << (number % 8),
         1 => damaged.truncate(at),
@@ -88,12 +90,12 @@ async fn each_damaged_block_is_named_with_its_place_and_the_rest_is_served() {
         };
         // Queries can do without the scan index, so its damage is not reported.
         let stripe = block.meta.only_stripe().unwrap().takt.stripe.unwrap();
-        let scan_parts = stripe.filter.range().end..stripe.scan.unwrap().range().end;
-        match damaged(
-            bytes,
-            number / 2,
-            if name == "index" { scan_parts } else { 0..0 },
-        ) {
+        let scan_parts = [
+            stripe.index.range().end..stripe.tail.offset,
+            stripe.scan.unwrap().range(),
+        ];
+        let spared: &[Range<u64>] = if name == "index" { &scan_parts } else { &[] };
+        match damaged(bytes, number / 2, spared) {
             Some(bytes) => drop(objects.put(&dir.join(name), bytes.into()).await.unwrap()),
             None => objects.delete(&dir.join(name)).await.unwrap(),
         }
