@@ -44,6 +44,7 @@ pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<FuzzTarget>> {
         journal::target()?,
         block::stored_target(golden)?,
         block::index_target(golden)?,
+        block::scan_target(golden)?,
         rollup::target(golden)?,
         partition::target()?,
     ])

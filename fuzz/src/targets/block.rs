@@ -2,20 +2,23 @@
 //!
 //! The target `block` mutates the stored objects, where checksums catch nearly everything. `block-index` mutates the
 //! footer and the uncompressed index sections, and then recomputes the checksums as `docs/developers/block-format.md`
-//! describes.
+//! describes. `block-scan` mutates the uncompressed scan index and the parts that it locates, and
+//! reads them without checksums.
 
 use std::path::Path;
+use std::sync::Arc;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use takt_block::{
-    AttributeKeyCounts, AttributeScope, BlockMeta, BlockSpec, Error, FetchedRanges, NativeBlock,
-    RowSelector, StripedBlockWriter,
+    AttributeKeyCounts, AttributeScope, BlockMeta, BlockSpec, ColumnScan, Error, FetchedRanges,
+    NativeBlock, RowSelector, ScanIndex, ScanRequest, ScanRows, SpansByService, StripedBlockWriter,
+    TraceDetail,
 };
 use takt_model::TenantId;
 use takt_testkit::{Corpus, ReplayOptions};
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::{Projection, SpanColumns};
+use takt_trace::{Column, Projection, SpanColumns};
 
 use super::otlp::first_spans;
 use super::{Effect, FuzzTarget, hash_effect};
@@ -66,6 +69,105 @@ pub(super) fn index_target(golden: &Path) -> anyhow::Result<FuzzTarget> {
     })
 }
 
+pub(super) fn scan_target(golden: &Path) -> anyhow::Result<FuzzTarget> {
+    let mut seeds = Vec::new();
+    for columns in seed_spans(golden)? {
+        let block = takt_block::write(&columns, &seed_spec()?)?;
+        let stripe = block.meta.only_stripe().and_then(|it| it.takt.stripe);
+        let extent = stripe.and_then(|it| it.scan);
+        let extent = extent.context("a new block has a scan index")?;
+        let scan = zstd::decode_all(&slice(&block.index, extent.range())[..])?;
+        seeds.push(pack(&[
+            &block.meta.to_json(),
+            &scan,
+            &block.index,
+            &block.data,
+        ]));
+    }
+
+    Ok(FuzzTarget {
+        name: "block-scan",
+        seeds,
+        words: &[b"\x00", b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff"],
+        run: run_scan,
+    })
+}
+
+fn run_scan(input: &[u8]) -> Effect {
+    let Some([meta, scan, index, data]) = unpack::<4>(input) else {
+        return 0;
+    };
+    let Some(stripe) = BlockMeta::from_json(meta)
+        .ok()
+        .and_then(|it| it.only_stripe())
+    else {
+        return 0;
+    };
+
+    let stored = zstd::bulk::compress(scan, 1).unwrap_or_default();
+    let whole = |object: &[u8]| FetchedRanges::from_whole_file(Bytes::copy_from_slice(object));
+    let outcome = ScanIndex::parse(&stripe, &stored).and_then(|scan| match scan {
+        Some(scan) => scan_all_parts(&Arc::new(scan), &whole(index), &whole(data)),
+        None => Ok(0),
+    });
+    hash_effect(&describe(outcome))
+}
+
+/// Reads all columns of all rows. Then filters every other row, and reads it by its key sets.
+fn scan_all_parts(
+    scan: &Arc<ScanIndex>,
+    index: &FetchedRanges,
+    data: &FetchedRanges,
+) -> Result<usize, Error> {
+    scan.key_names(index)?;
+    let everything = ScanRequest {
+        traces: TraceDetail::Ids,
+        ..ScanRequest::new(Projection::All)
+    };
+    let read = scan.plan(&everything, ScanRows::default(), None, index)?;
+    std::hint::black_box(read.fetched_bytes());
+    let all = ColumnScan::new(&read, index, data)?.finish()?;
+
+    let rows = Vec::from_iter(all.rows.iter().copied().step_by(2));
+    let spans = SpansByService::new(&all.columns, &rows);
+    let present = scan.key_sets().names(&spans, index)?;
+
+    let filtered = [
+        Column::Name,
+        Column::Resource,
+        Column::IsRoot,
+        Column::Attrs,
+    ];
+    let conditions = filtered
+        .clone()
+        .map(|it| ScanRequest::new(Projection::only([it])));
+    let columns = filtered
+        .into_iter()
+        .chain([Column::Start, Column::Duration]);
+    let coarse = ScanRequest {
+        is_start_coarse: true,
+        is_duration_coarse: true,
+        ..ScanRequest::new(Projection::only(columns))
+    };
+
+    for request in [everything, coarse] {
+        let read = scan.plan(&request, Some(rows.clone()).into(), Some(&present), index)?;
+        std::hint::black_box(read.fetched_bytes());
+
+        let mut partial = ColumnScan::new(&read, index, data)?;
+        partial.filter(&conditions.each_ref(), |_, spans| {
+            Ok::<_, Error>(
+                (0_u32..)
+                    .take(spans.len())
+                    .filter(|row| row % 3 != 2)
+                    .collect(),
+            )
+        })?;
+        partial.finish()?;
+    }
+    Ok(all.rows.len())
+}
+
 fn run_stored(input: &[u8]) -> Effect {
     match unpack::<3>(input) {
         Some([meta, index, data]) => hash_effect(&read_block(meta, index.to_vec(), data)),
@@ -99,6 +201,10 @@ fn read_block(meta: &[u8], index: Vec<u8>, data: &[u8]) -> String {
             &FetchedRanges::from_whole_file(Bytes::copy_from_slice(data)),
         )
     });
+    describe(outcome)
+}
+
+fn describe(outcome: Result<usize, Error>) -> String {
     match outcome {
         Ok(spans) => format!("{spans} spans"),
         Err(error) => error
@@ -143,7 +249,6 @@ struct BlockObjects {
 
 /// Returns stripes of a few spans each, and a block of version 2 with several row groups.
 fn seed_blocks(golden: &Path) -> anyhow::Result<Vec<BlockObjects>> {
-    let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
     let stored = |name| {
         std::fs::read(
             Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -156,6 +261,29 @@ fn seed_blocks(golden: &Path) -> anyhow::Result<Vec<BlockObjects>> {
         index: stored("index")?.into(),
         data: stored("data.parquet")?.into(),
     }];
+    for columns in seed_spans(golden)? {
+        let mut keys = AttributeKeyCounts::default();
+        keys.add_spans(&columns);
+        let block = StripedBlockWriter::new(seed_spec()?, &keys).encode_stripe(&columns, None)?;
+        blocks.push(BlockObjects {
+            meta: block.meta.to_json(),
+            index: block.index,
+            data: block.data,
+        });
+    }
+    Ok(blocks)
+}
+
+fn seed_spec() -> anyhow::Result<BlockSpec> {
+    Ok(BlockSpec::new(
+        "5d1e8a44-06b8-4a3a-8e1e-2f1f0a1c0b11".parse()?,
+        TenantId::for_single_tenant_mode(),
+    ))
+}
+
+fn seed_spans(golden: &Path) -> anyhow::Result<Vec<SpanColumns>> {
+    let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
+    let mut seeds = Vec::new();
     for (request, times) in [(0, 1), (1, 1), (2, 64)] {
         let request = first_spans(&corpus.request(request, ReplayOptions::default())).repeat(times);
         let mut columns = SpanColumns::default();
@@ -166,20 +294,9 @@ fn seed_blocks(golden: &Path) -> anyhow::Result<Vec<BlockObjects>> {
                 max_attribute_bytes: 0,
             },
         )?;
-        let spec = BlockSpec::new(
-            "5d1e8a44-06b8-4a3a-8e1e-2f1f0a1c0b11".parse()?,
-            TenantId::for_single_tenant_mode(),
-        );
-        let mut keys = AttributeKeyCounts::default();
-        keys.add_spans(&columns);
-        let block = StripedBlockWriter::new(spec, &keys).encode_stripe(&columns, None)?;
-        blocks.push(BlockObjects {
-            meta: block.meta.to_json(),
-            index: block.index,
-            data: block.data,
-        });
+        seeds.push(columns);
     }
-    Ok(blocks)
+    Ok(seeds)
 }
 
 /// The sections of an index, unpacked.
