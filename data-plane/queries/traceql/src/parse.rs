@@ -52,6 +52,17 @@ pub fn parse_filter(query: &str) -> Result<Filter, ParseError> {
     }
 }
 
+/// Checks the types in a filter that was built as a tree.
+///
+/// # Errors
+/// Fails if [`parse_filter`] would report a type error for the filter's text.
+pub fn check_filter(filter: &Filter) -> Result<(), ParseError> {
+    filter
+        .expr
+        .as_ref()
+        .map_or(Ok(()), validate::check_condition)
+}
+
 /// Returns warnings about constructs that are valid but probably unintended. Returns none for an invalid query.
 #[must_use]
 pub fn warnings(query: &str) -> Vec<String> {

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use hashbrown::HashTable;
 use takt_model::{SpanId, TraceId};
 
-use crate::attrs::{AttrTable, SparseColumn};
+use crate::attrs::{AttrTable, SparseColumn, ValueRef};
 use crate::dict::{self, Dict};
 use memory::HeapSize;
 
@@ -192,6 +192,16 @@ impl EventColumns {
 }
 
 impl LinkColumns {
+    /// The attribute in which OpenTracing bridges store the type of a reference.
+    pub(crate) const REFERENCE_TYPE: &'static str = "opentracing.ref_type";
+
+    /// Whether a link points into `trace` and is marked as OpenTracing's `child_of`.
+    pub(crate) fn is_child_of(&self, link: usize, trace: TraceId) -> bool {
+        let row = u32::try_from(link).unwrap_or(NO_ROW);
+        self.trace_id[link] == trace
+            && self.attrs.get(row, Self::REFERENCE_TYPE) == Some(ValueRef::String("child_of"))
+    }
+
     /// Keeps the first `keep` links.
     pub(crate) fn truncate(&mut self, keep: usize) {
         self.span.truncate(keep);

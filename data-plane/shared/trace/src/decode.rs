@@ -480,11 +480,7 @@ fn has_child_of_link(links: &LinkColumns, span: u32, trace: TraceId) -> bool {
         .rev()
         .take_while(|of| **of == span)
         .count();
-    (links.span.len() - of_span..links.span.len()).any(|link| {
-        let row = u32::try_from(link).unwrap_or(NO_ROW);
-        let reference = || links.attrs.get(row, "opentracing.ref_type");
-        links.trace_id[link] == trace && reference() == Some(ValueRef::String("child_of"))
-    })
+    (links.span.len() - of_span..links.span.len()).any(|link| links.is_child_of(link, trace))
 }
 
 /// Removes everything that a malformed span has added to the columns, including a partly decoded event or link.

@@ -7,7 +7,8 @@ mod gather;
 mod join;
 mod tree;
 
-use crate::columns::{NO_ROW, SpanColumns};
+use crate::columns::{LinkColumns, NO_ROW, SpanColumns};
+use crate::{Column, Projection};
 
 pub use dedup::{IDENTITY_COLUMNS, dedup_resources_and_scopes, dedup_spans, duplicate_rows};
 use gather::gather_rows;
@@ -34,6 +35,51 @@ pub fn select_traces(columns: &SpanColumns, traces: &[u32]) -> SpanColumns {
 #[must_use]
 pub fn select_rows(columns: &SpanColumns, rows: &[u32]) -> SpanColumns {
     gather_rows(columns, rows)
+}
+
+/// Returns the columns that [`recompute_traces`] reads.
+#[must_use]
+pub fn trace_table_columns() -> Projection {
+    Projection::only([
+        Column::Start,
+        Column::Duration,
+        Column::IsRoot,
+        Column::Links,
+        Column::LinkAttr(LinkColumns::REFERENCE_TYPE.to_owned()),
+    ])
+}
+
+/// Updates the trace table after spans were left out, so that it describes only the remaining ones.
+///
+/// A trace that has lost its root gets the next one, if any. The sizes are unknown and become zero.
+pub fn recompute_traces(columns: &mut SpanColumns) {
+    let count = columns.traces.len();
+    let mut starts = vec![u64::MAX; count];
+    let mut ends = vec![0; count];
+    let mut roots = columns.traces.root.clone();
+
+    for (row, trace) in (0_u32..).zip(&columns.trace) {
+        let at = row as usize;
+        let trace = *trace as usize;
+        let start = columns.start[at];
+        starts[trace] = starts[trace].min(start);
+        ends[trace] = ends[trace].max(start.saturating_add(columns.duration[at]));
+
+        let root = roots[trace];
+        let id = columns.traces.id[trace];
+        let names_parent = |link: u32| columns.links.is_child_of(link as usize, id);
+        if columns.parent_id[at].is_zero()
+            && (root == NO_ROW || start < columns.start[root as usize])
+            && !columns.link_rows(row).any(names_parent)
+        {
+            roots[trace] = row;
+        }
+    }
+
+    columns.traces.start = starts;
+    columns.traces.end = ends;
+    columns.traces.root = roots;
+    columns.traces.bytes = vec![0; count];
 }
 
 /// Reorders spans for a block, and resolves their parents.
