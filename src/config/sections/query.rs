@@ -39,12 +39,7 @@ pub(super) fn read_section(
             "a 32nd of `server.max_memory`",
             "Limit for one query on finding the traces whose spans are in several places and that the index does not list yet. It applies to memory, 15 bytes for each unindexed trace, and to the bytes that the query reads for this. Beyond it, results are marked as partial.",
         );
-        let seen = fields.value_or(
-            "seen_cache_bytes",
-            server.memory_divided_by(16),
-            "a 16th of `server.max_memory`",
-            "Memory for caching which spans of a block are visible to callers with restricted access. It speeds up their later queries. 0 disables the cache.",
-        );
+        let _: Option<ByteSize> = fields.optional_value("seen_cache_bytes", "none", "Has no effect. Takt accepts it so that existing configurations stay valid.");
         let job: ByteSize = fields.value("target_bytes_per_job", "100MiB", "Target size of one query job, in stored bytes. Takt splits a query into jobs, and each job reads a part of one block.");
         let packet: ByteSize = fields.value("max_grpc_streaming_packet_size", "1MiB", "Maximum size of a message in a streamed response. A single larger item is still sent, and the result of an instant query is never split.");
         let querier_token = read_querier_token(fields);
@@ -70,7 +65,6 @@ pub(super) fn read_section(
             query_memory_bytes: one.as_usize(),
             job_cache_bytes: kept.as_usize(),
             trace_index_bytes: index.as_usize(),
-            visible_cache_bytes: seen.as_usize(),
             target_bytes_per_job: job.0.max(1),
             max_retries: fields.value("max_retries", "2", "Maximum number of attempts, including the first, for a query job that fails with a temporary error."),
             hedge_jobs_at: fields.value("hedge_jobs_at", "5s", "A job that takes longer than this on another process is also sent to a second process (hedging). At most one job in ten is hedged. 0 disables hedging."),
@@ -217,7 +211,7 @@ fn read_trace_by_id(fields: &mut SectionReader<'_>) -> TraceByIdSettings {
             not_found_after: fields.value(
                 "not_found_after",
                 "250ms",
-                "Stops callers with restricted access from using response time to learn whether a hidden trace exists. Takt delays each not-found response to these callers until this duration, or a multiple of it, has passed. Set it higher than the store's response time. 0 disables the delay.",
+                "Stops callers with restricted access from using response time to learn whether a hidden trace exists. Takt delays their not-found responses, and their queries that use the index, until this duration, or a multiple of it, has passed. Set it higher than the store's response time. 0 disables the delay.",
             ),
         },
     )

@@ -378,13 +378,6 @@ impl MetricsPlan {
         touched
     }
 
-    /// The labels of examples, but for the trace's id.
-    #[must_use]
-    pub fn exemplar_labels(&self) -> Vec<String> {
-        let touched = self.exemplar_fields().into_iter();
-        touched.map(ToString::to_string).collect()
-    }
-
     fn partial_result_limits(&self) -> PartialMetricsLimits {
         let max = self.options.max_groups.max(1);
         let (groups, groups_per_attribute) = match &self.query.function {

@@ -4,7 +4,6 @@
 //! not call them.
 
 pub(crate) mod context;
-pub(crate) mod filtered_block_cache;
 pub(crate) mod job_cache;
 pub(crate) mod non_random_id_cache;
 pub(crate) mod queriers;
@@ -22,7 +21,6 @@ use takt_peers::{LocalOrPeer, LossRegistry, Peers};
 use takt_recent::{ReadMeter, ReadUsage, RecentSpanLocator, RejectedSpanLog};
 use takt_store_reader::CatalogueReader;
 
-use self::filtered_block_cache::FilteredBlockCache;
 use self::job_cache::JobCache;
 use self::non_random_id_cache::NonRandomIdCache;
 use self::queriers::{QuerierClient, QuerierPool};
@@ -81,7 +79,6 @@ pub(crate) struct ExecutorState {
     pub(crate) memory: FairBudget,
     pub(crate) queriers: QuerierPool,
     pub(crate) job_cache: JobCache,
-    pub(crate) visible_blocks: FilteredBlockCache,
     pub(crate) restored_traces: RestoredTraceCache,
     pub(crate) non_random_ids: NonRandomIdCache,
     /// See [`Executor::set_repair_times`].
@@ -111,7 +108,6 @@ impl Executor {
             memory,
             queriers: QuerierPool::new(settings, queriers, metrics),
             job_cache: JobCache::new(settings.job_cache_bytes),
-            visible_blocks: FilteredBlockCache::new(settings.visible_cache_bytes),
             restored_traces: RestoredTraceCache::default(),
             non_random_ids: NonRandomIdCache::default(),
             repair_times: Mutex::default(),

@@ -27,6 +27,7 @@ use takt_block::{BlockMeta, TraceFilter};
 use takt_engine::TopTraces;
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_trace::TraceSummary;
+use tokio::time::Instant;
 
 use self::concurrency::search_concurrency;
 use crate::base::TraceFingerprint;
@@ -41,6 +42,7 @@ use crate::jobs::run_jobs::{
 use crate::jobs::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
 use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
+use crate::plan::prune::prunes_by_value;
 use crate::sources::source_table::{SpanSource, SpanSourceId};
 use crate::sources::split_traces::SplitTraceSources;
 use crate::sources::{QuerySources, gather, list_sources_for_plan};
@@ -56,6 +58,8 @@ pub(crate) struct QueryExecution {
     running: RunningQuery,
     /// Maximum number of bytes that the query may read; 0 means no limit.
     max_bytes: u64,
+    /// When the query began, if its end is delayed because its duration depends on hidden values.
+    delayed_since: Option<Instant>,
     input: Arc<ScheduleInput>,
     /// The scan schedule. `None` until the first call of `advance`.
     schedule: Option<ScanSchedule>,
@@ -141,6 +145,7 @@ impl QueryExecution {
         let timer = (context.executor().metrics().slowest).start_timer(tenants, plan.text());
         let listed = list_sources_for_plan(context, tenants, &plan).await?;
         let blocks = listed.0.blocks_that_may_match(&plan);
+        let plan = plan.with_restriction(!context.has_full_access(tenants));
         let plan = Arc::new(plan.with_exemplar_pages_for(&blocks));
         Ok(Self::from_sources(context, tenants, plan, listed, timer))
     }
@@ -153,7 +158,6 @@ impl QueryExecution {
         (mut sources, running): (QuerySources, RunningQuery),
         timer: QueryTimer,
     ) -> Self {
-        let executor = context.executor();
         if plan.never_matches() {
             sources.recent.clear();
             sources.blocks.clear();
@@ -167,7 +171,7 @@ impl QueryExecution {
             progress.total_blocks += 1;
             progress.total_block_bytes += meta.size;
         }
-        let handle = plan.job_query_handle(running.handle());
+        let handle = context.handle_for_reads(tenants, running.handle());
         let merged_result = match &*plan {
             QueryPlan::Search(search) => MergedResult::Search(TopTraces::new(&search.options)),
             QueryPlan::Metrics(_) | QueryPlan::List(_) => {
@@ -183,11 +187,8 @@ impl QueryExecution {
             can_stop_early: matches!(&merged_result, MergedResult::Search(best) if best.can_stop_early()),
         };
         Self {
-            // No limit applies if the jobs also read hidden spans, because exceeding it would reveal how many there are.
-            max_bytes: match &*plan {
-                QueryPlan::Metrics(metrics) if metrics.access_filter.is_some() => 0,
-                _ => executor.limits(tenants).max_bytes_per_query.0,
-            },
+            max_bytes: context.read_limit(tenants),
+            delayed_since: (progress.hides_cost && prunes_by_value(&plan)).then(Instant::now),
             input: Arc::new(input),
             schedule: None,
             started_live: 0,
@@ -211,6 +212,11 @@ impl QueryExecution {
 
     pub(crate) fn handle(&self) -> &QueryHandle {
         self.running.handle()
+    }
+
+    /// Returns the handle with which the query's jobs read spans.
+    pub(crate) fn job_handle(&self) -> &QueryHandle {
+        &self.input.handle
     }
 
     /// Returns the reasons why the result is partial.
@@ -259,7 +265,13 @@ impl QueryExecution {
             biased;
             Some(step) = self.splits.in_flight.next() => step?,
             Some(step) = self.in_flight.next() => step?,
-            else => return Ok(false),
+            else => {
+                if let Some(began) = self.delayed_since {
+                    tokio::time::sleep_until(self.input.context.delay_end(began)).await;
+                    self.delayed_since = None;
+                }
+                return Ok(false);
+            }
         };
         if let CompletedJobKind::Stored { source, .. } = &step.kind
             && matches!(&step.output.result, PartialResult::Search(hits) if !hits.is_empty())
@@ -296,7 +308,9 @@ impl QueryExecution {
             return;
         };
         let is_left = schedule.newest_unread_time().is_some() || !self.in_flight.is_empty();
-        if is_left && best.can_skip_sources_before(newest_left) {
+        // Unread stripes may have only hidden spans, so they alone must not suggest more results.
+        let may_stop = !self.progress.hides_cost || best.is_truncated();
+        if is_left && may_stop && best.can_skip_sources_before(newest_left) {
             self.progress.ended_early = true;
             schedule.clear();
             self.in_flight = FuturesOrdered::new();
@@ -375,7 +389,9 @@ impl QueryExecution {
     /// Starts jobs until the concurrency limit is reached.
     async fn start_jobs(&mut self, schedule: &mut ScanSchedule) -> Result<(), QueryError> {
         // In a cluster, all live jobs start regardless of the limit: each process evaluates its own segments, and none can be skipped.
+        // Under a label policy this process evaluates them, so the limit applies.
         while self.input.context.executor().peers().is_some()
+            && !self.progress.hides_cost
             && self.started_live < self.input.sources.recent.len()
         {
             self.start_live_job(schedule);

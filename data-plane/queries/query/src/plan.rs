@@ -55,6 +55,8 @@ pub(crate) struct CompiledSearch {
     pub(crate) window: TimeRange,
     /// Whether the job came as a `TagQuestion`. Its frontend expects hits without spansets.
     pub(crate) omits_spansets: bool,
+    /// Whether the search may skip stripes because of the values that they have.
+    pub(crate) may_prune: bool,
 }
 
 #[derive(Debug)]
@@ -63,8 +65,9 @@ pub(crate) struct CompiledMetrics {
     pub(crate) text: String,
     pub(crate) expr: MetricsExpr,
     hints: Vec<Hint>,
-    /// The caller's label policy as a span filter, if any. It is also prepended to every pipeline.
-    pub(crate) access_filter: Option<Filter>,
+    /// Whether the caller has a label policy. The query must then not use rollups, which count
+    /// hidden spans.
+    pub(crate) is_restricted: bool,
     /// One plan for each metrics query of the expression, from left to right.
     pub(crate) plans: Vec<MetricsPlan>,
     pub(crate) interval: SteppedTimeRange,
@@ -103,6 +106,7 @@ impl CompiledSearch {
             options,
             window,
             omits_spansets: false,
+            may_prune: true,
         })
     }
 }
@@ -169,7 +173,7 @@ impl CompiledMetrics {
         }
         Ok(Self {
             text: query.to_string(),
-            access_filter: None,
+            is_restricted: false,
             expr: expr.clone(),
             hints: query.hints.clone(),
             plans,
@@ -217,7 +221,7 @@ impl CompiledMetrics {
             text: self.text.clone(),
             expr: self.expr.clone(),
             hints: self.hints.clone(),
-            access_filter: self.access_filter.clone(),
+            is_restricted: self.is_restricted,
             plans: compile_metrics_plans(&self.expr, interval, options).ok()?,
             interval,
             options,
@@ -250,18 +254,6 @@ impl CompiledMetrics {
         })
     }
 
-    /// Whether any filter refers to events or links. An exemplar shows the event or link that the first filter matched.
-    pub(crate) fn uses_events_or_links(&self) -> bool {
-        let names = |stage: &Stage| match stage {
-            Stage::Spansets(SpansetExpr::Filter(filter)) => {
-                takt_traceql::references_events_or_links(filter)
-            }
-            _ => false,
-        };
-        let mut queries = self.queries().into_iter();
-        queries.any(|query| query.pipeline.stages.iter().any(names))
-    }
-
     /// Returns the [attributes](MetricsPlan::rollup_attributes) that a rollup needs for all queries of the expression.
     pub(crate) fn rollup_attributes(&self) -> Option<Vec<&str>> {
         let each = self.plans.iter().map(MetricsPlan::rollup_attributes);
@@ -276,6 +268,14 @@ impl CompiledMetrics {
 }
 
 impl QueryPlan {
+    /// Records whether the caller has a label policy.
+    pub(crate) fn with_restriction(mut self, is_restricted: bool) -> Self {
+        if let Self::Metrics(metrics) = &mut self {
+            metrics.is_restricted = is_restricted;
+        }
+        self
+    }
+
     /// Divides a metrics query's pages for exemplars among the stripes of `blocks`. A hint passes the share on to queriers.
     pub(crate) fn with_exemplar_pages_for(mut self, blocks: &[Arc<BlockMeta>]) -> Self {
         let window = self.window();
@@ -378,9 +378,8 @@ impl QueryPlan {
     pub(crate) fn required_value_hashes(&self) -> Vec<Vec<u64>> {
         let required = |pipeline| takt_engine::terms::required_hashes(pipeline).clauses;
         match self {
-            Self::Search(search) => required(&search.pipeline),
-            // Under a label policy, skip the index: it includes hidden spans, so the amount of data read would reveal their values.
-            Self::Metrics(metrics) if metrics.access_filter.is_none() => {
+            Self::Search(search) if search.may_prune => required(&search.pipeline),
+            Self::Metrics(metrics) => {
                 match metrics.queries()[..] {
                     // Nearly every block has a service and a span name, but few have a certain version.
                     [query] if metrics.rollup_attributes().is_none_or(|it| !it.is_empty()) => {
@@ -389,7 +388,7 @@ impl QueryPlan {
                     _ => Vec::new(),
                 }
             }
-            Self::Metrics(_) | Self::List(_) => Vec::new(),
+            Self::Search(_) | Self::List(_) => Vec::new(),
         }
     }
 
@@ -451,11 +450,12 @@ impl QueryPlan {
         }
     }
 
-    /// Returns the handle for the query's jobs. Jobs that scan hidden spans are exempt from the per-query memory limit.
+    /// Returns the handle for a job from another process. A job that scans hidden spans is exempt
+    /// from the per-query memory limit.
     pub(crate) fn job_query_handle(&self, own: &QueryHandle) -> QueryHandle {
         match self {
             Self::Metrics(CompiledMetrics {
-                access_filter: Some(_),
+                is_restricted: true,
                 ..
             }) => own.without_query_memory_limit(),
             Self::Metrics(_) | Self::Search(_) | Self::List(_) => own.clone(),

@@ -1,17 +1,19 @@
 //! Finds the sources of a query: the live segments and blocks of its tenants. Start reading at
 //! [`list_sources_for_plan`].
 //!
-//! This stage also applies the caller's label policy to the sources, and locates and reads the
+//! This stage also masks the spans that a label policy hides, and locates and reads the
 //! parts of split traces.
 
-mod access_filter;
 pub(crate) mod columns;
 pub(crate) mod dropped;
 pub(crate) mod gather;
 pub(crate) mod locate;
+pub(crate) mod mask;
 pub(crate) mod non_random_ids;
 pub(crate) mod recent;
+mod redaction;
 pub(crate) mod row_group;
+mod sampling_decisions;
 pub(crate) mod source_table;
 pub(crate) mod split_traces;
 pub(crate) mod stripes;
@@ -28,11 +30,12 @@ use takt_peers::{JournalTracker, Peers};
 use takt_store_reader::splits::SplitScope;
 use takt_trace::Segment;
 
-use self::access_filter::{VisibleScope, filter_sources};
 use self::dropped::pending_restore::sources_with_pending_restores;
 use self::locate::BYTES_PER_NEW_TRACE;
+use self::mask::read_visible_segment;
 use self::non_random_ids::check_estimates;
 use self::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
+use self::redaction::redact_trace;
 use self::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, RunningQuery};
@@ -73,6 +76,13 @@ impl QuerySources {
     ) -> Result<Vec<Segment>, QueryError> {
         let (mut segments, mut lease, mut fetched) = (Vec::new(), handle.new_memory_lease(), 0);
         for recent in &self.recent {
+            if let Some(mask) = &recent.mask {
+                let read = read_visible_segment(context, &recent.location, mask, handle);
+                let (segment, reserved) = Box::pin(read).await?;
+                handle.retain_lease(reserved);
+                segments.push(segment);
+                continue;
+            }
             segments.push(match &recent.location {
                 SegmentLocation::Local(segment) => segment.clone(),
                 SegmentLocation::Remote(remote) => {
@@ -96,7 +106,7 @@ impl QuerySources {
 /// contain that trace.
 ///
 /// # Errors
-/// When the spans that are visible under the caller's label policy do not fit in memory.
+/// When the spans of `trace_id` that a label policy shows do not fit in memory.
 pub async fn list_sources(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -105,7 +115,7 @@ pub async fn list_sources(
 ) -> Result<(QuerySources, RunningQuery), QueryError> {
     let running = context.begin_query(tenants);
     let each = sources_by_tenant(context, tenants, window, trace_id, &running).await;
-    let all = visible_sources(context, tenants, each, window, trace_id, &running).await?;
+    let all = visible_sources(context, tenants, each, trace_id, &running).await?;
     Ok((all, running))
 }
 
@@ -140,7 +150,7 @@ pub(crate) async fn list_sources_for_plan(
     let mut each = each?;
     let max_bytes = context.settings().trace_index_bytes as u64;
     let has_omitted = omit_distant_tempo_blocks(&mut each, window, max_bytes);
-    let mut all = visible_sources(context, tenants, each, window, None, &running).await?;
+    let mut all = visible_sources(context, tenants, each, None, &running).await?;
     if has_omitted && plan.split_scope() == SplitScope::All {
         all.warnings.push(DISTANT_TEMPO_BLOCKS.to_owned());
     }
@@ -252,34 +262,33 @@ pub(crate) async fn sources_by_tenant(
     each
 }
 
-/// Applies the caller's label policy to the sources of each tenant, and merges them.
+/// Attaches the caller's label policy to the live segments of each tenant, and merges the sources.
+/// A read of a block finds its mask by the block's tenant.
+///
+/// For a lookup by ID, replaces the sources of a restricted tenant by the redacted trace instead.
 async fn visible_sources(
     context: &RequestContext,
     tenants: &[TenantId],
     mut each: Vec<QuerySources>,
-    window: TimeRange,
     trace_id: Option<TraceId>,
     running: &RunningQuery,
 ) -> Result<QuerySources, QueryError> {
     let handle = running.handle();
-    let scope = match trace_id {
-        _ if context.has_full_access(tenants) => None,
-        Some(id) => Some(VisibleScope::Trace(id)),
-        None => {
-            let all = merge_sources(each.clone());
-            Some(Box::pin(VisibleScope::for_window(context, &all, window, handle)).await?)
-        }
-    };
     for (tenant, sources) in tenants.iter().zip(&mut each) {
-        match context.access_filter().zip(scope.as_ref()) {
-            Some((filter, scope)) => {
-                Box::pin(filter_sources(
-                    filter, context, tenant, sources, scope, handle,
-                ))
-                .await?
+        let Some((filter, mask)) = context.access_filter().zip(context.span_mask(tenant)) else {
+            if !sources.recent.is_empty() {
+                running.record_recent_spans_read();
             }
-            None if !sources.recent.is_empty() => running.record_recent_spans_read(),
-            None => {}
+            continue;
+        };
+
+        if let Some(id) = trace_id {
+            let redact = redact_trace(context, mask, &filter.redaction, id, sources, handle);
+            Box::pin(redact).await?;
+        } else {
+            for segment in &mut sources.recent {
+                segment.mask = Some(Arc::clone(mask));
+            }
         }
     }
     Ok(merge_sources(each))

@@ -37,8 +37,8 @@ pub use attribute::parse_tag;
 pub use duration::{format_duration, parse_duration};
 pub use error::{ExpectedInput, ParseError, SyntaxErrorKind};
 pub use lenient::{LenientFilter, parse_lenient};
-pub use optimise::{fold_filter, optimise, prepend_filter, references_events_or_links};
-pub use parse::{parse, parse_filter, parse_search, parse_with_warnings, warnings};
+pub use optimise::{fold_filter, optimise, references_events_or_links};
+pub use parse::{check_filter, parse, parse_filter, parse_search, parse_with_warnings, warnings};
 pub use pattern::Pattern;
 pub use query::{
     Aggregate, CompareArgs, Hint, MetricsExpr, MetricsFunction, MetricsQuery, MetricsSecondStage,

@@ -6,7 +6,7 @@
 //! - Conditions on events (or links) that are all joined by `&&` must match the same event. That depends on the shape
 //!   of the whole filter, so a filter that references events or links is not changed.
 
-use crate::query::{Query, SpansetExpr, Stage};
+use crate::query::Query;
 use crate::tree::{Expr, Field, FieldKind, Filter, Intrinsic, Scope};
 
 mod chain;
@@ -25,18 +25,6 @@ pub fn optimise(mut query: Query) -> Query {
     // Joining filters can put literals next to each other, so fold again.
     walk::for_each_filter(&mut query, &fold_filter);
     walk::for_each_filter(&mut query, &one_of::merge_comparisons);
-    query
-}
-
-/// Restricts `query` to the spans that match the filter `to`, by making it the first stage of each pipeline.
-///
-/// Use it only for a query that tests each span on its own, without looking at the other spans of the trace.
-#[must_use]
-pub fn prepend_filter(mut query: Query, to: &Filter) -> Query {
-    let before = Stage::Spansets(SpansetExpr::Filter(to.clone()));
-    walk::for_each_pipeline(&mut query, &|pipeline| {
-        pipeline.stages.insert(0, before.clone());
-    });
     query
 }
 

@@ -41,8 +41,6 @@ pub struct Settings {
     pub job_cache_bytes: usize,
     /// Maximum bytes that one query may hold or read to find the split traces that are not indexed yet.
     pub trace_index_bytes: usize,
-    /// Size of the cache of spans filtered by label policies, in bytes.
-    pub visible_cache_bytes: usize,
     /// Number of worker threads for CPU-intensive work, shared by all queries.
     pub workers: usize,
     /// Maximum time that a query waits for the live store to read the spans that were acknowledged before the query.
@@ -129,7 +127,6 @@ impl Default for Settings {
             hedge_jobs_at: Duration::from_secs(5),
             job_cache_bytes: 32 << 20,
             trace_index_bytes: 64 << 20,
-            visible_cache_bytes: 64 << 20,
             workers: 4,
             journal_wait: Duration::from_millis(250),
             memory_bytes: 512 << 20,

@@ -8,13 +8,14 @@ use takt_model::TenantId;
 use takt_model::journal::Topic;
 use takt_policy::access_filter::AccessFilter;
 use takt_store_reader::{CatalogueReader, StoreReader};
-use takt_traceql::{Filter, Query, Static};
+use takt_traceql::{Query, Static};
+use tokio::time::Instant;
 
 use super::Executor;
 use crate::base::error::QueryError;
 use crate::base::settings::Settings;
-use crate::base::work::{QueryMemory, QueryPermit, RunningQuery, WorkerPool};
-use crate::plan::access_filter::CompiledAccessFilter;
+use crate::base::work::{QueryHandle, QueryMemory, QueryPermit, RunningQuery, WorkerPool};
+use crate::plan::access_filter::{CompiledAccessFilter, SpanMask};
 use crate::plan::hints::DROPPED;
 
 /// The state of one request. Every operation of this crate takes it as its first argument.
@@ -195,17 +196,43 @@ impl RequestContext {
     /// Whether the caller may see every span of `tenants`.
     #[must_use]
     pub fn has_full_access(&self, tenants: &[TenantId]) -> bool {
-        let is_whole = |compiled_access_filter: &CompiledAccessFilter| {
-            tenants
-                .iter()
-                .all(|tenant| compiled_access_filter.has_full_access(tenant))
-        };
-        self.access_filter().is_none_or(is_whole)
+        tenants.iter().all(|it| self.span_mask(it).is_none())
     }
 
-    /// Returns the label policy for `tenants` as a filter on single spans, if it can be written as one.
-    pub(crate) fn access_condition(&self, tenants: &[TenantId]) -> Option<Filter> {
-        self.access_filter()?.to_span_filter(tenants)
+    /// Returns the mask for the spans of `tenant`, or `None` if the caller may see all of them.
+    pub(crate) fn span_mask(&self, tenant: &TenantId) -> Option<&Arc<SpanMask>> {
+        self.access_filter()?.masks.get(tenant)
+    }
+
+    /// Returns the handle for reading spans of `tenants`. Under a label policy it has no per-query
+    /// memory limit, because exceeding that would reveal the size of hidden spans.
+    pub(crate) fn handle_for_reads(&self, tenants: &[TenantId], own: &QueryHandle) -> QueryHandle {
+        if self.has_full_access(tenants) {
+            own.clone()
+        } else {
+            own.without_query_memory_limit()
+        }
+    }
+
+    /// Returns the number of bytes that a query may read, or 0 for no limit. None applies under a
+    /// label policy, because the pages that a query reads also hold hidden spans.
+    pub(crate) fn read_limit(&self, tenants: &[TenantId]) -> u64 {
+        if self.has_full_access(tenants) {
+            self.executor.limits(tenants).max_bytes_per_query.0
+        } else {
+            0
+        }
+    }
+
+    /// Returns when to respond if the duration of the work since `began` depends on hidden spans:
+    /// after the next multiple of `not_found_after`.
+    pub(crate) fn delay_end(&self, began: Instant) -> Instant {
+        let step = self.settings().trace_by_id.not_found_after;
+        if step.is_zero() {
+            return began;
+        }
+        let steps = began.elapsed().div_duration_f64(step).floor() + 1.0;
+        began + step.mul_f64(steps)
     }
 
     /// Admits a query of `tenant`. The query counts as running until the returned permit is dropped.

@@ -50,7 +50,7 @@ async fn run_cached(
     job: BlockJob,
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
-    let Some(entry) = JobCacheEntry::for_block_job(&job) else {
+    let Some(entry) = JobCacheEntry::for_block_job(&job).map(|it| it.for_caller(context)) else {
         return run_with_retries(context, &job, handle).await;
     };
     if let Some(cached) = entry.get(context).await {
@@ -73,7 +73,10 @@ async fn run_with_retries(
     let queriers = &context.executor().state().queriers;
     let mut left = context.settings().max_retries.max(1);
     // Run locally if the job reads dropped traces (queriers read only kept ones), or if its rollup is already in memory.
-    let is_here = context.kept_or_dropped() == KeptOrDropped::Dropped || job.rollup.is_some();
+    // A job under a label policy also runs here, because the protocol cannot carry its mask.
+    let is_here = context.kept_or_dropped() == KeptOrDropped::Dropped
+        || job.rollup.is_some()
+        || context.span_mask(&job.meta.tenant).is_some();
     let mut at = queriers.least_loaded_querier(None).filter(|_| !is_here);
     if at.is_none()
         && !is_here

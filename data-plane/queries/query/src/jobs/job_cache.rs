@@ -37,6 +37,14 @@ pub(crate) struct JobCacheEntry<'a> {
 }
 
 impl JobCacheEntry<'_> {
+    /// Adds the caller's label policy, if any, to the key.
+    pub(super) fn for_caller(mut self, context: &RequestContext) -> Self {
+        if let Some(filter) = context.access_filter() {
+            self.key.query = format!("visible {} {}", filter.cache_key, self.key.query);
+        }
+        self
+    }
+
     /// Returns the job's output, if it is cached. It reports no cost, because no data is read.
     pub(crate) async fn get(&self, context: &RequestContext) -> Option<JobOutput> {
         let cache = &context.executor().state().job_cache;

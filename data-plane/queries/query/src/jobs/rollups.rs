@@ -193,7 +193,7 @@ pub(super) fn usable_tiers(rollups: &RollupSet, plan: &QueryPlan) -> Vec<RollupT
     };
     let counter = plan.service_counter();
     let attributes = match counter {
-        _ if metrics.access_filter.is_some() => None,
+        _ if metrics.is_restricted => None,
         Some(_) if !rollups.has_service_activity() => None,
         Some(counter) => counter.rollup_attributes(),
         None => metrics.rollup_attributes(),

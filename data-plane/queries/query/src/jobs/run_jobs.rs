@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use takt_block::ScanRequest;
-use takt_model::{TimeRange, UnixNano};
+use takt_model::UnixNano;
 use takt_trace::{Column, Projection, Segment, TraceSummary, reorder};
 use takt_wire::takt::query::v1::ask_request::Ask;
 use takt_wire::takt::query::v1::ask_response::Answer;
@@ -16,13 +16,14 @@ use super::schedule::ScheduleInput;
 use super::{dispatch, wire};
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
-use crate::base::work::{QueryHandle, with_eval_context};
+use crate::base::work::QueryHandle;
 use crate::executor::context::RequestContext;
+use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::scan::QueryFields;
 use crate::plan::services::{negate_counts, remove_zero_counts};
-use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::sources::gather;
+use crate::sources::mask::read_visible_segment;
 use crate::sources::recent::{RemoteSegment, SegmentLocation};
 use crate::sources::source_table::{SpanSource, SpanSourceId};
 use crate::sources::split_traces::SplitTraceSources;
@@ -65,6 +66,7 @@ pub(crate) async fn run_split_trace_job(
 ) -> Result<CompletedJob, QueryError> {
     let (context, handle, rolled_up) = (&input.context, &input.handle, &input.sources.rolled_up);
     let entry = JobCacheEntry::for_split_traces(&input.plan, &batch, &sources, rolled_up);
+    let entry = entry.map(|it| it.for_caller(context));
     if let Some(entry) = &entry
         && let Some(output) = entry.get(context).await
     {
@@ -114,19 +116,7 @@ async fn query_split_traces(
                 let counted = job::evaluate_columns(&plan, part, &[], handle)?;
                 correction.merge(negate_counts(counted));
             }
-            let mut whole = reorder::join(&parts.fragments);
-            if let QueryPlan::Metrics(CompiledMetrics {
-                access_filter: Some(seen),
-                ..
-            }) = &*plan
-            {
-                // Remove hidden spans before duplicates. Otherwise a hidden copy could replace a visible span.
-                let rows = with_eval_context(TimeRange::ALL, None, handle, |scope| {
-                    takt_engine::filter_spans(&whole, seen, scope)
-                })?;
-                whole = reorder::select_rows(&whole, &rows.iter().collect::<Vec<u32>>());
-            }
-            let whole = reorder::dedup_spans(whole);
+            let whole = parts.merge_deduplicated();
             let cost = QueryCost {
                 bytes: parts.memory() as u64,
                 spans: whole.len() as u64,
@@ -151,7 +141,8 @@ async fn query_split_traces(
         .await
 }
 
-/// Evaluates a query on its live segment with the index `at`, in the process that has the segment.
+/// Evaluates a query on its live segment with the index `at`. Without a label policy, that happens
+/// in the process that has the segment.
 pub(crate) async fn query_recent_segment(
     input: Arc<ScheduleInput>,
     at: usize,
@@ -159,12 +150,22 @@ pub(crate) async fn query_recent_segment(
 ) -> Result<JobOutput, QueryError> {
     let (context, plan, handle) = (&input.context, &input.plan, &input.handle);
     let recent = &input.sources.recent[at];
-    let query = || match &recent.location {
-        SegmentLocation::Local(segment) => {
+    let query = || match (&recent.mask, &recent.location) {
+        (Some(mask), location) => {
+            let plan = Arc::clone(plan);
+            let skip = Arc::clone(&skip);
+            let query_visible = async move {
+                let (segment, _lease) =
+                    read_visible_segment(context, location, mask, handle).await?;
+                query_local_segment(context, &segment, plan, skip, handle).await
+            };
+            query_visible.boxed()
+        }
+        (None, SegmentLocation::Local(segment)) => {
             let (plan, skip) = (Arc::clone(plan), Arc::clone(&skip));
             query_local_segment(context, segment, plan, skip, handle).boxed()
         }
-        SegmentLocation::Remote(remote) => {
+        (None, SegmentLocation::Remote(remote)) => {
             query_remote_segment(remote, plan, &skip, handle).boxed()
         }
     };

@@ -45,8 +45,9 @@ async fn scan_row_groups(
         .take(job.groups.end)
         .skip(job.groups.start)
     {
-        let mut scan = RowGroupScan::new(context, handle, group);
+        let mut scan = RowGroupScan::open(context, handle, group, None).await?;
         let result = match &*job.plan {
+            plan if !scan.has_visible_rows() => PartialResult::empty(plan),
             QueryPlan::Metrics(plan) => {
                 PartialResult::Metrics(metrics::compute(job, plan, &mut scan).boxed().await?)
             }

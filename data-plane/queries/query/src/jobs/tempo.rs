@@ -13,6 +13,7 @@ use crate::executor::context::RequestContext;
 use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
 use crate::sources::columns::load_columns;
+use crate::sources::mask::{visible_spans, with_mask_columns};
 
 /// Runs a job on a block in one of Tempo's formats.
 pub(super) async fn run(
@@ -37,7 +38,11 @@ async fn scan_row_group(
     group: usize,
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
-    let shown = job.plan.columns();
+    let mask = context.span_mask(&job.meta.tenant).cloned();
+    let mut shown = job.plan.columns();
+    if let Some(mask) = &mask {
+        shown = with_mask_columns(shown, mask);
+    }
     let mut lease = handle.new_memory_lease();
     let mut cost = QueryCost {
         bytes: 0,
@@ -47,6 +52,7 @@ async fn scan_row_group(
 
     // A search needs the columns that it only shows if the row group has a match.
     if let QueryPlan::Search(search) = &*job.plan
+        && mask.is_none()
         && let tested = search.plan.predicate_columns()
         && tested != shown
     {
@@ -66,8 +72,14 @@ async fn scan_row_group(
     cost.bytes += columns.memory() as u64;
 
     let job = Arc::clone(job);
-    let evaluate =
-        move |handle: &QueryHandle| evaluate_columns(&job.plan, &columns, &job.skip, handle);
+    let evaluate = move |handle: &QueryHandle| {
+        let Some(mask) = mask else {
+            return evaluate_columns(&job.plan, &columns, &job.skip, handle);
+        };
+        let visible = visible_spans(&columns, &mask, handle)?;
+        lease.resize(columns.memory() + visible.memory())?;
+        evaluate_columns(&job.plan, &visible, &job.skip, handle)
+    };
     let result = context.workers().run(handle, evaluate).await?;
     Ok(JobOutput { result, cost })
 }

@@ -11,7 +11,6 @@ use takt_engine::{
     TagScope, TagValue, TagValueType, TraceHit, Value, WeightedSum,
 };
 use takt_model::{SpanId, TimeRange, UnixNano};
-use takt_traceql::Filter;
 use takt_wire::takt::query::v1::{self as proto, list_question, run_request, run_response, value};
 
 use super::job::{BlockJob, JobOutput, QueryCost};
@@ -55,10 +54,7 @@ pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto:
             step: metrics.interval.step,
             exemplars: saturating_u32(metrics.options.exemplars),
             max_groups: saturating_u32(metrics.options.max_groups),
-            seen: metrics
-                .access_filter
-                .as_ref()
-                .map_or_else(String::new, Filter::to_string),
+            seen: String::new(),
         }),
         QueryPlan::List(list) => run_request::Question::List(proto::ListQuestion {
             of: Some(match &list.target {
@@ -163,11 +159,8 @@ fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, Qu
         ..plan::metrics_options(&query, exemplars, metrics.max_groups as usize)
     };
     let mut plan = plan::CompiledMetrics::new(&query, interval, options)?;
-    if !metrics.seen.is_empty() {
-        let seen = takt_traceql::parse_filter(&metrics.seen);
-        plan.access_filter =
-            Some(seen.map_err(|error| QueryError::Query(error.explain(&metrics.seen)))?);
-    }
+    // Only a frontend of an earlier release sets `seen`. Its query already begins with that filter.
+    plan.is_restricted = !metrics.seen.is_empty();
     Ok(QueryPlan::Metrics(plan))
 }
 

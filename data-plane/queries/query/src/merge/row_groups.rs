@@ -57,8 +57,12 @@ impl RowGroup {
 type PendingRead = BoxFuture<'static, Result<(JobOutput, u64), QueryError>>;
 
 impl QueryExecution {
-    /// Lists the row groups that may contain matching spans.
+    /// Lists the row groups that may contain matching spans. Under a label policy it lists none,
+    /// because their sizes include hidden spans, so the caller cannot take a sample.
     pub(crate) async fn row_groups(&mut self) -> Vec<RowGroup> {
+        if self.progress.hides_cost {
+            return Vec::new();
+        }
         let input = Arc::clone(&self.input);
         let (context, plan) = (&input.context, &input.plan);
         let blocks = input.sources.blocks_that_may_match(plan);

@@ -224,7 +224,7 @@ impl SearchRun {
         hits: &'a [TraceHit],
     ) -> impl Future<Output = Result<Summaries, QueryError>> + Send + use<'a> {
         let context = self.context.clone();
-        let (places, handle) = (self.run.sources_of_hits(), self.run.handle().clone());
+        let (places, handle) = (self.run.sources_of_hits(), self.run.job_handle().clone());
         let known = hits
             .iter()
             .filter_map(|hit| self.run.trace_summary(hit.trace));

@@ -3,14 +3,12 @@
 //! If one tenant of a query uses sampling, the spans of all of its tenants count with their
 //! weights.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use takt_cells::TenantsByCell;
 use takt_engine::{
-    ConfidenceBound, MetricsOptions, MetricsPlan, PartialMetrics, Series, SteppedTimeRange, Value,
-    evaluate,
+    ConfidenceBound, MetricsPlan, PartialMetrics, Series, SteppedTimeRange, Value, evaluate,
 };
 use takt_model::{RequestCategory, TenantId, TimeRange, UnixNano};
 use takt_traceql::{Hint, MetricsExpr, MetricsFunction, Query, QueryBody, Static};
@@ -42,9 +40,6 @@ const TWO_CELLS_WARNING: &str = "these values include the cell in `routing.read_
 /// Memory reserved per byte of series data. An 8-byte sample also takes 16 bytes in the message and about 50 as text.
 const RESPONSE_EXPANSION: usize = 10;
 
-/// The label that every exemplar has.
-const TRACE_ID: &str = "trace:id";
-
 /// A running metrics query.
 #[derive(Debug)]
 pub struct MetricsRun {
@@ -54,8 +49,6 @@ pub struct MetricsRun {
     remote: PendingCellRequests<Vec<QueryRangeResponse>>,
     /// Reasons for a partial result that were already known when the query was planned.
     missing: Vec<String>,
-    /// The exemplar labels that the caller may see. Only set if the caller's label policy was added to the query as a filter.
-    visible_labels: Option<BTreeSet<String>>,
     request: request::MetricsRequest,
     warnings: Vec<String>,
     /// Whether the local samples of a complete step are final. They are not if another cell adds to them, or if the limit on
@@ -124,8 +117,8 @@ pub async fn plan_metrics(
     };
     let max_groups = context.settings().metrics.max_groups;
     let options = plan::metrics_options(&query, request.exemplars as usize, max_groups);
-    let (run_context, plan, visible_labels) =
-        compile_with_access_filter(context, tenants, query, interval, options)?;
+    let metrics = CompiledMetrics::new(&takt_traceql::optimise(query), interval, options)?;
+    let plan = QueryPlan::Metrics(metrics);
     if routes.cell_count() > 1 && !plan.evaluates_spans_independently() {
         warnings.push(CROSS_CELL_WARNING.to_owned());
     }
@@ -140,15 +133,12 @@ pub async fn plan_metrics(
         let path = "/api/metrics/query_range";
         query_other_cells_batch(context, &routes, path, parts, |it: QueryRangeResponse| it)
     };
-    let mut run = QueryExecution::start(&run_context, &routes.local, plan).await?;
-    // With the label policy as a filter, the query also scans hidden spans, and its cost would reveal them.
-    run.progress.hides_cost |= visible_labels.is_some();
+    let run = QueryExecution::start(context, &routes.local, plan).await?;
     Ok(MetricsRun {
         run,
         remote,
         missing,
-        context: run_context,
-        visible_labels,
+        context: context.clone(),
         warnings,
         can_stream_samples: routes.remote.is_empty()
             && request.max_series == 0
@@ -239,42 +229,6 @@ pub(crate) fn route_metrics(
         "the cells in `routing.read_also` were skipped: {why}"
     ));
     Ok(homes)
-}
-
-/// Compiles the query, and returns it with the context in which it must run.
-///
-/// If the query evaluates each span alone, the caller's label policy becomes a condition of the query. The third value then lists
-/// the exemplar labels that the caller may see.
-fn compile_with_access_filter(
-    context: &RequestContext,
-    tenants: &[TenantId],
-    query: Query,
-    interval: SteppedTimeRange,
-    options: MetricsOptions,
-) -> Result<(RequestContext, QueryPlan, Option<BTreeSet<String>>), QueryError> {
-    let ask = |query: Query| {
-        let query = takt_traceql::optimise(query);
-        CompiledMetrics::new(&query, interval, options)
-    };
-    let metrics = ask(query.clone())?;
-    let condition = context.access_condition(tenants);
-    // Sampled results and confidence bounds would reveal hidden spans: a sample reports span counts from before the filter,
-    // and bounds use the weights of spans that do not match.
-    let is_plain =
-        options.sample.is_none() && options.bound.is_none() && !metrics.uses_events_or_links();
-    let condition = condition.filter(|_| is_plain && metrics.evaluates_spans_independently());
-    let Some(condition) = condition else {
-        return Ok((context.clone(), QueryPlan::Metrics(metrics), None));
-    };
-    let labels = metrics.plans.iter().flat_map(MetricsPlan::exemplar_labels);
-    let labels = labels.chain([TRACE_ID.to_owned()]).collect();
-    let mut metrics = ask(takt_traceql::prepend_filter(query, &condition))?;
-    metrics.access_filter = Some(condition);
-    Ok((
-        context.without_access_filter(),
-        QueryPlan::Metrics(metrics),
-        Some(labels),
-    ))
 }
 
 impl MetricsRun {
@@ -418,7 +372,6 @@ impl MetricsRun {
         let mut partials = std::mem::take(partials);
         self.response_lease = None;
         let plan = Arc::clone(self.run.query_plan());
-        let visible_labels = self.visible_labels.clone();
         let make = move |handle: &QueryHandle| {
             let metrics = require_metrics(&plan)?;
             partials.iter_mut().for_each(PartialMetrics::normalize);
@@ -428,11 +381,6 @@ impl MetricsRun {
             let cut = max > 0 && series.len() > max;
             if cut {
                 series.truncate(max);
-            }
-            if let Some(visible_labels) = visible_labels {
-                for exemplar in series.iter_mut().flat_map(|it| &mut it.exemplars) {
-                    exemplar.labels.retain(|it| visible_labels.contains(&it.0));
-                }
             }
             let mut lease = handle.new_memory_lease();
             let bytes: usize = series.iter().map(Series::memory).sum();

@@ -97,7 +97,7 @@ pub async fn count_spans_by_service(
     let mut warnings = prepare_extrapolation(context, tenants, &mut query, &routes)?;
     warnings.extend(request.filter.into_iter().flat_map(takt_traceql::warnings));
     let plan = plan::compile_without_exemplars(context.settings(), &query, request.interval())?;
-    let plan = Arc::new(plan);
+    let plan = Arc::new(plan.with_restriction(!context.has_full_access(tenants)));
 
     let timer = executor.metrics().slowest.start_timer(tenants, plan.text());
     let (mut sources, running) = Box::pin(list_sources_for_plan(context, tenants, &plan)).await?;
@@ -124,8 +124,6 @@ pub async fn count_spans_by_service(
 }
 
 /// Counts the blocks that have a readable rollup, and adds them to [`QuerySources::rolled_up`].
-///
-/// Under a label policy, `sources` has only segments of visible spans and no blocks, so no rollup is read.
 async fn count_spans_in_rollups(
     context: &RequestContext,
     plan: &Arc<QueryPlan>,

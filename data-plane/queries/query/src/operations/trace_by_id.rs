@@ -74,7 +74,7 @@ pub async fn find_trace(
     let began = Instant::now();
     let whole = find_kept_or_dropped(context, tenants, request).await?;
     if !whole.is_found() {
-        tokio::time::sleep_until(not_found_delay_end(context, began)).await;
+        tokio::time::sleep_until(context.delay_end(began)).await;
     }
     Ok(whole)
 }
@@ -170,16 +170,6 @@ async fn find_trace_in_sources(
         truncated_at,
         is_incomplete: is_oversized || truncated_at.is_some(),
     })
-}
-
-/// Returns when to report a missing trace. The response time must not reveal whether a hidden trace exists.
-fn not_found_delay_end(context: &RequestContext, began: Instant) -> Instant {
-    let step = context.settings().trace_by_id.not_found_after;
-    if step.is_zero() {
-        return began;
-    }
-    let steps = began.elapsed().div_duration_f64(step).floor() + 1.0;
-    began + step.mul_f64(steps)
 }
 
 /// Returns the parts of the trace that other cells have.

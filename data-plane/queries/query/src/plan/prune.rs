@@ -13,16 +13,12 @@ pub(crate) fn has_long_enough_span(meta: &BlockMeta, plan: &QueryPlan) -> bool {
     let Some(max_duration) = meta.takt.max_duration else {
         return true;
     };
-    let longest = LongestSpan(i64::try_from(max_duration).unwrap_or(i64::MAX));
+    LongestSpan(i64::try_from(max_duration).unwrap_or(i64::MAX)).may_match_plan(plan)
+}
 
-    match plan {
-        QueryPlan::Search(search) => longest.may_match_pipeline(&search.pipeline),
-        QueryPlan::Metrics(metrics) if metrics.access_filter.is_none() => {
-            let mut queries = metrics.queries().into_iter();
-            queries.any(|query| longest.may_match_pipeline(&query.pipeline))
-        }
-        QueryPlan::Metrics(_) | QueryPlan::List(_) => true,
-    }
+/// Whether the stored values, including those of hidden spans, decide which stripes a query reads.
+pub(crate) fn prunes_by_value(plan: &QueryPlan) -> bool {
+    !plan.required_value_hashes().is_empty() || !LongestSpan(0).may_match_plan(plan)
 }
 
 /// The duration of the longest span, in nanoseconds.
@@ -30,6 +26,19 @@ pub(crate) fn has_long_enough_span(meta: &BlockMeta, plan: &QueryPlan) -> bool {
 struct LongestSpan(i64);
 
 impl LongestSpan {
+    fn may_match_plan(self, plan: &QueryPlan) -> bool {
+        match plan {
+            QueryPlan::Search(search) => {
+                !search.may_prune || self.may_match_pipeline(&search.pipeline)
+            }
+            QueryPlan::Metrics(metrics) => {
+                let mut queries = metrics.queries().into_iter();
+                queries.any(|query| self.may_match_pipeline(&query.pipeline))
+            }
+            QueryPlan::List(_) => true,
+        }
+    }
+
     fn may_match_pipeline(self, pipeline: &Pipeline) -> bool {
         pipeline.stages.iter().all(|stage| match stage {
             Stage::Spansets(spansets) => self.may_match_spansets(spansets),

@@ -11,6 +11,7 @@ use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
 
 use super::columns::trace_ordinals;
+use super::mask::{mask_fragments, with_mask_columns};
 use super::recent;
 use super::row_group::read_stored_traces;
 use super::source_table::{SpanSource, SpanSourceId};
@@ -90,8 +91,8 @@ pub(crate) async fn read_fragments(
     Ok(parts)
 }
 
-/// Reads the spans of `traces` from one source.
-async fn read_from_source(
+/// Reads the visible spans of the sorted `traces` from one source.
+pub(crate) async fn read_from_source(
     context: &RequestContext,
     place: &SpanSource,
     traces: Vec<TraceFingerprint>,
@@ -99,13 +100,13 @@ async fn read_from_source(
     handle: &QueryHandle,
 ) -> Result<Vec<SpanColumns>, QueryError> {
     let live = match place {
-        SpanSource::Live(recent) => &recent.location,
+        SpanSource::Live(recent) => recent,
         SpanSource::Block(meta) => {
             let stored = read_from_block(context, meta, &traces, request, handle);
             return handle.job_tolerating_block_errors(meta.key(), stored).await;
         }
     };
-    let spans = match live {
+    let spans = match &live.location {
         recent::SegmentLocation::Remote(remote) => {
             remote.fetch_spans(context, traces, handle).await?
         }
@@ -115,15 +116,15 @@ async fn read_from_source(
             selected.await?
         }
     };
-    Ok(vec![spans])
+    mask_fragments(context, vec![spans], live.mask.as_ref(), handle).await
 }
 
 fn select_traces(columns: &SpanColumns, traces: &[TraceFingerprint]) -> SpanColumns {
     reorder::select_traces(columns, &trace_ordinals(columns, traces))
 }
 
-/// Reads the spans of `traces` from a block.
-pub(crate) async fn read_from_block(
+/// Reads the visible spans of `traces` from a block.
+async fn read_from_block(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
     traces: &[TraceFingerprint],
@@ -131,8 +132,14 @@ pub(crate) async fn read_from_block(
     handle: &QueryHandle,
 ) -> Result<Vec<SpanColumns>, QueryError> {
     if meta.block_format() != BlockFormat::Native {
-        let read = read_from_tempo_block(context, meta, traces, &request.projection, handle);
-        return read.boxed().await;
+        let mask = context.span_mask(&meta.tenant);
+        let mut projection = request.projection.clone();
+        if let Some(mask) = mask {
+            projection = with_mask_columns(projection, mask);
+        }
+        let read = read_from_tempo_block(context, meta, traces, &projection, handle);
+        let fragments = read.boxed().await?;
+        return mask_fragments(context, fragments, mask, handle).await;
     }
 
     let select = |table: &BlockTraceTable| table.find_by_fingerprints(traces);

@@ -31,6 +31,7 @@ use self::sampler_lag::excessive_sampler_lag;
 use crate::base::TraceFingerprint;
 use crate::base::work::QueryHandle;
 use crate::executor::context::{KeptOrDropped, RequestContext};
+use crate::plan::access_filter::SpanMask;
 
 /// Maximum number of journals named in the reason for a partial result, which must fit into a header.
 const MAX_NAMED_JOURNALS: usize = 4;
@@ -44,6 +45,8 @@ pub(crate) struct RecentSegment {
     /// Identifies the segment's lane (ingest pipeline) within the query. A lane's open segments have no span in common.
     pub(crate) lane: usize,
     pub(crate) location: SegmentLocation,
+    /// The caller's label policy for the segment's tenant, which every read must apply.
+    pub(crate) mask: Option<Arc<SpanMask>>,
 }
 
 #[derive(Debug, Clone)]
@@ -53,6 +56,14 @@ pub(crate) enum SegmentLocation {
 }
 
 impl RecentSegment {
+    pub(crate) fn new(lane: usize, location: SegmentLocation) -> Self {
+        Self {
+            lane,
+            location,
+            mask: None,
+        }
+    }
+
     /// Returns the block that the segment is being written to, if any.
     pub(crate) fn block(&self) -> Option<BlockId> {
         match &self.location {
@@ -237,7 +248,7 @@ pub(crate) async fn local_snapshot(
                     .segments(tenant)
                     .into_iter()
                     .map(SegmentLocation::Local);
-                all.extend(places.map(|location| (at, RecentSegment { lane, location })));
+                all.extend(places.map(|location| (at, RecentSegment::new(lane, location))));
             }
         }
         all

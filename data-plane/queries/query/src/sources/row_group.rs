@@ -1,18 +1,24 @@
 //! Reads the row groups of native blocks for a query, within its memory limit (ADR 113).
+//!
+//! A scan returns only the spans that the caller's label policy shows (ADR 45).
 
 use std::sync::Arc;
 
 use futures::FutureExt as _;
 use takt_block::{BlockMeta, BlockTraceTable, ScanRead, ScanRequest, ScanRows, ScannedSpans};
+use takt_engine::Bitmap;
 use takt_model::TimeRange;
 use takt_store_reader::RowGroupDirectory;
 use takt_trace::SpanColumns;
 use takt_traceql::Filter;
 
 use super::columns::EXPANSION;
+use super::mask::DerivedValues;
+use super::sampling_decisions::{ReadPurpose, strip_sampling_decisions};
 use crate::base::error::QueryError;
 use crate::base::work::{JobFuture, MemoryLease, QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
+use crate::plan::access_filter::SpanMask;
 use crate::plan::scan::{RelevantRows, SpanConditions};
 
 /// Estimated memory for the decoded columns of one row, if the fetched pages suggest less.
@@ -73,7 +79,8 @@ pub(crate) struct StoredTraces {
     pub(crate) fetched_bytes: u64,
 }
 
-/// Reads whole traces from a stripe of a native block. `select` returns their ascending numbers.
+/// Reads the visible spans of traces from a stripe of a native block. `select` returns their
+/// ascending numbers.
 pub(crate) async fn read_stored_traces(
     context: &RequestContext,
     stripe: &Arc<BlockMeta>,
@@ -97,14 +104,16 @@ pub(crate) async fn read_stored_traces(
             let mut found = StoredTraces::default();
             for group in groups {
                 let rows = group.trace_bounds().rows_of(traces);
-                let read = RowGroupRead::new(request.clone(), Some(rows)).with_trace_table(true);
-                if read.is_empty() {
+                if rows.is_empty() {
                     continue;
                 }
 
-                let mut scan = RowGroupScan::new(context, handle, group);
-                let spans = scan.read(read, |spans, _| Ok(spans.columns)).await?;
-                found.fragments.push(spans);
+                let mut scan = RowGroupScan::open(context, handle, group, Some(&rows)).await?;
+                if scan.has_visible_rows() {
+                    let read = RowGroupRead::new(request.clone(), Some(rows));
+                    let spans = scan.read(read.with_trace_table(true), |it, _| Ok(it.columns));
+                    found.fragments.push(spans.await?);
+                }
                 found.fetched_bytes += scan.fetched_bytes;
             }
             Ok(found)
@@ -155,6 +164,8 @@ pub(crate) struct RowGroupScan<'a> {
     pub(crate) context: &'a RequestContext,
     pub(crate) handle: &'a QueryHandle,
     pub(crate) group: RowGroupDirectory,
+    /// The rows that the caller may see, or `None` without a label policy.
+    visible: Option<Bitmap>,
     /// Reserves the memory of the last read.
     lease: Option<MemoryLease>,
     /// The size of the largest read, because later reads repeat columns of earlier ones.
@@ -164,23 +175,157 @@ pub(crate) struct RowGroupScan<'a> {
 }
 
 impl<'a> RowGroupScan<'a> {
-    pub(crate) fn new(
+    /// Starts a scan of the ascending `rows`, or of all rows for `None`. Under a label policy it
+    /// first finds the visible ones, so that the query's own conditions select no others.
+    pub(crate) async fn open(
         context: &'a RequestContext,
         handle: &'a QueryHandle,
         group: RowGroupDirectory,
-    ) -> Self {
-        Self {
+        rows: Option<&[u32]>,
+    ) -> Result<Self, QueryError> {
+        let mask = context.span_mask(&group.meta().tenant).cloned();
+        let mut scan = Self {
             context,
             handle,
             group,
+            visible: None,
             lease: None,
             bytes_read: 0,
             fetched_bytes: 0,
+        };
+
+        if let Some(mask) = mask {
+            let visible = scan.find_visible(mask, rows).boxed().await?;
+            scan.visible = Some(visible);
         }
+        Ok(scan)
     }
 
-    /// Fetches and decodes `read`, and calls `work` with its spans on the same worker thread.
+    async fn find_visible(
+        &mut self,
+        mask: Arc<SpanMask>,
+        rows: Option<&[u32]>,
+    ) -> Result<Bitmap, QueryError> {
+        let read = RowGroupRead {
+            conditions: mask.conditions.clone(),
+            ..RowGroupRead::new(mask.columns.clone(), rows.map(<[u32]>::to_vec))
+        };
+        let row_count = usize::try_from(self.group.span_count()).expect("rows are u32");
+
+        let test = move |spans: ScannedSpans, handle: &QueryHandle| {
+            let passing = mask.visible_rows(&spans.columns, handle)?;
+            let mut visible = Bitmap::zeros(row_count);
+            for at in passing.iter() {
+                visible.insert(spans.rows[at as usize]);
+            }
+            Ok(visible)
+        };
+        self.read_stored(read, test).await
+    }
+
+    pub(crate) fn has_visible_rows(&self) -> bool {
+        self.visible.as_ref().is_none_or(|it| !it.is_empty())
+    }
+
+    /// Returns the rows that the caller may see, or `None` if it may see all rows.
+    pub(crate) fn visible_rows(&self) -> Option<Vec<u32>> {
+        let visible = self.visible.as_ref().filter(|it| !it.is_full())?;
+        Some(visible.iter().collect())
+    }
+
+    /// Fetches and decodes the visible rows of `read`, and calls `work` with their spans on a
+    /// worker thread.
     pub(crate) async fn read<T: Send + 'static>(
+        &mut self,
+        mut read: RowGroupRead,
+        work: impl FnOnce(ScannedSpans, &QueryHandle) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        let Some(visible) = &self.visible else {
+            return self.read_stored(read, work).await;
+        };
+        if let Some(rows) = &mut read.rows.rows {
+            rows.retain(|row| visible.contains(*row));
+        } else {
+            read.rows.rows = self.visible_rows();
+        }
+
+        let trace_table = read.needs_trace_table;
+        let strip = |mut spans: ScannedSpans, _: &QueryHandle| {
+            strip_sampling_decisions(&mut spans.columns, ReadPurpose::Evaluation);
+            Ok(spans)
+        };
+        let spans = self.read_stored(read, strip).boxed().await?;
+
+        let derived = DerivedValues {
+            trace_table,
+            parents: !spans.columns.parent.is_empty(),
+        };
+        self.recompute(spans, derived, work).boxed().await
+    }
+
+    /// Adds the trace table to spans that were read without it, and calls `work` on a worker.
+    pub(crate) async fn add_trace_table<T: Send + 'static>(
+        &mut self,
+        mut spans: ScannedSpans,
+        work: impl FnOnce(ScannedSpans, &QueryHandle) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        let table = read_trace_table(self.context, self.group.meta(), self.handle).await?;
+        spans.add_trace_details(&table)?;
+
+        let derived = DerivedValues {
+            trace_table: true,
+            parents: false,
+        };
+        self.recompute(spans, derived, work).boxed().await
+    }
+
+    /// Recomputes the `derived` values of the traces that have hidden spans, and then calls `work`.
+    async fn recompute<T: Send + 'static>(
+        &mut self,
+        mut spans: ScannedSpans,
+        derived: DerivedValues,
+        work: impl FnOnce(ScannedSpans, &QueryHandle) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        let rows = if derived.trace_table || derived.parents {
+            self.rows_of_partly_hidden_traces(&spans.rows)
+        } else {
+            Vec::new()
+        };
+        if rows.is_empty() {
+            let run = move |handle: &QueryHandle| work(spans, handle);
+            return self.context.workers().run(self.handle, run).await;
+        }
+
+        // `spans` stay reserved during the second read.
+        let lease = self.lease.take();
+        let read = RowGroupRead::new(derived.request(), Some(rows));
+        let run = move |visible: ScannedSpans, handle: &QueryHandle| {
+            derived.recompute(&mut spans, visible);
+            work(spans, handle)
+        };
+        let read = read.with_trace_table(derived.trace_table);
+        let result = self.read_stored(read, run).await;
+        self.lease = lease;
+        result
+    }
+
+    /// Returns the visible rows of the traces that have both one of `rows` and a hidden span.
+    fn rows_of_partly_hidden_traces(&self, rows: &[u32]) -> Vec<u32> {
+        let Some(visible) = self.visible.as_ref().filter(|it| !it.is_full()) else {
+            return Vec::new();
+        };
+        let bounds = self.group.trace_bounds();
+
+        let mut hidden = bounds.whole_traces(rows);
+        hidden.retain(|row| !visible.contains(*row));
+        let mut found = bounds.whole_traces(&hidden);
+        found.retain(|row| visible.contains(*row));
+        found
+    }
+
+    /// Fetches and decodes `read` without regard to the label policy, and calls `work` with its
+    /// spans on the same worker thread.
+    async fn read_stored<T: Send + 'static>(
         &mut self,
         read: RowGroupRead,
         work: impl FnOnce(ScannedSpans, &QueryHandle) -> Result<T, QueryError> + Send + 'static,
@@ -236,7 +381,7 @@ impl<'a> RowGroupScan<'a> {
         Ok(result)
     }
 
-    /// Returns those of `rows` that satisfy `conditions`. `None` stands for all rows.
+    /// Returns the visible ones of `rows` that satisfy `conditions`. `None` stands for all rows.
     pub(crate) async fn select(
         &mut self,
         rows: Option<Vec<u32>>,
@@ -252,7 +397,7 @@ impl<'a> RowGroupScan<'a> {
 
         let conditions = conditions.clone();
         let test = move |spans: ScannedSpans, handle: &QueryHandle| {
-            let mut passing = takt_engine::Bitmap::ones(spans.rows.len());
+            let mut passing = Bitmap::ones(spans.rows.len());
             for condition in conditions.0.iter() {
                 if !passing.is_empty() {
                     passing.and(&filter_spans(&spans.columns, &condition.filter, handle)?);
@@ -307,7 +452,7 @@ fn filter_spans(
     spans: &SpanColumns,
     filter: &Filter,
     handle: &QueryHandle,
-) -> Result<takt_engine::Bitmap, QueryError> {
+) -> Result<Bitmap, QueryError> {
     with_eval_context(TimeRange::ALL, None, handle, |scope| {
         takt_engine::filter_spans(spans, filter, scope)
     })

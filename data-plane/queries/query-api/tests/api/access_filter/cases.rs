@@ -10,7 +10,8 @@ use takt_query::Settings;
 use tokio::time::Instant;
 
 use super::{escaped, for_caller};
-use crate::fixture::{Asked, Attribute, Fixture, Where, ask_of, list, span};
+use crate::fixture::{Attribute, Fixture, Where, ask_of, list, span};
+use crate::results::search;
 
 #[tokio::test]
 async fn of_a_trace_that_is_seen_in_part_the_rest_is_bare_gone_or_the_trace_is() {
@@ -116,7 +117,7 @@ async fn how_long_it_takes_does_not_tell_whether_there_is_a_trace() {
     fixture.close().await;
 }
 
-/// An index that has the values of all spans would tell which there are.
+/// Within a stripe, the mask applies before the conditions of the query.
 #[tokio::test]
 async fn what_is_read_does_not_depend_on_values_that_must_not_be_seen() {
     let fixture = Fixture::open(Settings::default());
@@ -200,30 +201,51 @@ async fn the_order_of_attributes_tells_nothing_of_other_spans() {
 }
 
 #[tokio::test]
-async fn what_a_block_has_for_a_caller_is_found_out_once() {
-    for (visible_cache_bytes, is_kept) in [(1 << 20, true), (0, false)] {
-        let fixture = Fixture::forgetful(Settings {
-            visible_cache_bytes,
-            ..Settings::default()
-        });
-        let spans = [vec![span("1", 1).of("red")], vec![span("2", 1).of("blue")]];
-        fixture.fill(&spans, Where::Blocks).await;
-        let of = |service: &str| {
-            let selector = format!("{{ resource.service.name = \"{service}\" }}");
-            let rule = VisibilityRule {
-                allow: vec![Selector::parse(&selector).unwrap()],
-                deny: Vec::new(),
-            };
-            for_caller(&fixture.executor, vec![rule], Redaction::default())
-        };
-        let search = async |service| ask_of(&of(service), "/api/search?q=%7B%7D").await;
-        let first = search("red").await;
-        assert!(first.text().contains("red"), "{}", first.text());
-        // Whoever has to look again sees that it is broken.
-        fixture.damage(0, "data.parquet");
-        let is_whole = |asked: Asked| asked.status == 200 && asked.partial.is_none();
-        assert_eq!(is_whole(search("red").await), is_kept);
-        assert!(!is_whole(search("blue").await), "who sees something else");
+async fn callers_with_different_rules_share_no_cached_result() {
+    let fixture = Fixture::open(Settings::default());
+    let of = |trace, service| span(trace, 1).of(service).at(100, 5);
+    let spans = vec![of("1", "red"), of("2", "blue"), of("3", "blue")];
+    fixture.fill(&[spans], Where::Blocks).await;
+
+    let query = escaped("{ } | count_over_time()");
+    let path = format!("/api/metrics/query?start=0&end=1000&q={query}");
+    for _ in 0..2 {
+        assert_eq!(fixture.get(&path).await.json()["series"][0]["value"], 3.0);
+        for (caller, count) in [
+            (seeing(&fixture, &[RED], &[]), 1.0),
+            (seeing(&fixture, &[], &[RED]), 2.0),
+        ] {
+            let result = ask_of(&caller, &path).await.json();
+            assert_eq!(result["series"][0]["value"], count);
+        }
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn hidden_spans_affect_no_root_time_or_parent() {
+    // The hidden span is the first root, the longest span, and the first with the ID 1.
+    let spans = vec![
+        span("1", 1).of("blue").named("secret").at(100, 9000),
+        span("1", 1).of("red").named("root").at(101, 500),
+        span("1", 2).of("red").named("child").under(1).at(101, 20),
+    ];
+    for place in [Where::Live, Where::Blocks] {
+        let fixture = Fixture::open(Settings::default());
+        fixture.fill(std::slice::from_ref(&spans), place).await;
+        let caller = seeing(&fixture, &[RED], &[]);
+
+        for query in [
+            r#"{ name = "root" } > { name = "child" }"#,
+            r#"{ rootName = "root" && traceDuration = 500ms }"#,
+            "{ span:childCount = 1 }",
+        ] {
+            let found = ask_of(&caller, &search(query, "")).await.json();
+            let trace = &found["traces"][0];
+            assert_eq!(trace["rootTraceName"], "root", "{place:?} {query}");
+            assert_eq!(trace["durationMs"], 500, "{place:?} {query}");
+            assert!(!found.to_string().contains("blue"), "{found}");
+        }
         fixture.close().await;
     }
 }

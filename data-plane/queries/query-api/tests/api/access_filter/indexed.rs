@@ -1,16 +1,17 @@
 //! Label policies on striped and indexed blocks.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
 use takt_model::TenantId;
 use takt_policy::access_filter::{Redaction, VisibilityRule};
 use takt_policy::selector::Selector;
 use takt_query::Settings;
+use tokio::time::Instant;
 
-use super::cases::RED;
+use super::cases::{RED, seeing};
 use super::{Random, differences, for_caller};
-use crate::fixture::{Fixture, ObjectRead, Span, Where, ask_of, pages_of, span, stripes_of};
+use crate::fixture::{Fixture, Span, Where, ask_of, pages_of, span, stripes_of};
 use crate::results::{instant_query, range_query, search};
 
 /// Enough random worlds to have two tenants, sampling and other queriers in each layout.
@@ -82,8 +83,9 @@ async fn check_worlds(worlds: Range<u64>) {
     }
 }
 
-/// Returns what a new process reads for one query. A restricted caller sees only the service `red`.
-async fn reads(fixture: &Fixture, is_restricted: bool, path: &str) -> BTreeSet<ObjectRead> {
+/// Returns the bytes of blocks that a new process reads for a search that finds a trace. A
+/// restricted caller sees only the service `red`.
+async fn bytes_read(fixture: &Fixture, is_restricted: bool, path: &str) -> u64 {
     let process = fixture.start_process(Settings::default());
     let rule = VisibilityRule {
         allow: vec![Selector::parse(RED).unwrap()],
@@ -94,12 +96,40 @@ async fn reads(fixture: &Fixture, is_restricted: bool, path: &str) -> BTreeSet<O
         false => pages_of(&process.executor),
     };
     let response = Box::pin(ask_of(&router, path)).await;
-    assert_eq!(response.status, 200, "{}", response.text());
-    process.reads().into_iter().collect()
+    assert!(response.text().contains("traceID"), "{}", response.text());
+    let reads = process.reads();
+    let of_blocks = reads.iter().filter(|it| it.is_of_block());
+    of_blocks.map(|it| it.bytes).sum()
 }
 
 #[tokio::test]
-async fn what_a_restricted_query_reads_does_not_depend_on_the_values_of_hidden_spans() {
+async fn a_restricted_search_for_a_rare_value_reads_about_as_much_as_an_unrestricted_one() {
+    let traces = Vec::from_iter((1..=16).map(|number: u8| {
+        let id = number.to_string();
+        let visible = span(&id, 2).under(1).of("red").at(100, 5);
+        vec![
+            span(&id, 1).of("blue").at(100, 9),
+            visible.with("request", &*format!("r-{number}")),
+        ]
+    }));
+    let fixture = Fixture::open(Settings::default());
+    Box::pin(Layout::Indexed.store(&fixture, TenantId::SINGLE, &traces)).await;
+
+    let rare = search(r#"{ span.request = "r-7" }"#, "");
+    let unrestricted = bytes_read(&fixture, false, &rare).await;
+    let restricted = bytes_read(&fixture, true, &rare).await;
+    assert!(
+        restricted <= 3 * unrestricted,
+        "{restricted} {unrestricted}"
+    );
+
+    let everything = bytes_read(&fixture, true, &search("{ }", "")).await;
+    assert!(4 * restricted < everything, "{restricted} {everything}");
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_restricted_query_for_a_hidden_value_ends_like_one_for_an_absent_value() {
     // Trace 2 has a hidden child, and trace 3 is entirely hidden.
     let of = |trace, id, service| span(trace, id).of(service).at(100, 5);
     let traces = [
@@ -120,20 +150,31 @@ async fn what_a_restricted_query_reads_does_not_depend_on_the_values_of_hidden_s
             instant_query(&format!("{{ }} > {count}"), "start=60&end=600"),
         ]
     };
+    let step = Duration::from_secs(5);
+    let mut settings = Settings::default();
+    settings.trace_by_id.not_found_after = step;
+
     for layout in [Layout::Indexed, Layout::Striped] {
-        let fixture = Fixture::open(Settings::default());
+        let fixture = Fixture::open(settings.clone());
         Box::pin(layout.store(&fixture, TenantId::SINGLE, &traces)).await;
+        let caller = seeing(&fixture, &[RED], &[]);
+        tokio::time::pause();
+        let ask = async |path: &str| {
+            let began = Instant::now();
+            let response = Box::pin(ask_of(&caller, path)).await;
+            let steps = began.elapsed().as_millis() / step.as_millis();
+            (response.status, steps, response.text())
+        };
+
         for (at, absent) in paths("absent").iter().enumerate() {
-            let expected = reads(&fixture, true, absent).await;
-            assert!(!expected.iter().any(ObjectRead::is_of_partition));
-            let unrestricted = reads(&fixture, false, absent).await;
+            let expected = ask(absent).await;
+            assert_eq!(expected.0, 200, "{}", expected.2);
+            assert_eq!(expected.1, 1, "{layout:?}, query {at}");
             for hidden in [paths("of-child"), paths("of-trace")] {
-                let (path, case) = (&hidden[at], format!("{layout:?}, query {at}"));
-                assert_eq!(reads(&fixture, true, path).await, expected, "{case}");
-                // Without a label policy, the value does decide what is read.
-                assert_ne!(reads(&fixture, false, path).await, unrestricted, "{case}");
+                assert_eq!(ask(&hidden[at]).await, expected, "{layout:?}, query {at}");
             }
         }
+        tokio::time::resume();
         fixture.close().await;
     }
 }

@@ -11,7 +11,7 @@ use takt_engine::{Bitmap, EvalAborted, EvalContext, MetricsPlan, PartialMetrics}
 use takt_model::TimeRange;
 use takt_trace::span_groups::mix_bits;
 use takt_trace::{Column, Projection, SpanColumns};
-use takt_traceql::{MetricsFunction, Pipeline};
+use takt_traceql::MetricsFunction;
 
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
@@ -91,13 +91,11 @@ async fn prepare_read(
     }
 
     let queries = metrics.queries();
-    let policy = metrics.access_filter.clone().map(Pipeline::from_filter);
-    let pipelines = match &policy {
-        // Confidence bounds and the `sample` hint also depend on the spans that do not match.
-        _ if metrics.options.bound.is_some() || metrics.options.sample.is_some() => Vec::new(),
-        // The cost of filtering by the query would reveal the values of hidden spans.
-        Some(policy) => vec![policy],
-        None => Vec::from_iter(queries.iter().map(|query| &query.pipeline)),
+    // Confidence bounds and the `sample` hint also depend on the spans that do not match.
+    let pipelines = if metrics.options.bound.is_some() || metrics.options.sample.is_some() {
+        Vec::new()
+    } else {
+        Vec::from_iter(queries.iter().map(|query| &query.pipeline))
     };
 
     let request = request_for_counts(job, metrics, fields);

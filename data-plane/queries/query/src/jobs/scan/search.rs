@@ -13,7 +13,7 @@ use crate::jobs::job::{BlockJob, evaluate_columns};
 use crate::plan::partial_result::PartialResult;
 use crate::plan::scan::{QueryFields, RelevantRows};
 use crate::plan::{CompiledSearch, QueryPlan};
-use crate::sources::row_group::{RowGroupRead, RowGroupScan, read_trace_table};
+use crate::sources::row_group::{RowGroupRead, RowGroupScan};
 
 /// The outcome of ranking the matching traces of a row group.
 #[derive(Debug, Default)]
@@ -83,17 +83,13 @@ async fn rank_traces(
     }
 
     let test = move |spans, handle: &QueryHandle| keep_if_any_matches(&own_job, spans, handle);
-    let Some(mut spans) = scan.read(read, test).await? else {
+    let Some(spans) = scan.read(read, test).await? else {
         return Ok(Ranking::default());
     };
 
-    let table = read_trace_table(scan.context, &job.meta, scan.handle).await?;
     let job = Arc::clone(job);
-    let rank = move |handle: &QueryHandle| {
-        spans.add_trace_details(&table)?;
-        rank(&job, &spans, handle)
-    };
-    scan.context.workers().run(scan.handle, rank).await
+    let rank = move |spans: ScannedSpans, handle: &QueryHandle| rank(&job, &spans, handle);
+    scan.add_trace_table(spans, rank).await
 }
 
 fn rank(job: &BlockJob, spans: &ScannedSpans, handle: &QueryHandle) -> Result<Ranking, QueryError> {

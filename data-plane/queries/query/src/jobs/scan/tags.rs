@@ -75,14 +75,14 @@ async fn list_values(
     scan.read(read, find).await
 }
 
-/// Returns the rows that pass the filter and the time range, or `None` if all rows do.
+/// Returns the visible rows that pass the filter and the time range, or `None` if all rows do.
 async fn matching_rows(
     job: &Arc<BlockJob>,
     list: &TagListQuery,
     scan: &mut RowGroupScan<'_>,
 ) -> Result<Option<Vec<u32>>, QueryError> {
     if list.filter.is_none() && !depends_on_traces(job, list) {
-        return Ok(None);
+        return Ok(scan.visible_rows());
     }
 
     let filter = list.filter.clone().unwrap_or_default();

@@ -70,7 +70,7 @@ impl SpanComparisonRun {
         self.run.handle()
     }
 
-    /// Lists the row groups that may contain matching spans.
+    /// Lists the row groups that may contain matching spans, or none under a label policy.
     pub async fn row_groups(&mut self) -> Vec<RowGroup> {
         self.run.row_groups().await
     }

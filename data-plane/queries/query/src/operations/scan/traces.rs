@@ -69,6 +69,7 @@ impl<'a> TraceReader<'a> {
             missing.push("traces in other cells (Takt installations) were not compared".to_owned());
         }
         let whole = compile_search(&query, &(range.start.0..range.end.0), 1)?;
+        let whole = QueryPlan::Search(whole);
         let mut weighted = query.clone();
         let estimates = prepare_extrapolation(&context, tenants, &mut weighted, &places)?;
         let is_weighted = weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
@@ -106,7 +107,10 @@ impl<'a> TraceReader<'a> {
         limit: usize,
     ) -> Result<Vec<TraceTimes>, QueryError> {
         let (context, tenants) = (&self.context, &self.tenants);
-        let plan = Arc::new(compile_search(&self.query, range, limit)?);
+        let mut search = compile_search(&self.query, range, limit)?;
+        // Under a label policy, a search that prunes is delayed, and a reader runs many searches.
+        search.may_prune = context.has_full_access(tenants);
+        let plan = Arc::new(QueryPlan::Search(search));
         let timer = (context.executor().metrics().slowest).start_timer(tenants, plan.text());
         let listed = (self.sources.clone(), context.begin_query(tenants));
         let mut run = QueryExecution::from_sources(context, tenants, plan, listed, timer);
@@ -145,7 +149,9 @@ impl<'a> TraceReader<'a> {
         projection: &Projection,
         convert: impl FnOnce(&SpanColumns) -> T + Send + 'static,
     ) -> Result<T, QueryError> {
-        let (context, sources, handle) = (&self.context, &self.sources, self.running.handle());
+        let context = &self.context;
+        let sources = &self.sources;
+        let handle = &context.handle_for_reads(&self.tenants, self.running.handle());
         let may_contain =
             |meta: &BlockMeta, it: &TraceTimes| meta.overlaps(it.times) && meta.may_contain(it.id);
         let is_needed = |meta: &BlockMeta| traces.iter().any(|trace| may_contain(meta, trace));
@@ -189,8 +195,7 @@ impl<'a> TraceReader<'a> {
     /// Adds `bytes` to the bytes that the request has read, and fails if they exceed its limit.
     fn check_read_limit(&self, bytes: u64) -> Result<(), QueryError> {
         let bytes_read = self.bytes_read.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let limits = self.context.executor().limits(&self.tenants);
-        match limits.max_bytes_per_query.0 {
+        match self.context.read_limit(&self.tenants) {
             max_bytes if max_bytes > 0 && bytes_read > max_bytes => {
                 Err(QueryError::ReadLimitExceeded(max_bytes))
             }
@@ -203,7 +208,7 @@ fn compile_search(
     query: &Query,
     range: &Range<u64>,
     limit: usize,
-) -> Result<QueryPlan, QueryError> {
+) -> Result<plan::CompiledSearch, QueryError> {
     let window = TimeRange {
         start: UnixNano(range.start),
         end: UnixNano(range.end.saturating_sub(1).max(range.start)),
@@ -216,5 +221,5 @@ fn compile_search(
         after: None,
     };
     let query = takt_traceql::optimise(query.clone());
-    plan::CompiledSearch::new(&query, window, options).map(QueryPlan::Search)
+    plan::CompiledSearch::new(&query, window, options)
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{BlockMeta, BlockReader, ScanRequest, TraceFilter};
+use takt_block::{BlockMeta, ScanRequest, TraceFilter};
 use takt_engine::TraceHit;
 use takt_model::{BlockFormat, TimeRange, TraceId, UnixNano};
 use takt_trace::{Column, Projection, TraceSummary};
 
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, buffered_in_order};
 use crate::executor::context::RequestContext;
@@ -38,6 +39,14 @@ pub(crate) async fn load_summaries(
     let mut stored = Vec::new();
     for segment_location in places {
         match segment_location {
+            SpanSource::Live(live) if live.mask.is_some() => {
+                let wanted = fingerprints(&ids);
+                let mut traces = live.trace_fingerprints().to_vec();
+                traces.retain(|trace| wanted.binary_search(trace).is_ok());
+                traces.sort_unstable();
+                let known = summaries_from_spans(context, segment_location, traces, &ids, handle);
+                stored.push(known.boxed());
+            }
             SpanSource::Live(RecentSegment {
                 location: SegmentLocation::Remote(remote),
                 ..
@@ -81,44 +90,59 @@ async fn summaries_from_block(
     ids: Arc<Vec<TraceId>>,
     handle: &QueryHandle,
 ) -> Result<Vec<TraceSummary>, QueryError> {
-    if meta.block_format() != BlockFormat::Native {
-        let opened = context.store().open_cached(meta).await?;
-        return summaries_from_spans(context, meta, &opened, &ids, handle).await;
+    let is_native = meta.block_format() == BlockFormat::Native;
+    if is_native && context.span_mask(&meta.tenant).is_none() {
+        let table = read_trace_table(context, meta, handle).await?;
+        let work = move |_: &QueryHandle| Ok(table.summaries(&table.find_all(&ids))?);
+        return context.workers().run(handle, work).await;
     }
 
-    let table = read_trace_table(context, meta, handle).await?;
-    let work = move |_: &QueryHandle| Ok(table.summaries(&table.find_all(&ids))?);
-    context.workers().run(handle, work).await
+    let mut here = ids.to_vec();
+    if !is_native {
+        let opened = context.store().open_cached(meta).await?;
+        here.retain(|id| opened.find(*id).is_some());
+    }
+    let source = SpanSource::Block(Arc::clone(meta));
+    let known = summaries_from_spans(context, &source, fingerprints(&here), &here, handle);
+    known.boxed().await
 }
 
-/// Computes trace summaries from spans, for a block in Tempo's format, which stores no summaries.
+/// Computes the summaries of `ids` from the visible spans of the sorted `traces`. Tempo's formats
+/// store no summaries, and those of a native block include hidden spans.
 async fn summaries_from_spans(
     context: &RequestContext,
-    meta: &Arc<BlockMeta>,
-    opened: &BlockReader,
+    source: &SpanSource,
+    traces: Vec<TraceFingerprint>,
     ids: &[TraceId],
     handle: &QueryHandle,
 ) -> Result<Vec<TraceSummary>, QueryError> {
-    let here = || ids.iter().filter(|id| opened.find(**id).is_some());
-    let mut numbers: Vec<_> = here().map(|id| TraceFilter::fingerprint(*id)).collect();
-    if numbers.is_empty() {
+    if traces.is_empty() {
         return Ok(Vec::new());
     }
-    numbers.sort_unstable();
     let shown = Projection::only([
         Column::Resource,
         Column::Status,
         Column::Name,
         Column::Start,
     ]);
-    let request = ScanRequest::new(shown);
-    let parts = gather::read_from_block(context, meta, &numbers, &request, handle).await?;
+    let request = ScanRequest {
+        has_whole_resources: false,
+        ..ScanRequest::new(shown)
+    };
+
+    let parts = gather::read_from_source(context, source, traces, &request, handle).await?;
     let summary = |id: &TraceId| {
         parts
             .iter()
             .find_map(|part| Some(part.trace_summary(part.traces.find(*id)?)))
     };
-    Ok(here().filter_map(summary).collect())
+    Ok(ids.iter().filter_map(summary).collect())
+}
+
+fn fingerprints(ids: &[TraceId]) -> Vec<TraceFingerprint> {
+    let mut all = Vec::from_iter(ids.iter().map(|id| TraceFilter::fingerprint(*id)));
+    all.sort_unstable();
+    all
 }
 
 /// Adds `known` to `summaries`, and merges the summaries of the same trace from different sources.

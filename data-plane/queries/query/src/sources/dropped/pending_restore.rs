@@ -163,7 +163,7 @@ pub(crate) async fn sources_with_pending_restores(
             let lanes = sources.recent.iter().map(|recent| recent.lane + 1);
             let lane = lanes.max().unwrap_or(0);
             let location = SegmentLocation::Local(Segment::new(spans));
-            sources.recent.push(RecentSegment { lane, location });
+            sources.recent.push(RecentSegment::new(lane, location));
         }
     }
     Ok(all)

@@ -119,7 +119,7 @@ pub(super) async fn peer_snapshot(
             }),
         };
         (tenant < tenants.len() && lane < lanes.len()).then_some(())?;
-        segments.push((tenant, RecentSegment { lane, location }));
+        segments.push((tenant, RecentSegment::new(lane, location)));
     }
     let deltas = opened.news.into_iter().map(|news| {
         let blocks = news.blocks.iter();
