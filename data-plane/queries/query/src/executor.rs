@@ -8,6 +8,7 @@ pub(crate) mod job_cache;
 pub(crate) mod non_random_id_cache;
 pub(crate) mod queriers;
 pub(crate) mod restored_trace_cache;
+pub(crate) mod split_trace_cache;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use self::job_cache::JobCache;
 use self::non_random_id_cache::NonRandomIdCache;
 use self::queriers::{QuerierClient, QuerierPool};
 use self::restored_trace_cache::RestoredTraceCache;
+use self::split_trace_cache::SplitTraceCache;
 use crate::base::bill::UsageRecorder;
 use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::limits::QueryLimits;
@@ -81,6 +83,7 @@ pub(crate) struct ExecutorState {
     pub(crate) job_cache: JobCache,
     pub(crate) restored_traces: RestoredTraceCache,
     pub(crate) non_random_ids: NonRandomIdCache,
+    pub(crate) split_traces: SplitTraceCache,
     /// See [`Executor::set_repair_times`].
     pub(crate) repair_times: Mutex<BTreeMap<TenantId, UnixNano>>,
 }
@@ -110,6 +113,7 @@ impl Executor {
             job_cache: JobCache::new(settings.job_cache_bytes),
             restored_traces: RestoredTraceCache::default(),
             non_random_ids: NonRandomIdCache::default(),
+            split_traces: SplitTraceCache::default(),
             repair_times: Mutex::default(),
             deps,
         })))

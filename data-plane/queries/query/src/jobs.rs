@@ -14,5 +14,6 @@ pub(crate) mod rollups;
 pub(crate) mod run_jobs;
 mod scan;
 pub(crate) mod schedule;
+mod skipped_traces;
 mod tempo;
 pub(crate) mod wire;

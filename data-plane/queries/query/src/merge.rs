@@ -7,10 +7,10 @@
 //! [leaves them out](crate::sources::split_traces) of each scan, and evaluates each of them once as
 //! a whole ([`gather`]):
 //!
-//! - A query about whole traces assembles all split traces.
+//! - A query about whole traces assembles the split traces that have its required spans.
 //! - A search that tests each span separately assembles the split traces that have a matching part, because its sort order and time
 //!   range refer to whole traces.
-//! - A metrics query on single spans assembles the split traces that may contain duplicate spans.
+//! - A metrics query on single spans assembles the split traces that have duplicate spans.
 
 mod concurrency;
 mod restart;
@@ -36,6 +36,7 @@ use crate::base::slow_queries::QueryTimer;
 use crate::base::work::{MemoryLease, QueryHandle, RunningQuery};
 use crate::executor::context::RequestContext;
 use crate::jobs::job::{BlockJob, JobOutput, QueryCost};
+use crate::jobs::rollups::EncodedRollup;
 use crate::jobs::run_jobs::{
     CompletedJob, CompletedJobKind, query_recent_segment, run_block_job, run_split_trace_job,
 };
@@ -43,6 +44,7 @@ use crate::jobs::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
 use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::prune::prunes_by_value;
+use crate::plan::services::remove_cancelled_counts;
 use crate::sources::source_table::{SpanSource, SpanSourceId};
 use crate::sources::split_traces::SplitTraceSources;
 use crate::sources::{QuerySources, gather, list_sources_for_plan};
@@ -51,6 +53,9 @@ pub use row_groups::RowGroup;
 
 /// Memory reserved per byte of search hits, which also exist as a response message and as its serialized text.
 const RESPONSE_EXPANSION: usize = 5;
+
+/// Maximum number of split traces in one job, which divides them further to fit in memory.
+const SPLIT_TRACES_PER_JOB: usize = 8192;
 
 /// The state of a query that is being executed.
 #[derive(Debug)]
@@ -255,17 +260,15 @@ impl QueryExecution {
             }
         };
         let started = self.start_jobs(&mut schedule).await;
-        let corrections = std::mem::take(&mut schedule.corrections);
+        let has_corrections = !schedule.corrections.is_empty();
         self.schedule = Some(schedule);
         started?;
-        for output in corrections {
-            self.merge_output(output).await?;
-        }
         let step = tokio::select! {
             biased;
             Some(step) = self.splits.in_flight.next() => step?,
             Some(step) = self.in_flight.next() => step?,
             else => {
+                Box::pin(self.merge_corrections()).await?;
                 if let Some(began) = self.delayed_since {
                     tokio::time::sleep_until(self.input.context.delay_end(began)).await;
                     self.delayed_since = None;
@@ -292,12 +295,36 @@ impl QueryExecution {
             }
             CompletedJobKind::Live => {}
         }
-        // A split trace can have any start time, so `complete_from` advances only while none is being assembled.
-        if self.splits.unfinished == 0 {
+        // A split trace can have any start time, so `complete_from` advances only while none is
+        // being assembled or waits for its correction.
+        if self.splits.unfinished == 0 && !has_corrections {
             self.progress.complete_from = self.newest_unread;
         }
         self.stop_early_if_complete();
         Ok(true)
+    }
+
+    /// Merges the corrections. They come last, because they subtract counts of other jobs.
+    async fn merge_corrections(&mut self) -> Result<(), QueryError> {
+        let corrections = match &mut self.schedule {
+            Some(schedule) => std::mem::take(&mut schedule.corrections),
+            None => Vec::new(),
+        };
+        if corrections.is_empty() {
+            return Ok(());
+        }
+
+        for output in corrections {
+            self.merge_output(output).await?;
+        }
+        // If a block was unreadable, a correction can subtract spans that no job has counted.
+        if self.input.plan.service_counter().is_none()
+            && let MergedResult::Merged(PartialResult::Metrics(partials)) = &mut self.result
+        {
+            partials.iter_mut().for_each(remove_cancelled_counts);
+        }
+        self.progress.complete_from = self.newest_unread;
+        Ok(())
     }
 
     /// Cancels a search's remaining scans if the unread sources cannot change the result.
@@ -457,12 +484,16 @@ impl QueryExecution {
             ScanAction::ScanInterval(narrow, interval) => (Arc::clone(narrow), Some(*interval)),
             _ => (Arc::clone(&self.input.plan), None),
         };
-        let (source, rollup) = match task.work {
+        let (source, mut rollup) = match task.work {
             ScanAction::Scan(source) | ScanAction::FindSplits(source) => (Some(source), None),
-            ScanAction::ScanInterval(..) => (None, None),
+            ScanAction::ScanInterval(..) => (schedule.sources().find(&task.meta), None),
             ScanAction::Rollup(rollup) => (None, Some(rollup)),
         };
-        let skip = source.map_or_else(Arc::default, |it| self.take_traces_to_skip(it, schedule));
+        let skip = match (source, &mut rollup) {
+            (Some(source), _) => self.take_traces_to_skip(source, schedule),
+            (None, Some(rollup)) => self.take_traces_to_subtract(&task.meta, rollup, schedule),
+            (None, None) => Arc::default(),
+        };
         let newest_left = schedule.newest_unread_time().unwrap_or(UnixNano::MIN);
         let count = jobs.len();
         self.started_jobs += count;
@@ -524,11 +555,37 @@ impl QueryExecution {
             self.splits.deferred.extend(covered);
         }
         self.queue_split_traces(new);
-        Arc::new(skip)
+        skip
     }
 
-    fn queue_split_traces(&mut self, splits: Vec<SplitTraceSources>) {
-        for batch in splits.chunks(gather::BATCH) {
+    /// Records in the `rollup` of a block or stripe which split traces its job must subtract, and
+    /// returns all of them in sorted order.
+    fn take_traces_to_subtract(
+        &mut self,
+        meta: &BlockMeta,
+        rollup: &mut EncodedRollup,
+        schedule: &mut ScanSchedule,
+    ) -> Arc<Vec<TraceFingerprint>> {
+        let mut all = Vec::new();
+        for source in schedule.sources().find_within(meta) {
+            let stripe = schedule.sources().stripe(source).cloned();
+            let Some(stripe) = stripe.filter(|it| self.input.plan.may_match_in(it)) else {
+                continue;
+            };
+
+            let traces = self.take_traces_to_skip(source, schedule);
+            if !traces.is_empty() {
+                all.extend_from_slice(&traces);
+                rollup.skipped.push((stripe, traces));
+            }
+        }
+        all.sort_unstable();
+        Arc::new(all)
+    }
+
+    fn queue_split_traces(&mut self, mut splits: Vec<SplitTraceSources>) {
+        gather::sort_by_sources(&mut splits);
+        for batch in splits.chunks(SPLIT_TRACES_PER_JOB) {
             self.splits.waiting.push_back(batch.to_vec());
             self.splits.unfinished += 1;
             self.progress.total_jobs += 1;

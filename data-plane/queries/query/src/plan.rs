@@ -7,6 +7,7 @@ pub(crate) mod partial_result;
 pub(crate) mod prune;
 pub(crate) mod scan;
 pub(crate) mod services;
+pub(crate) mod split_traces;
 pub(crate) mod tag_list;
 
 use std::sync::Arc;

@@ -6,9 +6,11 @@
 
 pub(crate) mod columns;
 pub(crate) mod dropped;
+pub(crate) mod duplicates;
 pub(crate) mod gather;
 pub(crate) mod locate;
 pub(crate) mod mask;
+pub(crate) mod matching_parts;
 pub(crate) mod non_random_ids;
 pub(crate) mod recent;
 mod redaction;

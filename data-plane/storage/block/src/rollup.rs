@@ -155,8 +155,8 @@ impl RollupReader {
         }
     }
 
-    /// Decodes all that a service report needs, without any chunk. The cells have only their parts, and so must not be
-    /// stored or used for TraceQL.
+    /// Decodes all that a service report needs, without any chunk. The cells have only their parts,
+    /// and so must not be stored. TraceQL needs their `powers`, which a caller can derive.
     ///
     /// # Errors
     /// As [`decode`].

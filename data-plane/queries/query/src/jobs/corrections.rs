@@ -1,4 +1,5 @@
-//! Counts the split traces of a service report from their stored corrections (ADR 111). The query
+//! Counts split traces from their stored corrections (ADR 111): all of them for a service report,
+//! and those with duplicates for a metrics query on single spans. The query
 //! [assembles](crate::sources::gather) the others.
 
 use std::collections::{BTreeMap, HashSet};
@@ -8,22 +9,26 @@ use futures::future::join_all;
 use takt_block::partition::{PartitionId, SplitTrace, SplitTraceLists};
 use takt_block::rollup::SplitTraceCorrection;
 use takt_block::{BlockMeta, Extent};
+use takt_engine::metrics::accumulate_rollup;
+use takt_engine::{GroupStepValues, MetricsOptions, PartialMetrics};
 use takt_model::TimeRange;
 use takt_store_reader::PartitionReader;
+use takt_store_reader::splits::SplitScope;
 use takt_trace::rollup::Rollup;
 
 use super::job::JobOutput;
+use super::rollups::choose_block_rollup;
 use super::schedule::ScheduleInput;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
-use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::services::negate_counts;
+use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::sources::source_table::SpanSourceTable;
 use crate::sources::split_traces::SplitTraceTracker;
 use crate::sources::stripes::IndexPartitionsByTenant;
 
-/// Reads the corrections of those `blocks` whose rollups a service report has counted. Unreadable corrections are omitted.
+/// Reads the corrections of `blocks` that the query can use. Unreadable corrections are omitted.
 pub(super) async fn read_corrections(
     input: &ScheduleInput,
     partitions: &IndexPartitionsByTenant,
@@ -32,11 +37,12 @@ pub(super) async fn read_corrections(
     let store = input.context.store();
     let mut requests = BTreeMap::<PartitionId, (PartitionReader<'_>, Vec<&SplitTraceLists>)>::new();
     for meta in blocks {
-        if input.sources.rolled_up.contains(&meta.key())
+        let is_rolled_up = input.sources.rolled_up.contains(&meta.key());
+        if (is_rolled_up || can_correct_duplicates(input, partitions, meta))
             && let Some(of_tenant) = partitions.0.get(&meta.tenant)
         {
             for (partition, lists) in of_tenant.split_trace_lists(meta.block) {
-                if !lists.corrections.is_empty() {
+                if !lists.corrections.is_empty() && (is_rolled_up || lists.copied.is_some()) {
                     let reader = store.partition_reader(&meta.tenant, partition);
                     let (_, all) = requests.entry(partition.id).or_insert((reader, Vec::new()));
                     all.push(lists);
@@ -63,6 +69,20 @@ pub(super) async fn read_corrections(
     corrections
 }
 
+/// Whether the query is on single spans, and can count them from the rollup of a block.
+fn can_correct_duplicates(
+    input: &ScheduleInput,
+    partitions: &IndexPartitionsByTenant,
+    block: &BlockMeta,
+) -> bool {
+    let plan = &*input.plan;
+    // A correction lacks the variance of weighted counts.
+    matches!(plan, QueryPlan::Metrics(metrics) if !metrics.options.extrapolate)
+        && plan.split_scope() == SplitScope::Duplicated
+        && input.context.has_full_access(&input.tenants)
+        && choose_block_rollup(block, partitions, plan).is_some()
+}
+
 async fn read_from_partition(
     reader: PartitionReader<'_>,
     extents: Vec<Extent>,
@@ -82,6 +102,15 @@ pub(super) async fn apply_corrections(
     sources: &SpanSourceTable,
     splits: &mut SplitTraceTracker,
 ) -> Option<JobOutput> {
+    let is_report = input.plan.service_counter().is_some();
+    if !is_report {
+        // The parts of any other trace have the same counts as the whole trace.
+        for correction in &mut corrections {
+            correction.traces.retain(|trace| trace.has_duplicates);
+        }
+        corrections.retain(|correction| !correction.traces.is_empty());
+    }
+
     // Several partitions can have a correction for the same trace.
     let mut covered = HashSet::<u64>::new();
     corrections.retain(|correction| {
@@ -109,12 +138,17 @@ pub(super) async fn apply_corrections(
         }
     };
     for trace in traces {
-        splits.mark_evaluated(trace.fingerprint);
+        if is_report {
+            splits.mark_evaluated(trace.fingerprint);
+        } else {
+            splits.stop_skipping(trace.fingerprint);
+        }
     }
     Some(output)
 }
 
-/// Whether a trace is still in exactly the listed stripes, and their rollups have counted all its spans in the time range.
+/// Whether a trace is still in exactly the listed stripes, and the query counts its spans in each of
+/// them as the correction does.
 fn can_correct(
     input: &ScheduleInput,
     trace: &SplitTrace,
@@ -122,12 +156,21 @@ fn can_correct(
     splits: &SplitTraceTracker,
 ) -> bool {
     let current = splits.pending_sources(trace.fingerprint);
+    let plan = &input.plan;
+    let is_counted_alike = |meta: &BlockMeta| {
+        if plan.service_counter().is_some() {
+            return input.sources.rolled_up.contains(&meta.key()) || !plan.may_match_in(meta);
+        }
+        meta.takt.starts.is_some_and(|starts| {
+            let mut plans = plan.metrics_plans().iter();
+            plans.all(|it| it.can_use_rollups(1, starts))
+        })
+    };
+
     current.len() == trace.stripes.len()
         && current.iter().all(|source| {
             sources.stripe(*source).is_some_and(|meta| {
-                trace.stripes.contains(&meta.stripe_id())
-                    && (input.sources.rolled_up.contains(&meta.key())
-                        || !input.plan.may_match_in(meta))
+                trace.stripes.contains(&meta.stripe_id()) && is_counted_alike(meta)
             })
         })
 }
@@ -149,10 +192,12 @@ fn count_corrections(
             }
         };
         lease.resize(2 * (parts.memory() + whole.memory()) + output.result.memory())?;
-        let subtracted = count_rollup(plan, &parts, handle)?.map(negate_counts);
-        if let Some((added, subtracted)) = count_rollup(plan, &whole, handle)?.zip(subtracted) {
+        let subtracted = count_rollup(plan, parts, handle)?;
+        if let Some((added, subtracted)) = count_rollup(plan, whole, handle)?.zip(subtracted)
+            && (plan.service_counter().is_some() || have_same_cells(&added, &subtracted))
+        {
             output.result.merge(added);
-            output.result.merge(subtracted);
+            output.result.merge(negate_counts(subtracted));
             output.cost.bytes += correction.rollup_bytes() as u64;
             traces.extend(correction.traces);
         }
@@ -160,20 +205,78 @@ fn count_corrections(
     Ok((output, traces))
 }
 
-/// Counts a rollup for a service report. Returns `None` if the rollup lacks an attribute of the report's filter.
-fn count_rollup(
-    plan: &QueryPlan,
-    rollup: &Rollup,
+/// Whether the whole traces have counts in all cells in which their parts have some. Otherwise a
+/// duplicate differs from its original, and subtracting it could leave an empty series or a wrong
+/// exemplar.
+fn have_same_cells(whole: &PartialResult, parts: &PartialResult) -> bool {
+    let (PartialResult::Metrics(whole), PartialResult::Metrics(parts)) = (whole, parts) else {
+        return false;
+    };
+
+    // The whole traces have a subset of the spans, so it is enough to compare numbers of cells.
+    let cell_count = |partial: &PartialMetrics| -> usize {
+        let each = partial.groups.iter().map(|group| match &group.cells {
+            GroupStepValues::Counts(cells) => cells.len(),
+            _ => 0,
+        });
+        each.sum()
+    };
+    let mut pairs = whole.iter().zip(parts);
+    pairs.all(|(whole, parts)| !parts.groups_truncated && cell_count(whole) == cell_count(parts))
+}
+
+/// Computes a metrics query without exemplars from a rollup that has only its detail. Returns
+/// `None` if the rollup lacks an attribute of the query.
+fn count_spans(
+    metrics: &CompiledMetrics,
+    mut rollup: Rollup,
     handle: &QueryHandle,
 ) -> Result<Option<PartialResult>, QueryError> {
-    let Some(counter) = plan.service_counter() else {
+    let is_stored = |key: &&str| rollup.resources.attributes().iter().any(|it| it == *key);
+    let needed = metrics.rollup_attributes();
+    if !needed.is_some_and(|keys| keys.iter().all(is_stored)) {
+        return Ok(None);
+    }
+    let options = MetricsOptions {
+        exemplars: 0,
+        ..metrics.options
+    };
+    let Some(metrics) = metrics.with_interval(metrics.interval, options) else {
         return Ok(None);
     };
+
+    for (_, cell) in &mut rollup.cells {
+        cell.powers = cell.fine_duration_histogram().to_powers_of_two();
+    }
+    let mut partials: Vec<PartialMetrics> =
+        with_eval_context(TimeRange::ALL, None, handle, |scope| {
+            let plans = metrics.plans.iter();
+            plans
+                .map(|plan| accumulate_rollup(&rollup, plan, scope))
+                .collect()
+        })?;
+    partials.iter_mut().for_each(PartialMetrics::normalize);
+    Ok(Some(PartialResult::Metrics(partials)))
+}
+
+/// Counts one rollup of a correction. Returns `None` if it lacks an attribute of the query.
+fn count_rollup(
+    plan: &QueryPlan,
+    rollup: Rollup,
+    handle: &QueryHandle,
+) -> Result<Option<PartialResult>, QueryError> {
+    let QueryPlan::Metrics(metrics) = plan else {
+        return Ok(None);
+    };
+    let Some(counter) = plan.service_counter() else {
+        return count_spans(metrics, rollup, handle);
+    };
+
     let is_stored = |key: &&str| rollup.resources.attributes().iter().any(|it| it == *key);
     match counter.rollup_attributes() {
         Some(needed) if needed.iter().all(is_stored) => {
             let counts = with_eval_context(TimeRange::ALL, None, handle, |scope| {
-                counter.count_from_rollup(rollup, scope)
+                counter.count_from_rollup(&rollup, scope)
             })?;
             Ok(Some(PartialResult::Metrics(vec![counts])))
         }

@@ -94,9 +94,10 @@ pub(super) async fn replace_stripes(
     stripes.retain(|stripe| !rollups.contains_key(&stripe.key()));
 
     let mut tasks = Vec::new();
-    for ((meta, _), (minutes, scans)) in chosen.into_iter().zip(remainders) {
+    for ((meta, tier), (minutes, scans)) in chosen.into_iter().zip(remainders) {
         if let Some(mut rollup) = rollups.remove(&meta.key()) {
             rollup.omitted_minutes = minutes;
+            rollup.omitted_length = tier.minutes;
             let work = ScanAction::Rollup(rollup);
             tasks.push(ScanTask { meta, work });
             tasks.extend(scans);

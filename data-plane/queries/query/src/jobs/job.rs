@@ -11,7 +11,7 @@ use takt_model::{BlockFormat, TimeRange};
 use takt_trace::SpanColumns;
 
 use super::rollups::EncodedRollup;
-use super::{scan, tempo};
+use super::{scan, skipped_traces, tempo};
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
@@ -72,7 +72,7 @@ impl JobOutput {
         }
     }
 
-    /// Adds the output of another row group.
+    /// Adds the output of another row group or batch.
     pub(super) fn merge(&mut self, other: Self) {
         self.result.merge(other.result);
         self.cost += other.cost;
@@ -175,8 +175,7 @@ impl BlockJob {
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
         if let Some(rollup) = self.rollup.clone() {
-            let count = move |handle: &QueryHandle| rollup.evaluate(&self.plan, &self.meta, handle);
-            return context.workers().run(handle, count).await;
+            return self.count_rollup(rollup, context, handle).boxed().await;
         }
 
         let job = Arc::new(self);
@@ -190,6 +189,26 @@ impl BlockJob {
             partials.iter_mut().for_each(PartialMetrics::normalize);
         }
         Ok(output)
+    }
+
+    async fn count_rollup(
+        &self,
+        rollup: EncodedRollup,
+        context: &RequestContext,
+        handle: &QueryHandle,
+    ) -> Result<JobOutput, QueryError> {
+        let plan = Arc::clone(&self.plan);
+        let meta = Arc::clone(&self.meta);
+        let count = move |handle: &QueryHandle| {
+            let output = rollup.evaluate(&plan, &meta, handle)?;
+            Ok((rollup, output))
+        };
+        let (rollup, output) = context.workers().run(handle, count).await?;
+
+        if rollup.skipped.is_empty() {
+            return Ok(output);
+        }
+        skipped_traces::subtract(self, &rollup, output, context, handle).await
     }
 
     /// Runs a search on the predicate columns only. Returns the ordinals of the top-ranked traces, and hits for matching split traces.

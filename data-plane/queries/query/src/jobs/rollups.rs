@@ -3,8 +3,8 @@
 //! A query that can use rollups still scans this data:
 //!
 //! - Recent spans in memory, and blocks that are neither indexed nor merged.
-//! - Stripes that contain a span which is also stored elsewhere, or that share a trace with
-//!   unindexed data.
+//! - The traces with a span that is also stored elsewhere, unless the index has a
+//!   [correction](super::corrections) for them.
 //! - Blocks whose rollups lack the query's attributes, or have cells that are longer than its
 //!   steps.
 //! - The spans of the [cells that a step divides](super::divided_cells), or the stripes with such
@@ -23,11 +23,12 @@ use takt_block::{BlockKey, BlockMeta, Extent, StripeKey};
 use takt_engine::metrics::{accumulate_rollup, filter_rollup_rows};
 use takt_model::TimeRange;
 use takt_store_reader::{PartitionReader, StoreReader};
-use takt_trace::rollup::Rollup;
+use takt_trace::rollup::{Rollup, round_up_minute};
 use takt_trace::span_groups::MINUTE;
 use takt_traceql::MetricsQuery;
 
 use super::job::JobOutput;
+use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
@@ -48,6 +49,10 @@ pub(crate) struct EncodedRollup {
     detail: Option<Bytes>,
     /// The sorted minutes of the [cells](super::divided_cells) that scans count instead.
     pub(super) omitted_minutes: Vec<u32>,
+    /// The length of those cells in minutes.
+    pub(super) omitted_length: u32,
+    /// The sorted traces of each stripe that the job [subtracts](super::skipped_traces).
+    pub(crate) skipped: Vec<(Arc<BlockMeta>, Arc<Vec<TraceFingerprint>>)>,
 }
 
 impl EncodedRollup {
@@ -57,7 +62,17 @@ impl EncodedRollup {
             chunks: BTreeMap::new(),
             detail,
             omitted_minutes: Vec::new(),
+            omitted_length: 1,
+            skipped: Vec::new(),
         }
+    }
+
+    /// Whether a span that starts at `start` is in an omitted cell.
+    pub(super) fn omits(&self, start: u64) -> bool {
+        u32::try_from(start.div_ceil(MINUTE)).is_ok_and(|minute| {
+            let cell = round_up_minute(minute, self.omitted_length);
+            self.omitted_minutes.binary_search(&cell).is_ok()
+        })
     }
 
     pub(crate) fn size(&self) -> usize {

@@ -22,11 +22,20 @@ use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::scan::QueryFields;
 use crate::plan::services::{negate_counts, remove_zero_counts};
+use crate::plan::split_traces::{compared_spans, required_spans};
 use crate::sources::gather;
 use crate::sources::mask::read_visible_segment;
+use crate::sources::matching_parts::find_matching_traces;
 use crate::sources::recent::{RemoteSegment, SegmentLocation};
 use crate::sources::source_table::{SpanSource, SpanSourceId};
 use crate::sources::split_traces::SplitTraceSources;
+
+/// Fewer split traces are assembled without a test for required spans, which costs a round trip.
+const MIN_TESTED_TRACES: usize = 64;
+/// Estimated memory for a span with a few columns.
+const SPAN_BYTES: usize = 96;
+/// Estimated memory for a span with all its attributes.
+const WHOLE_SPAN_BYTES: usize = 512;
 
 /// The output of a finished job, and the kind of source that it read.
 pub(crate) struct CompletedJob {
@@ -73,8 +82,7 @@ pub(crate) async fn run_split_trace_job(
         let kind = CompletedJobKind::Gathered(Vec::new());
         return Ok(CompletedJob { output, kind });
     }
-    let gather = || query_split_traces(&input, &sources, &batch).boxed();
-    let mut job = handle.retry_for_memory(gather).await?;
+    let mut job = query_in_batches(&input, &sources, batch).boxed().await?;
     if let Some(entry) = entry
         && !handle.has_skipped_blocks()
     {
@@ -82,6 +90,45 @@ pub(crate) async fn run_split_trace_job(
         entry.insert(context, &job.output).await;
     }
     Ok(job)
+}
+
+/// Evaluates the query on those of `traces` that have its required spans.
+async fn query_in_batches(
+    input: &ScheduleInput,
+    sources: &[SpanSource],
+    mut traces: Vec<SplitTraceSources>,
+) -> Result<CompletedJob, QueryError> {
+    let context = &input.context;
+    let handle = &input.handle;
+    let mut output = JobOutput::empty(&input.plan);
+
+    for conditions in required_spans(&input.plan) {
+        if traces.len() >= MIN_TESTED_TRACES {
+            let test =
+                || find_matching_traces(context, sources, &traces, &conditions, handle).boxed();
+            let matching = handle.retry_for_memory(test).await?;
+            output.cost.bytes += matching.bytes_read;
+            traces.retain(|(trace, _)| matching.traces.contains(trace));
+        }
+    }
+
+    let span_bytes = if input.plan.columns().has(&Column::Attrs) {
+        WHOLE_SPAN_BYTES
+    } else {
+        SPAN_BYTES
+    };
+    let batches = gather::divide_by_memory(context, sources, &traces, span_bytes);
+    let assemble = |batch| query_split_traces(input, sources, batch).boxed();
+
+    let mut summaries = Vec::new();
+    for job in gather::run_batches(batches, handle, &assemble).await? {
+        output.merge(job.output);
+        if let CompletedJobKind::Gathered(found) = job.kind {
+            summaries.extend(found);
+        }
+    }
+    let kind = CompletedJobKind::Gathered(summaries);
+    Ok(CompletedJob { output, kind })
 }
 
 /// Assembles a batch of split traces, and evaluates the query on them.
@@ -101,7 +148,13 @@ async fn query_split_traces(
         Some(_) => ScanRequest::new(columns),
         None => QueryFields::of_plan(&plan).uniform_request(columns),
     };
-    let parts = gather::read_fragments(context, places, traces, &request, handle).await?;
+    let compared = compared_spans(&plan);
+    let compared = compared.as_ref();
+    let read = gather::read_compared_fragments(context, places, traces, &request, compared, handle);
+    let mut parts = read.await?;
+    // Joining the parts copies them.
+    let bytes = 2 * parts.memory();
+    parts.lease.resize(bytes)?;
     let is_counted = parts.sources.iter().map(|it| match &places[*it as usize] {
         SpanSource::Block(meta) => input.sources.rolled_up.contains(&meta.key()),
         SpanSource::Live(_) => false,

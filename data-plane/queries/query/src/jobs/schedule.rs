@@ -25,6 +25,7 @@ use crate::executor::context::RequestContext;
 use crate::plan::QueryPlan;
 use crate::plan::prune::has_long_enough_span;
 use crate::sources::QuerySources;
+use crate::sources::duplicates::find_duplicated;
 use crate::sources::locate::SplitTraceLocator;
 use crate::sources::source_table::{SpanSourceId, SpanSourceTable};
 use crate::sources::split_traces::{SplitTraceSources, SplitTraceTracker};
@@ -146,7 +147,15 @@ impl ScanSchedule {
             ready: Vec::new(),
             input: Arc::clone(&input),
         };
-        this.add_split_traces(unlisted?);
+
+        let mut unlisted = unlisted?;
+        if plan.split_scope() == SplitScope::Duplicated {
+            this.retain_relevant(&mut unlisted);
+            let all = &this.sources().all;
+            let find = find_duplicated(context, &input.tenants, all, unlisted, handle);
+            unlisted = Box::pin(find).await?;
+        }
+        this.add_split_traces(unlisted);
         this.unexpanded = this.blocks_to_visit().collect();
         Ok(this)
     }
@@ -210,6 +219,11 @@ impl ScanSchedule {
 
     /// Adds split traces to the tracker, except those that cannot be part of the result.
     fn add_split_traces(&mut self, mut splits: Vec<SplitTraceSources>) {
+        self.retain_relevant(&mut splits);
+        self.splits.add(splits);
+    }
+
+    fn retain_relevant(&self, splits: &mut Vec<SplitTraceSources>) {
         splits.retain(|(_, sources)| {
             let stripes = || sources.iter().map(|it| self.sources().stripe(*it));
             let is_needed = |meta: &Arc<BlockMeta>| {
@@ -221,7 +235,6 @@ impl ScanSchedule {
                 && stripes()
                     .any(|it| it.is_none_or(|meta| self.candidates.may_match_rarest_clause(meta)))
         });
-        self.splits.add(splits);
     }
 
     pub(crate) fn sources(&self) -> &SpanSourceTable {
@@ -306,12 +319,15 @@ impl ScanSchedule {
         let apply = apply_corrections(&input, corrections, &self.locator.sources, &mut self.splits);
         let corrected = Box::pin(apply).await;
         self.corrections.extend(corrected);
-        let with_splits = self.splits.blocks_with_split_traces(self.sources());
+        let mut with_splits = self.splits.blocks_with_split_traces(self.sources());
         by_stripe.extend(
             unread
                 .into_iter()
                 .filter(|meta| with_splits.contains(&meta.key())),
         );
+        if self.subtracts_from_rollups() {
+            with_splits.clear();
+        }
         for meta in whole {
             match rollups.remove(&meta.key()) {
                 Some(rollup) if !with_splits.contains(&meta.key()) => {
@@ -324,6 +340,11 @@ impl ScanSchedule {
         Box::pin(self.add_stripes(&by_stripe, &with_splits)).await;
         let order = |task: &ScanTask| (task.meta.end, std::cmp::Reverse(task.meta.stripe_id()));
         self.ready.sort_by_key(order);
+    }
+
+    /// Whether a job can use a rollup although it must [skip](super::skipped_traces) some traces.
+    fn subtracts_from_rollups(&self) -> bool {
+        self.input.plan.split_scope() == SplitScope::Duplicated
     }
 
     async fn add_stripes(&mut self, blocks: &[Arc<BlockMeta>], with_splits: &HashSet<BlockKey>) {
@@ -344,10 +365,9 @@ impl ScanSchedule {
         let tasks = Box::pin(replace).await;
         self.ready.extend(tasks);
         let ids = Vec::from_iter(stripes.iter().map(|meta| self.locator.sources.add(meta)));
-        let countable = stripes
-            .iter()
-            .zip(&ids)
-            .filter(|(_, id)| !self.splits.has_split_traces_in(**id));
+        let countable = stripes.iter().zip(&ids).filter(|(_, id)| {
+            self.subtracts_from_rollups() || !self.splits.has_split_traces_in(**id)
+        });
         let countable = Vec::from_iter(countable.map(|(meta, _)| Arc::clone(meta)));
         let mut rollups = rollups::read_stripe_rollups(store, &countable, plan).await;
         for (meta, id) in stripes.into_iter().zip(ids) {

@@ -12,23 +12,28 @@ use takt_trace::{Projection, SpanColumns, reorder};
 
 use super::columns::trace_ordinals;
 use super::mask::{mask_fragments, with_mask_columns};
+use super::matching_parts::read_with_attributes_of_matches;
 use super::recent;
 use super::row_group::read_stored_traces;
 use super::source_table::{SpanSource, SpanSourceId};
-use super::split_traces::SplitTraceSources;
+use super::split_traces::{CONCURRENT_SOURCES, SplitTraceSources, traces_by_source};
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
-use crate::base::work::{MemoryLease, QueryHandle, buffered_in_order};
+use crate::base::work::{JobFuture, MemoryLease, QueryHandle, buffered_in_order};
 use crate::executor::context::RequestContext;
+use crate::plan::scan::SpanConditions;
 
-/// Number of split traces that one job assembles.
+/// Number of traces in a batch whose memory is not [estimated](divide_by_memory).
 pub(crate) const BATCH: usize = 512;
 
 /// Maximum number of traces that are read one by one from a row group of Tempo's, so that each is cached separately for later queries.
 const MAX_SINGLE_READS: usize = 4;
 
-/// Number of sources read concurrently. Each may hold a row group in memory.
-const CONCURRENT_SOURCES: usize = 4;
+/// Maximum estimated memory for the parts of one batch of traces.
+const MAX_BATCH_BYTES: usize = 32 << 20;
+
+/// Assumed number of spans in a part of a trace, if its source has no span count.
+const DEFAULT_PART_SPANS: u64 = 16;
 
 /// The parts of a set of traces, as read from several sources.
 pub(crate) struct TraceFragments {
@@ -50,6 +55,78 @@ impl TraceFragments {
     }
 }
 
+/// Sorts traces so that those with the same sources are adjacent. A batch then reads few sources.
+pub(crate) fn sort_by_sources(traces: &mut [SplitTraceSources]) {
+    for (_, sources) in traces.iter_mut() {
+        sources.sort_unstable();
+    }
+    traces.sort_unstable_by(|one, other| one.1.cmp(&other.1).then(one.0.cmp(&other.0)));
+}
+
+/// Divides `traces` into batches that probably fit in memory if each span takes `span_bytes`. Each
+/// batch decodes the pages of its sources again, so the batches are as large as possible.
+pub(crate) fn divide_by_memory<'a>(
+    context: &RequestContext,
+    sources: &[SpanSource],
+    traces: &'a [SplitTraceSources],
+    span_bytes: usize,
+) -> Vec<&'a [SplitTraceSources]> {
+    let max_bytes = MAX_BATCH_BYTES.min(context.settings().query_memory_bytes / 8);
+    let max_spans = (max_bytes / span_bytes) as u64;
+    let part_spans = |id: &SpanSourceId| match &sources[*id as usize] {
+        // Large traces are split more often than small ones.
+        SpanSource::Block(meta) if meta.takt.spans > 0 => 2 * meta.takt.spans / meta.traces.max(1),
+        SpanSource::Block(_) | SpanSource::Live(_) => DEFAULT_PART_SPANS,
+    };
+
+    let mut batches = Vec::new();
+    let mut first = 0;
+    let mut spans = 0;
+    for (at, (_, ids)) in traces.iter().enumerate() {
+        spans += ids.iter().map(part_spans).sum::<u64>();
+        if spans >= max_spans || at + 1 == traces.len() {
+            batches.push(&traces[first..=at]);
+            first = at + 1;
+            spans = 0;
+        }
+    }
+    batches
+}
+
+/// Runs `job` on one batch after another, and returns the results in order. A batch that does not
+/// fit in memory is halved.
+///
+/// # Errors
+/// When a job fails for another reason, or a small batch does not fit either.
+pub(crate) async fn run_batches<'a, T>(
+    mut batches: Vec<&'a [SplitTraceSources]>,
+    handle: &QueryHandle,
+    job: &(dyn Fn(&'a [SplitTraceSources]) -> JobFuture<'a, T> + Sync),
+) -> Result<Vec<T>, QueryError> {
+    let mut results = Vec::new();
+    batches.reverse();
+
+    while let Some(batch) = batches.pop() {
+        match handle.retry_for_memory(|| job(batch)).await {
+            Ok(result) => results.push(result),
+            Err(error) if can_halve(batch, &error) => {
+                let (first, second) = batch.split_at(batch.len() / 2);
+                batches.extend([second, first]);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(results)
+}
+
+fn can_halve(batch: &[SplitTraceSources], error: &QueryError) -> bool {
+    if matches!(error, QueryError::QueryTooLarge(_)) {
+        return batch.len() > 1;
+    }
+    // Each attempt waits for shared memory, so only a few are made.
+    error.is_memory_shortage() && batch.len() > BATCH
+}
+
 /// Reads the parts of each trace from the sources that are listed with it.
 pub(crate) async fn read_fragments(
     context: &RequestContext,
@@ -58,12 +135,19 @@ pub(crate) async fn read_fragments(
     request: &ScanRequest,
     handle: &QueryHandle,
 ) -> Result<TraceFragments, QueryError> {
-    let mut by_place = BTreeMap::<SpanSourceId, Vec<TraceFingerprint>>::new();
-    for (trace, places) in traces {
-        for place in places {
-            by_place.entry(*place).or_default().push(*trace);
-        }
-    }
+    read_compared_fragments(context, places, traces, request, None, handle).await
+}
+
+/// Reads the parts of each trace. If `compared` is set, the spans that fail it may lack the
+/// attributes that `request` does not name.
+pub(crate) async fn read_compared_fragments(
+    context: &RequestContext,
+    places: &[SpanSource],
+    traces: &[SplitTraceSources],
+    request: &ScanRequest,
+    compared: Option<&SpanConditions>,
+    handle: &QueryHandle,
+) -> Result<TraceFragments, QueryError> {
     let mut parts = TraceFragments {
         fragments: Vec::new(),
         sources: Vec::new(),
@@ -71,14 +155,14 @@ pub(crate) async fn read_fragments(
     };
     // Read the sources in order of arrival, because deduplication keeps the first copy of a span.
     let mut by_place: Vec<(SpanSourceId, Vec<TraceFingerprint>)> =
-        by_place.into_iter().rev().collect();
+        traces_by_source(traces).into_iter().rev().collect();
     by_place.sort_by_key(|(place, _)| match &places[*place as usize] {
         SpanSource::Live(_) => (true, None),
         SpanSource::Block(meta) => (false, Some(meta.arrival_sort_key())),
     });
-    let each = by_place.into_iter().map(|(place, mut traces)| {
-        traces.sort_unstable();
-        let read = read_from_source(context, &places[place as usize], traces, request, handle);
+    let each = by_place.into_iter().map(|(place, traces)| {
+        let source = &places[place as usize];
+        let read = read_from_source(context, source, traces, request, compared, handle);
         read.map_ok(move |read| (place, read)).boxed()
     });
     let mut each = buffered_in_order(each.collect(), CONCURRENT_SOURCES);
@@ -97,12 +181,21 @@ pub(crate) async fn read_from_source(
     place: &SpanSource,
     traces: Vec<TraceFingerprint>,
     request: &ScanRequest,
+    compared: Option<&SpanConditions>,
     handle: &QueryHandle,
 ) -> Result<Vec<SpanColumns>, QueryError> {
     let live = match place {
         SpanSource::Live(recent) => recent,
         SpanSource::Block(meta) => {
-            let stored = read_from_block(context, meta, &traces, request, handle);
+            let stored = match compared {
+                Some(compared) if meta.block_format() == BlockFormat::Native => {
+                    read_with_attributes_of_matches(
+                        context, meta, &traces, request, compared, handle,
+                    )
+                    .boxed()
+                }
+                _ => read_from_block(context, meta, &traces, request, handle).boxed(),
+            };
             return handle.job_tolerating_block_errors(meta.key(), stored).await;
         }
     };

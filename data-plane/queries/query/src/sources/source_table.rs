@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use takt_block::{BlockMeta, StripeKey};
+use takt_block::{BlockKey, BlockMeta, StripeKey};
 
 use super::recent::RecentSegment;
 
@@ -24,6 +24,7 @@ pub(crate) struct SpanSourceTable {
     /// The sources, by ID. A job that keeps a clone does not see the sources that are added later.
     pub(crate) all: Arc<Vec<SpanSource>>,
     stripes: HashMap<StripeKey, SpanSourceId>,
+    by_block: HashMap<BlockKey, Vec<SpanSourceId>>,
 }
 
 impl SpanSourceTable {
@@ -32,6 +33,7 @@ impl SpanSourceTable {
         Self {
             all: Arc::new(live.iter().cloned().map(SpanSource::Live).collect()),
             stripes: HashMap::new(),
+            by_block: HashMap::new(),
         }
     }
 
@@ -40,8 +42,22 @@ impl SpanSourceTable {
         *self.stripes.entry(stripe.stripe_key()).or_insert_with(|| {
             let id = SpanSourceId::try_from(self.all.len()).expect("a query has few sources");
             Arc::make_mut(&mut self.all).push(SpanSource::Block(Arc::clone(stripe)));
+            self.by_block.entry(stripe.key()).or_default().push(id);
             id
         })
+    }
+
+    /// Returns the ID of a stripe that was added.
+    pub(crate) fn find(&self, stripe: &BlockMeta) -> Option<SpanSourceId> {
+        self.stripes.get(&stripe.stripe_key()).copied()
+    }
+
+    /// Returns the IDs of the added stripes within `meta`, which is a block or one stripe.
+    pub(crate) fn find_within(&self, meta: &BlockMeta) -> Vec<SpanSourceId> {
+        if meta.takt.stripe.is_some() {
+            return self.find(meta).into_iter().collect();
+        }
+        self.by_block.get(&meta.key()).cloned().unwrap_or_default()
     }
 
     /// Returns the metadata of a source's stripe, or `None` for a live segment.

@@ -1,14 +1,34 @@
 //! Tracks the split traces of a query. Each is left out of the scans of its sources, and evaluated once as a whole.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
 
 use takt_block::BlockKey;
 
 use super::source_table::{SpanSourceId, SpanSourceTable};
 use crate::base::TraceFingerprint;
 
+/// Number of sources read concurrently. Each may hold a row group in memory.
+pub(crate) const CONCURRENT_SOURCES: usize = 4;
+
 /// A trace and all sources that have a part of it.
 pub(crate) type SplitTraceSources = (TraceFingerprint, Vec<SpanSourceId>);
+
+/// Returns the sorted traces that have a part in each source.
+pub(crate) fn traces_by_source(
+    traces: &[SplitTraceSources],
+) -> BTreeMap<SpanSourceId, Vec<TraceFingerprint>> {
+    let mut by_source = BTreeMap::<SpanSourceId, Vec<TraceFingerprint>>::new();
+    for (trace, sources) in traces {
+        for source in sources {
+            by_source.entry(*source).or_default().push(*trace);
+        }
+    }
+    for traces in by_source.values_mut() {
+        traces.sort_unstable();
+    }
+    by_source
+}
 
 /// The split traces that a query has found so far. All of a source's split traces must be added before that source is scanned.
 #[derive(Debug, Default)]
@@ -19,6 +39,9 @@ pub(crate) struct SplitTraceTracker {
     taken: HashMap<TraceFingerprint, usize>,
     /// The split traces of each source that the query has not reached yet.
     by_source: HashMap<SpanSourceId, Vec<TraceFingerprint>>,
+    /// The sorted split traces of each source that the query has reached. A source can have
+    /// several jobs.
+    skipped: HashMap<SpanSourceId, Arc<Vec<TraceFingerprint>>>,
 }
 
 impl SplitTraceTracker {
@@ -53,8 +76,11 @@ impl SplitTraceTracker {
         &mut self,
         source: SpanSourceId,
         new: &mut Vec<SplitTraceSources>,
-    ) -> Vec<TraceFingerprint> {
-        let mut skip = self.by_source.remove(&source).unwrap_or_default();
+    ) -> Arc<Vec<TraceFingerprint>> {
+        let Some(mut skip) = self.by_source.remove(&source) else {
+            return self.skipped.get(&source).cloned().unwrap_or_default();
+        };
+
         skip.sort_unstable();
         for trace in &skip {
             if let Some(sources) = self.pending.remove(trace) {
@@ -62,6 +88,9 @@ impl SplitTraceTracker {
                 new.push((*trace, sources));
             }
         }
+
+        let skip = Arc::new(skip);
+        self.skipped.insert(source, Arc::clone(&skip));
         skip
     }
 
@@ -77,6 +106,24 @@ impl SplitTraceTracker {
         }
     }
 
+    /// Records that a correction cancels the duplicates of a trace, so that scans must count all
+    /// its parts.
+    pub(crate) fn stop_skipping(&mut self, trace: TraceFingerprint) {
+        let Some(sources) = self.pending.remove(&trace) else {
+            return;
+        };
+        self.taken.insert(trace, sources.len());
+
+        for source in sources {
+            if let Some(traces) = self.by_source.get_mut(&source) {
+                traces.retain(|it| *it != trace);
+                if traces.is_empty() {
+                    self.by_source.remove(&source);
+                }
+            }
+        }
+    }
+
     /// Returns the number of sources from which the query has read a trace that it has reached.
     pub(crate) fn source_count(&self, trace: TraceFingerprint) -> usize {
         self.taken.get(&trace).copied().unwrap_or(1)
@@ -84,6 +131,6 @@ impl SplitTraceTracker {
 
     /// Returns the approximate memory used, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        100 * self.pending.len() + 40 * self.taken.len()
+        100 * self.pending.len() + 56 * self.taken.len()
     }
 }

@@ -138,8 +138,9 @@ impl TraceBounds {
 
     /// Returns each trace that has any of the ascending `rows`, and how many of them it has.
     /// `None` stands for all rows.
+    #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "rows are u32")]
-    pub(crate) fn count_rows(&self, rows: Option<&[u32]>) -> Vec<(u32, u32)> {
+    pub fn count_rows(&self, rows: Option<&[u32]>) -> Vec<(u32, u32)> {
         let traces = self.traces().zip(self.first_rows.windows(2));
         let Some(mut rows) = rows else {
             return Vec::from_iter(traces.map(|(trace, ends)| (trace, ends[1] - ends[0])));

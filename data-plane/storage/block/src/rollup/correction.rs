@@ -1,4 +1,5 @@
-//! Encodes *corrections*, with which a service report counts split traces as a whole without reading their spans (ADR 111).
+//! Encodes *corrections*, with which a query counts split traces as a whole without reading their
+//! spans (ADR 111).
 
 use bytes::Bytes;
 use takt_trace::rollup::Rollup;

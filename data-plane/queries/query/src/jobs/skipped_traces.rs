@@ -1,0 +1,118 @@
+//! Subtracts the traces that a job skips from the result of its rollup, which has counted them like
+//! all others (ADR 112). The job then has the same counts as a scan that skips them.
+
+use std::sync::Arc;
+
+use futures::{FutureExt as _, TryStreamExt as _};
+use takt_block::{BlockMeta, TraceFilter};
+use takt_engine::PartialMetrics;
+use takt_trace::{Projection, reorder};
+
+use super::job::{BlockJob, JobOutput, evaluate_columns};
+use super::rollups::EncodedRollup;
+use crate::base::TraceFingerprint;
+use crate::base::error::QueryError;
+use crate::base::work::{QueryHandle, buffered_in_order};
+use crate::executor::context::RequestContext;
+use crate::plan::QueryPlan;
+use crate::plan::partial_result::PartialResult;
+use crate::plan::scan::QueryFields;
+use crate::plan::services::{negate_counts, remove_cancelled_counts};
+use crate::sources::gather::read_from_block;
+use crate::sources::split_traces::CONCURRENT_SOURCES;
+
+/// Removes the job's skipped traces from `output`, which is the result of the job's `rollup`.
+pub(super) async fn subtract(
+    job: &BlockJob,
+    rollup: &EncodedRollup,
+    mut output: JobOutput,
+    context: &RequestContext,
+    handle: &QueryHandle,
+) -> Result<JobOutput, QueryError> {
+    let mut counts = Vec::new();
+    for (stripe, traces) in &rollup.skipped {
+        counts.push(count_parts(&job.plan, rollup, stripe, traces, context, handle).boxed());
+    }
+
+    let mut counts = buffered_in_order(counts, CONCURRENT_SOURCES);
+    while let Some(counted) = counts.try_next().await? {
+        output.cost += counted.cost;
+        output.result.merge(negate(counted.result));
+    }
+    remove_leftovers(&mut output.result, &job.skip);
+    Ok(output)
+}
+
+/// Counts the spans of `traces` in one stripe, as far as the job has taken them from `rollup`.
+async fn count_parts(
+    plan: &Arc<QueryPlan>,
+    rollup: &EncodedRollup,
+    stripe: &Arc<BlockMeta>,
+    traces: &[TraceFingerprint],
+    context: &RequestContext,
+    handle: &QueryHandle,
+) -> Result<JobOutput, QueryError> {
+    let identity = Projection::only(reorder::IDENTITY_COLUMNS);
+    let request = QueryFields::of_plan(plan).uniform_request(plan.columns().union(identity));
+    let parts = read_from_block(context, stripe, traces, &request, handle).await?;
+
+    let plan = Arc::clone(plan);
+    let rollup = rollup.clone();
+    let count = move |handle: &QueryHandle| {
+        let mut output = JobOutput::empty(&plan);
+        for part in parts {
+            output.cost.bytes += part.memory() as u64;
+            let rows: Vec<u32> = (0..)
+                .zip(&part.start)
+                .filter(|(_, start)| !rollup.omits(**start))
+                .map(|(row, _)| row)
+                .collect();
+            if !rows.is_empty() {
+                let counted = reorder::select_rows(&part, &rows);
+                let result = evaluate_columns(&plan, &counted, &[], handle)?;
+                output.result.merge(result);
+            }
+        }
+        Ok(output)
+    };
+    context.workers().run(handle, count).await
+}
+
+/// Returns a result that cancels the counts and weights of `result`, and has no exemplars.
+fn negate(mut result: PartialResult) -> PartialResult {
+    for partial in partials(&mut result) {
+        partial.exemplars.clear();
+
+        let sampling = &mut partial.sampling;
+        sampling.matched = -sampling.matched;
+        sampling.weight = -sampling.weight;
+        sampling.variance = -sampling.variance;
+        // A rollup does not have this sum.
+        sampling.squares = 0.0;
+    }
+    negate_counts(result)
+}
+
+/// Removes the counts that a subtraction has cancelled, and the exemplars of the sorted `traces`,
+/// which may be among the subtracted spans.
+fn remove_leftovers(result: &mut PartialResult, traces: &[TraceFingerprint]) {
+    for partial in partials(result) {
+        remove_cancelled_counts(partial);
+        partial.exemplars.retain(|exemplar| {
+            let trace = TraceFilter::fingerprint(exemplar.trace);
+            traces.binary_search(&trace).is_err()
+        });
+
+        let sampling = &mut partial.sampling;
+        sampling.matched = sampling.matched.max(0.0);
+        sampling.weight = sampling.weight.max(0.0);
+        sampling.variance = sampling.variance.max(0.0);
+    }
+}
+
+fn partials(result: &mut PartialResult) -> &mut [PartialMetrics] {
+    match result {
+        PartialResult::Metrics(partials) => partials,
+        PartialResult::Search(_) | PartialResult::List(_) => &mut [],
+    }
+}
