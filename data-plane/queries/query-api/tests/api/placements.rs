@@ -1,6 +1,7 @@
 //! Tests that query results do not depend on where spans are stored, or on whether they were sent twice.
 
 mod distant;
+mod split_costs;
 
 use serde_json::{Value, json};
 use takt_compact::SizeLimits;

@@ -1,0 +1,124 @@
+//! Tests how much queries read for split traces and duplicate spans.
+
+use std::ops::RangeInclusive;
+
+use serde_json::Value;
+use takt_query::Settings;
+
+use super::Step::{self, Index, Send, Store};
+use super::{escaped, placed_with};
+use crate::fixture::{Span, span};
+
+fn roots(traces: RangeInclusive<u64>) -> Vec<Span> {
+    let root = |n: u64| span(&format!("{n:x}"), 1).of("a").at(6_001 + n % 180, 9);
+    traces.map(root).collect()
+}
+
+/// Returns a child with a long text for each trace. One in 100 has failed.
+fn children(traces: RangeInclusive<u64>) -> Vec<Span> {
+    let child = |n: u64| {
+        let child = span(&format!("{n:x}"), 2).under(1).of("b");
+        let child = child.at(6_001 + n % 180, 5);
+        let child = child.with("text", format!("{n:0500}").as_str());
+        if n.is_multiple_of(100) {
+            child.failed("no")
+        } else {
+            child
+        }
+    };
+    traces.map(child).collect()
+}
+
+fn metrics(query: &str) -> String {
+    let range = "start=3000&end=9000&step=60&exemplars=0";
+    format!("/api/metrics/query_range?{range}&q={}", escaped(query))
+}
+
+async fn query_with(
+    settings: Settings,
+    requests: &[Vec<Span>],
+    steps: &[Step],
+    path: &str,
+) -> Value {
+    let fixture = placed_with(settings, requests, steps).await;
+    let response = fixture.get(path).await;
+    assert!(response.partial.is_none(), "{steps:?}");
+    let response = response.json();
+    fixture.close().await;
+    response
+}
+
+async fn query(requests: &[Vec<Span>], steps: &[Step], path: &str) -> Value {
+    Box::pin(query_with(Settings::default(), requests, steps, path)).await
+}
+
+fn bytes_read(response: &Value) -> u64 {
+    let bytes = response["metrics"]["inspectedBytes"].as_str();
+    bytes.unwrap().parse().unwrap()
+}
+
+#[tokio::test]
+async fn counting_spans_assembles_only_traces_with_duplicates() {
+    let requests = [roots(1..=600), children(1..=600), roots(7..=7)];
+    let path = metrics("{ } | count_over_time()");
+    let split = query(&requests, &[Send(0), Store, Send(1), Store], &path).await;
+    assert_eq!(split["metrics"]["totalJobs"], 2, "{split}");
+
+    let steps = [Send(0), Store, Send(1), Send(2), Store];
+    let retried = query(&requests, &steps, &path).await;
+    assert_eq!(retried["metrics"]["totalJobs"], 3, "{retried}");
+    assert_eq!(retried["series"], split["series"]);
+}
+
+#[tokio::test]
+async fn a_rollup_stays_in_use_if_a_span_is_sent_again() {
+    let renamed = roots(7..=7).remove(0).named("renamed");
+    let requests = [roots(1..=3000), roots(7..=7), vec![renamed]];
+    let path = metrics("{ } | histogram_over_time(duration) by (name)");
+    let scanned = query(&requests, &[Send(0), Store], &path).await;
+
+    // Only the first uses a correction. That of the second would leave an empty series.
+    for steps in [
+        [Send(0), Store, Send(1), Store, Index],
+        [Send(0), Store, Send(2), Store, Index],
+        [Send(0), Store, Index, Send(1), Store],
+        [Send(0), Store, Index, Send(2), Store],
+    ] {
+        let found = query(&requests, &steps, &path).await;
+        assert_eq!(found["series"], scanned["series"], "{steps:?}");
+        assert!(
+            bytes_read(&found) < bytes_read(&scanned) / 2,
+            "{steps:?}: {found}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn split_traces_without_a_required_span_are_not_assembled() {
+    let requests = [roots(1..=600), children(1..=600)];
+    let text = escaped("{ } > { status = error } | select(span.text)");
+    let path = format!("/api/search?start=3000&end=9000&q={text}");
+
+    let whole = query(&requests, &[Send(0), Send(1)], &path).await;
+    let split = query(&requests, &[Send(0), Store, Send(1), Store], &path).await;
+    assert_eq!(split["traces"].as_array().map(Vec::len), Some(6));
+    assert_eq!(split["traces"], whole["traces"]);
+    assert!(bytes_read(&split) < 600 * 500, "{}", split["metrics"]);
+}
+
+#[tokio::test]
+async fn one_job_assembles_many_split_traces_within_the_memory_limit() {
+    let requests = [roots(1..=2000), children(1..=2000)];
+    let path = metrics(r#"{ } > { span.text =~ ".*" } | count_over_time()"#);
+    let steps = [Send(0), Store, Send(1), Store];
+    let expected = query(&requests, &steps, &path).await;
+    assert_eq!(expected["metrics"]["totalJobs"], 3, "{expected}");
+
+    // The texts and their joined copy exceed this limit.
+    let settings = Settings {
+        query_memory_bytes: 2 << 20,
+        ..Settings::default()
+    };
+    let found = Box::pin(query_with(settings, &requests, &steps, &path)).await;
+    assert_eq!(found["series"], expected["series"]);
+}
