@@ -281,7 +281,8 @@ async fn differences(world: u64, layout: Layout) -> Differences {
     let sees = |it: &&Known| shown[it.tenant].has(it);
     let place = layout.place(&mut random);
     let is_sampled = world % 3 == 1;
-    let [full, other, twin] = fixtures(&traces, &sees, place, layout, tenants, is_sampled).await;
+    let [full, other, twin] =
+        Box::pin(fixtures(&traces, &sees, place, layout, tenants, is_sampled)).await;
     let redaction = Redaction {
         mode: RedactionLevel::Spans,
         ..Redaction::default()

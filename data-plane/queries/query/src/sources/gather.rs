@@ -217,7 +217,7 @@ fn select_traces(columns: &SpanColumns, traces: &[TraceFingerprint]) -> SpanColu
 }
 
 /// Reads the visible spans of `traces` from a block.
-async fn read_from_block(
+pub(crate) async fn read_from_block(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
     traces: &[TraceFingerprint],

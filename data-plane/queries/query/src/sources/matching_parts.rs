@@ -70,7 +70,11 @@ async fn test_stripe(
             let mut found = MatchingTraces::default();
             for group in groups {
                 let rows = group.trace_bounds().rows_of(numbers);
-                let mut scan = RowGroupScan::new(context, handle, group);
+                if rows.is_empty() {
+                    continue;
+                }
+
+                let mut scan = RowGroupScan::open(context, handle, group, Some(&rows)).await?;
                 let matching = scan.select(Some(rows), conditions).await?;
                 found.bytes_read += scan.bytes_read;
 
@@ -108,7 +112,11 @@ pub(super) async fn read_with_attributes_of_matches(
                     continue;
                 }
 
-                let mut scan = RowGroupScan::new(context, handle, group);
+                let mut scan = RowGroupScan::open(context, handle, group, Some(&rows)).await?;
+                if !scan.has_visible_rows() {
+                    continue;
+                }
+
                 let matching = scan.select(Some(rows.clone()), conditions).await?;
                 let mut read =
                     RowGroupRead::new(request.clone(), Some(rows)).with_trace_table(true);

@@ -61,12 +61,15 @@ pub(super) async fn compute(
             exemplar_rows(&own_job, &spans, &counted, max_pages),
         ))
     };
-    let (mut partials, rows) = scan.read(read, count).await?;
+    let (mut partials, mut rows) = scan.read(read, count).await?;
     if rows.is_empty() {
         return Ok(partials);
     }
 
     let request = fields.request(job.plan.columns_for_source(true), TraceDetail::Ids);
+    if request.projection.has(&Column::Parent) {
+        rows = scan.group.trace_bounds().whole_traces(&rows);
+    }
     let read = RowGroupRead::new(request, Some(rows)).with_trace_table(fields.needs_trace_table());
     let job = Arc::clone(job);
     let select = move |spans: ScannedSpans, handle: &QueryHandle| {
