@@ -141,17 +141,21 @@ fn conditions_of(filter: &Filter) -> Conjunction<'_> {
 
 fn can_test_alone(condition: &Expr) -> bool {
     let mut has_field = false;
-    let mut has_trace_id = false;
+    let mut is_costly = false;
     condition.for_each_field(&mut |field| {
         has_field = true;
-        has_trace_id |= field.kind == FieldKind::Intrinsic(Intrinsic::TraceId);
+        // These need the IDs of all traces, or all attribute columns.
+        is_costly |= matches!(
+            field.kind,
+            FieldKind::Intrinsic(Intrinsic::TraceId | Intrinsic::AnyAttribute)
+        );
     });
 
     // Alone, an expression on events must hold for one of them. Next to `||`, it may mix several.
     let mixes_children = has_events_or_links(condition)
         && matches!(compile_condition(condition), FilterNode::RowByRow(_));
 
-    has_field && !has_trace_id && !mixes_children && reads_only_own_span(&to_filter(condition))
+    has_field && !is_costly && !mixes_children && reads_only_own_span(&to_filter(condition))
 }
 
 fn has_events_or_links(condition: &Expr) -> bool {
@@ -236,6 +240,7 @@ mod tests {
             r#"{ rootName = "a" }"#,
             "{ parent.span.a = 1 }",
             "{ event.a = event.b }",
+            "{ anyAttribute = 1 }",
             "{ status = error } || { status = ok }",
         ] {
             assert_eq!(conditions(&[query]), "", "{query}");

@@ -439,30 +439,41 @@ fn match_string_dict(texts: &Dict, test: &Predicate, guard: &ResourceGuard<'_>) 
             }
             Ok(codes)
         }
-        // One search of all entries is much faster than a search of each, and usually finds nothing if the text is rare.
         Predicate::Match {
             negated: false,
             pattern,
-        } if memchr::memmem::find(
-            texts.concatenated(),
-            pattern.required_substring().as_bytes(),
-        )
-        .is_none() =>
-        {
-            Ok(Bitmap::zeros(texts.len()))
+        } => {
+            // One search of all entries for a substring is much faster than a match of each.
+            let substring = memchr::memmem::Finder::new(pattern.required_substring());
+            let all = texts.concatenated();
+            let mut next = substring.find(all);
+            if next.is_none() {
+                return Ok(Bitmap::zeros(texts.len()));
+            }
+
+            let mut end = 0;
+            match_dict_entries(texts, guard, |bytes| {
+                let start = end;
+                end += bytes.len();
+                if next.is_some_and(|at| at < start) {
+                    next = substring.find(&all[start..]).map(|at| start + at);
+                }
+                next.is_some_and(|at| at <= end) && matches_text(test, bytes)
+            })
         }
-        test => match_dict_entries(texts, guard, |bytes| {
-            test.matches(FieldValue::Str(
-                std::str::from_utf8(bytes).unwrap_or_default(),
-            ))
-        }),
+        test => match_dict_entries(texts, guard, |bytes| matches_text(test, bytes)),
     }
+}
+
+fn matches_text(test: &Predicate, bytes: &[u8]) -> bool {
+    let text = std::str::from_utf8(bytes).unwrap_or_default();
+    test.matches(FieldValue::Str(text))
 }
 
 fn match_dict_entries(
     entries: &Dict,
     guard: &ResourceGuard<'_>,
-    holds: impl Fn(&[u8]) -> bool,
+    mut holds: impl FnMut(&[u8]) -> bool,
 ) -> RowsResult {
     /// A regular expression can take long for each byte, so the caller is asked by bytes and not by entries.
     const EVERY_BYTES: usize = 32 << 10;

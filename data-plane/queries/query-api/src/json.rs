@@ -1,5 +1,7 @@
 //! Encodes Tempo's messages as JSON. Numbers that are not finite become strings, as protobuf's JSON mapping specifies.
 
+mod series;
+
 use std::io;
 use std::sync::LazyLock;
 
@@ -13,6 +15,10 @@ use takt_wire::tempopb;
 /// A protobuf message type with its fully qualified name. The name is used to look up the type's descriptor.
 pub(crate) trait NamedMessage: Message + Serialize {
     const NAME: &'static str;
+
+    fn write_json(&self, out: &mut JsonWriter) -> Result<(), Error> {
+        out.write(self)
+    }
 }
 
 macro_rules! named {
@@ -24,7 +30,6 @@ macro_rules! named {
 }
 named!(
     QueryInstantResponse,
-    QueryRangeResponse,
     SearchResponse,
     SearchTagValuesResponse,
     SearchTagValuesV2Response,
@@ -32,17 +37,37 @@ named!(
     SearchTagsV2Response,
 );
 
+impl NamedMessage for tempopb::QueryRangeResponse {
+    const NAME: &'static str = "tempopb.QueryRangeResponse";
+
+    fn write_json(&self, out: &mut JsonWriter) -> Result<(), Error> {
+        series::write_response(self, out)
+    }
+}
+
+/// Collects JSON text, and notices if it has a `null`.
+#[derive(Debug, Default)]
+pub(crate) struct JsonWriter {
+    bytes: Vec<u8>,
+    has_null: bool,
+}
+
+impl JsonWriter {
+    fn write(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        let formatter = NullDetectingFormatter(&mut self.has_null);
+        value.serialize(&mut Serializer::with_formatter(&mut self.bytes, formatter))
+    }
+}
+
 pub(crate) fn to_json<T: NamedMessage>(message: &T) -> Result<Vec<u8>, Error> {
-    let (mut json, mut has_null) = (Vec::new(), false);
-    message.serialize(&mut Serializer::with_formatter(
-        &mut json,
-        NullDetectingFormatter(&mut has_null),
-    ))?;
-    // The generated serializer is fast, but writes `null` for NaN and infinity. Reflection encodes them correctly.
-    if has_null {
+    let mut out = JsonWriter::default();
+    message.write_json(&mut out)?;
+
+    // Serde writes `null` for NaN and infinity. Reflection is slow, but encodes them correctly.
+    if out.has_null {
         encode_via_reflection(message)
     } else {
-        Ok(json)
+        Ok(out.bytes)
     }
 }
 

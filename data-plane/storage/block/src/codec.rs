@@ -184,9 +184,25 @@ impl<'a> ByteReader<'a> {
         Ok(all)
     }
 
+    /// Reads `count` varints. Those of one or two bytes take no unpredictable branch.
+    pub(crate) fn read_varints32(&mut self, count: usize) -> Result<Vec<u32>, Error> {
+        let mut numbers = Vec::with_capacity(count.min(self.remaining()));
+        while numbers.len() < count {
+            match *self.rest {
+                [low, high, ..] if low & high < 0x80 => {
+                    let has_two = u32::from(low >> 7);
+                    numbers.push(u32::from(low & 0x7f) | (u32::from(high) * has_two) << 7);
+                    self.rest = &self.rest[1 + has_two as usize..];
+                }
+                _ => numbers.push(self.read_varint32()?),
+            }
+        }
+        Ok(numbers)
+    }
+
     /// Reads `count` dictionary codes, and fails unless all are less than `limit`.
     pub(crate) fn read_codes(&mut self, count: usize, limit: usize) -> Result<Vec<u32>, Error> {
-        let codes = self.read_list(count, Self::read_varint32)?;
+        let codes = self.read_varints32(count)?;
         self.check_codes(&codes, limit)?;
         Ok(codes)
     }

@@ -320,8 +320,13 @@ impl PartWriter {
     }
 
     fn compress(&mut self, raw: &[u8]) -> Extent {
-        let stored = self.zstd.compress(raw);
-        self.append(&stored.expect("compressing into memory does not fail"))
+        let stored = self.frame(raw);
+        self.append(&stored)
+    }
+
+    fn frame(&mut self, raw: &[u8]) -> Vec<u8> {
+        let frame = self.zstd.compress(raw);
+        frame.expect("compressing into memory does not fail")
     }
 }
 

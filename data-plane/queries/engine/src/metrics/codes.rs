@@ -182,6 +182,15 @@ impl<'a> DictEncodedField<'a> {
     }
 
     fn from_column(column: &'a KeyColumn, rows: usize) -> Self {
+        let (field, codes) = Self::with_codes(column, rows);
+        Self {
+            source: DictCodeSource::Rows(codes),
+            ..field
+        }
+    }
+
+    /// Returns the values of an attribute, and the code of each of its table's `rows` rows.
+    fn with_codes(column: &'a KeyColumn, rows: usize) -> (Self, Vec<u32>) {
         let (sparse, others) = Self::from_sparse_column(column);
         let mut codes = vec![NONE; rows];
         for (row, code) in column
@@ -192,10 +201,7 @@ impl<'a> DictEncodedField<'a> {
         {
             codes[row as usize] = code;
         }
-        Self {
-            source: DictCodeSource::Rows(codes),
-            ..sparse
-        }
+        (sparse, codes)
     }
 
     /// A span attribute, of which no row can be [read](Self::read_codes). A text has one more than its code in the dictionary, and other values
@@ -249,17 +255,18 @@ impl<'a> DictEncodedField<'a> {
     /// An attribute of what the rows point at.
     fn from_referenced_attribute(
         refs: &'a [u32],
-        column: Option<&KeyColumn>,
+        column: Option<&'a KeyColumn>,
         entries: usize,
     ) -> Self {
         let Some(column) = column else {
             return Self::absent();
         };
-        Self::from_referenced_entries(refs, entries, |entry, add| {
-            if let Some(value) = column.get(entry) {
-                add(value.to_owned());
-            }
-        })
+
+        let (field, codes) = Self::with_codes(column, entries);
+        Self {
+            source: DictCodeSource::Table { refs, codes },
+            ..field
+        }
     }
 
     /// What `value` adds for the entries of a table that the rows point at.

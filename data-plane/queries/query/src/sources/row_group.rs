@@ -417,6 +417,10 @@ impl<'a> RowGroupScan<'a> {
         let mut read = RowGroupRead::new(request, None);
 
         match relevant {
+            // The rows decide which attributes must be fetched.
+            RelevantRows::Spans(conditions) if read.request.has_unnamed_keys() => {
+                read.rows.rows = Some(self.select(None, conditions).await?);
+            }
             RelevantRows::Spans(conditions) => read.conditions = conditions.clone(),
             RelevantRows::Traces(required) => {
                 for conditions in required {

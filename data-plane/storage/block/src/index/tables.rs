@@ -220,8 +220,9 @@ fn read_strings(
 ) -> Result<(SparseColumn<u32>, Dict), Error> {
     let count = input.read_list_length(1)?;
     let entries = input.read_list(count, ByteReader::read_length_prefixed)?;
-    let mut codes = read_selected(input, position, ByteReader::read_varint32)?;
-    input.check_codes(&codes.values, count)?;
+    let rows = read_rows(input, usize::MAX)?;
+    let values = input.read_codes(rows.len(), count)?;
+    let mut codes = select(SparseColumn { rows, values }, position);
 
     let mut dict = Dict::default();
     let mut renamed = vec![NO_ROW; count];
@@ -240,8 +241,13 @@ fn read_selected<'a, T: Copy>(
     position: &impl Fn(u32) -> Option<u32>,
     take: impl Fn(&mut ByteReader<'a>) -> Result<T, Error>,
 ) -> Result<SparseColumn<T>, Error> {
-    let mut column = read_sparse(input, NO_ROW as usize, take)?;
+    Ok(select(read_sparse(input, usize::MAX, take)?, position))
+}
 
+fn select<T: Copy>(
+    mut column: SparseColumn<T>,
+    position: &impl Fn(u32) -> Option<u32>,
+) -> SparseColumn<T> {
     let mut kept = 0;
     for at in 0..column.len() {
         if let Some(position) = position(column.rows[at]) {
@@ -252,7 +258,7 @@ fn read_selected<'a, T: Copy>(
     }
     column.rows.truncate(kept);
     column.values.truncate(kept);
-    Ok(column)
+    column
 }
 
 fn put_u32(out: &mut ByteWriter, value: u32) {
@@ -281,19 +287,27 @@ fn read_sparse<'a, T>(
     rows: usize,
     take: impl Fn(&mut ByteReader<'a>) -> Result<T, Error>,
 ) -> Result<SparseColumn<T>, Error> {
+    let rows = read_rows(input, rows)?;
+    let values = input.read_list(rows.len(), take)?;
+    Ok(SparseColumn { rows, values })
+}
+
+/// Reads the rows of a sparse column, which must be below `limit`.
+#[expect(clippy::cast_possible_truncation, reason = "the last row is checked")]
+fn read_rows(input: &mut ByteReader<'_>, limit: usize) -> Result<Vec<u32>, Error> {
     let count = input.read_list_length(2)?;
-    let mut at = Vec::with_capacity(count);
-    let mut next = 0_u32;
-    for _ in 0..count {
-        let row = next
-            .checked_add(input.read_varint32()?)
-            .filter(|row| (*row as usize) < rows)
-            .ok_or_else(|| input.corruption_error(UNKNOWN_ROW))?;
-        at.push(row);
-        next = row + 1;
+    let mut rows = input.read_varints32(count)?;
+
+    let mut next = 0_u64;
+    for row in &mut rows {
+        next += u64::from(*row);
+        *row = next as u32;
+        next += 1;
     }
-    let values = input.read_list(count, take)?;
-    Ok(SparseColumn { rows: at, values })
+    if next > limit.min(NO_ROW as usize) as u64 {
+        return Err(input.corruption_error(UNKNOWN_ROW));
+    }
+    Ok(rows)
 }
 
 fn read_sparse_codes(

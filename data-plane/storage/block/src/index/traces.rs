@@ -260,7 +260,7 @@ impl BlockTraceTable {
             summary.root_start = Some(summary.start.wrapping_add(root_starts[at]));
         }
 
-        let sizes = input.read_list(self.len(), ByteReader::read_varint32)?;
+        let sizes = input.read_varints32(self.len())?;
         let (counts, total) = entries_of(&numbers, sizes.into_iter().map(|it| it as usize));
         let mut list = || read_entries(&mut input, &counts, total);
         let mut entries = list()?.into_iter().zip(list()?).zip(list()?);
@@ -334,9 +334,9 @@ fn read_prefix_sums(input: &mut ByteReader<'_>, count: usize) -> Result<Vec<u32>
     let mut sums = Vec::with_capacity(count + 1);
     let mut sum = 0_u32;
     sums.push(sum);
-    for _ in 0..count {
+    for size in input.read_varints32(count)? {
         sum = sum
-            .checked_add(input.read_varint32()?)
+            .checked_add(size)
             .filter(|sum| *sum < NO_ROW)
             .ok_or_else(|| input.corruption_error("the row count exceeds 32 bits"))?;
         sums.push(sum);

@@ -118,8 +118,8 @@ impl<'a> ColumnScan<'a> {
     /// Drops the rows that fail a condition, where that costs less than decoding them. The caller
     /// must still test the kept rows.
     ///
-    /// Each condition must depend only on a span's own values, in columns that the read includes.
-    /// `test` gets the number of a condition and some spans, and returns those that pass.
+    /// Each condition must depend only on a span's own values, in columns and keys that the read
+    /// names. `test` gets the number of a condition and some spans, and returns those that pass.
     ///
     /// # Errors
     /// When bytes are missing or damaged, or `test` fails.
@@ -285,12 +285,32 @@ impl<'a> ColumnScan<'a> {
         self.selection = RowSelection::new(self.read.source.rows, Some(positions));
     }
 
+    #[expect(clippy::cast_possible_truncation, reason = "rows are u32")]
+    fn drop_excluded_rows(&mut self) {
+        let excluded = self.read.rows.excluded.iter();
+        let excluded = Vec::from_iter(excluded.filter_map(|row| self.selection.position(*row)));
+        if excluded.is_empty() {
+            return;
+        }
+
+        let mut kept = Vec::with_capacity(self.selection.len());
+        let mut next = 0;
+        for position in excluded {
+            kept.extend(next..position);
+            next = position + 1;
+        }
+        kept.extend(next..self.selection.len() as u32);
+        self.keep(kept);
+    }
+
     /// Decodes the remaining rows.
     ///
     /// # Errors
     /// When bytes are missing or damaged.
     #[expect(clippy::cast_possible_truncation, reason = "rows are u32")]
     pub fn finish(mut self) -> Result<ScannedSpans, Error> {
+        self.drop_excluded_rows();
+
         let request = &self.read.request;
         let mut out = std::mem::take(&mut self.shared);
         if self.selection.len() == 0 {

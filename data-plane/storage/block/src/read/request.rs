@@ -39,16 +39,18 @@ pub enum TraceDetail {
 #[derive(Debug, Clone, Default)]
 pub struct ScanRows {
     pub rows: Option<Vec<u32>>,
-    /// Those of `rows` that need the attributes that the request does not name, but includes with
-    /// [`Column::Attrs`], [`Column::EventAttrs`] or [`Column::LinkAttrs`].
+    /// Those of `rows` that need the attributes that the request includes without naming them.
+    /// The other rows and their resources may lack those attributes.
     pub with_all_attributes: Option<Vec<u32>>,
+    /// Rows to leave out.
+    pub excluded: Vec<u32>,
 }
 
 impl From<Option<Vec<u32>>> for ScanRows {
     fn from(rows: Option<Vec<u32>>) -> Self {
         Self {
             rows,
-            with_all_attributes: None,
+            ..Self::default()
         }
     }
 }

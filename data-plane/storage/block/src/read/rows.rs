@@ -141,21 +141,28 @@ impl TraceBounds {
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "rows are u32")]
     pub fn count_rows(&self, rows: Option<&[u32]>) -> Vec<(u32, u32)> {
-        let traces = self.traces().zip(self.first_rows.windows(2));
         let Some(mut rows) = rows else {
-            return Vec::from_iter(traces.map(|(trace, ends)| (trace, ends[1] - ends[0])));
+            let sizes = self.first_rows.windows(2).map(|ends| ends[1] - ends[0]);
+            return Vec::from_iter(self.traces().zip(sizes));
         };
 
+        let ends = &self.first_rows[1..];
         let mut counts = Vec::new();
-        for (trace, ends) in traces {
-            match rows.first() {
-                None => break,
-                Some(row) if *row < ends[1] => {
-                    let taken = take_rows_below(&mut rows, ends[1]);
-                    counts.push((trace, taken.len() as u32));
-                }
-                Some(_) => {}
+        let mut at = 0;
+        while let Some(row) = rows.first() {
+            // The next trace is usually near, so search in steps before searching one by one.
+            while ends.get(at + 16).is_some_and(|end| end <= row) {
+                at += 16;
             }
+            while ends.get(at).is_some_and(|end| end <= row) {
+                at += 1;
+            }
+            let Some(end) = ends.get(at) else {
+                break;
+            };
+
+            let taken = take_rows_below(&mut rows, *end);
+            counts.push((self.first_trace + at as u32, taken.len() as u32));
         }
         counts
     }
@@ -167,7 +174,7 @@ impl TraceBounds {
 
 /// Removes the rows that are below `end` from the front of the ascending `rows`, and returns them.
 #[inline]
-pub(crate) fn take_rows_below<'a>(rows: &mut &'a [u32], end: u32) -> &'a [u32] {
+fn take_rows_below<'a>(rows: &mut &'a [u32], end: u32) -> &'a [u32] {
     // If the rows have no gaps, one comparison finds their number.
     let max = rows.first().map_or(0, |first| end.saturating_sub(*first)) as usize;
     let count = match rows.get(max.wrapping_sub(1)) {

@@ -161,7 +161,7 @@ impl TableReader<'_> {
         match &self.read.source.tables {
             Tables::Stored(index) if self.read.has_coarse_roots() => {
                 let bytes = self.part("roots", index.parts.roots)?;
-                coarse::Roots::new(bytes, self.read.source.rows).map(Some)
+                coarse::Roots::new(&bytes, self.read.source.rows).map(Some)
             }
             Tables::Stored(_) | Tables::Loaded { .. } => Ok(None),
         }

@@ -5,7 +5,6 @@ use takt_model::SpanId;
 
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
-use crate::read::rows::take_rows_below;
 
 const SECOND: u64 = 1_000_000_000;
 const STARTS: &str = "coarse starts";
@@ -16,44 +15,101 @@ fn start_code(nanos: u64) -> u64 {
     2 * (nanos / SECOND) + u64::from(!nanos.is_multiple_of(SECOND))
 }
 
-/// Encodes start times as runs of equal [codes](start_code). The spans of a trace usually start in the same second.
-pub(super) fn encode_starts(starts: &[u64]) -> Vec<u8> {
-    let (mut runs, mut out) = (Vec::<(u64, u64)>::new(), ByteWriter::default());
-    for code in starts.iter().copied().map(start_code) {
-        match runs.last_mut() {
-            Some((last, length)) if *last == code => *length += 1,
-            _ => runs.push((code, 1)),
+/// Encodes start times as runs of equal [codes](start_code). The spans of a trace usually start in
+/// the same second. Returns a bit for each span that begins a run, and the codes of the runs.
+pub(super) fn encode_starts(starts: &[u64]) -> [Vec<u8>; 2] {
+    let first = starts.first().map_or(0, |start| start_code(*start));
+    let mut bits = vec![0; starts.len().div_ceil(8)];
+    let mut deltas = Vec::new();
+    let mut previous = first;
+
+    for (row, code) in starts.iter().copied().map(start_code).enumerate() {
+        if code != previous {
+            let delta = code.wrapping_sub(previous).cast_signed();
+            bits[row / 8] |= 1 << (row % 8);
+            deltas.push((delta << 1 ^ delta >> 63).cast_unsigned());
+            previous = code;
         }
     }
-    out.put_usize(runs.len());
-    runs.iter().for_each(|(_, length)| out.put_varint(*length));
-    let mut previous = 0;
-    for (code, _) in runs {
-        out.put_zigzag(code.wrapping_sub(previous).cast_signed());
-        previous = code;
+
+    // Bytes of equal significance compress well together, and decode without branches.
+    let all_bits = deltas.iter().fold(0, |all, delta| all | delta);
+    let width = (u64::BITS - all_bits.leading_zeros()).div_ceil(8) as usize;
+    let mut codes = ByteWriter::default();
+    codes.put_varint(first);
+    for byte in 0..width {
+        codes
+            .0
+            .extend(deltas.iter().map(|it| it.to_le_bytes()[byte]));
     }
-    out.0
+    [bits, codes.0]
 }
 
-/// Returns the start times of the ascending `rows` among `total` rows, with any fraction of a second reduced to one nanosecond.
-pub(crate) fn decode_starts(bytes: &[u8], total: u32, mut rows: &[u32]) -> Result<Vec<u64>, Error> {
+/// Returns the start times of the ascending `rows` among `total` rows, with any fraction of a
+/// second reduced to one nanosecond.
+pub(crate) fn decode_starts(bytes: &[u8], total: u32, rows: &[u32]) -> Result<Vec<u64>, Error> {
     let mut input = ByteReader::new(STARTS, bytes);
-    let count = input.read_list_length(2)?;
-    let lengths = input.read_list(count, ByteReader::read_varint32)?;
-    if lengths.iter().map(|it| u64::from(*it)).sum::<u64>() != u64::from(total) {
-        return Err(input.corruption_error("the runs do not cover all rows"));
+    let words = to_words(input.read_raw(total.div_ceil(8) as usize)?);
+    let mut ranks = Vec::with_capacity(words.len());
+    let mut changes = 0;
+    for word in &words {
+        ranks.push(changes);
+        changes += word.count_ones() as usize;
     }
-    let (mut starts, mut code, mut end) = (Vec::with_capacity(rows.len()), 0_u64, 0);
-    for length in lengths {
-        code = code.wrapping_add(input.read_zigzag()?.cast_unsigned());
-        end += length;
-        if rows.first().is_some_and(|row| *row < end) {
-            let start = (code / 2).saturating_mul(SECOND).saturating_add(code % 2);
-            starts.resize(starts.len() + take_rows_below(&mut rows, end).len(), start);
+    let times = decode_runs(input, changes)?;
+
+    // Counting one bit for each row is faster than looking up most rows.
+    if rows.len() == total as usize {
+        let mut starts = vec![0; rows.len()];
+        for ((starts, word), mut run) in starts.chunks_mut(64).zip(words).zip(ranks) {
+            for (bit, start) in starts.iter_mut().enumerate() {
+                run += usize::from(word >> bit & 1 == 1);
+                *start = times[run];
+            }
+        }
+        return Ok(starts);
+    }
+
+    let start = |row: &u32| {
+        let at = *row as usize / 64;
+        let up_to_row = words[at] << (63 - row % 64);
+        times[ranks[at] + up_to_row.count_ones() as usize]
+    };
+    Ok(rows.iter().map(start).collect())
+}
+
+/// Returns the start time of the first run, and of the `changes` runs that follow it.
+fn decode_runs(mut input: ByteReader<'_>, changes: usize) -> Result<Vec<u64>, Error> {
+    let mut code = input.read_varint()?;
+    let planes = input.read_raw(input.remaining())?;
+    let width = planes.len().checked_div(changes).unwrap_or(0);
+    if width > 8 || planes.len() != width * changes {
+        return Err(input.corruption_error("it does not have one code for each run"));
+    }
+
+    let mut times = vec![0_u64; changes + 1];
+    for (byte, plane) in planes.chunks(changes.max(1)).enumerate() {
+        for (delta, part) in times[1..].iter_mut().zip(plane) {
+            *delta |= u64::from(*part) << (8 * byte);
         }
     }
-    input.expect_end()?;
-    Ok(starts)
+
+    for time in &mut times {
+        code = code.wrapping_add(*time >> 1 ^ (*time & 1).wrapping_neg());
+        *time = (code / 2).saturating_mul(SECOND).saturating_add(code % 2);
+    }
+    Ok(times)
+}
+
+/// Converts a bit set to words, in which row `i` is bit `i % 64` of word `i / 64`.
+fn to_words(bytes: &[u8]) -> Vec<u64> {
+    let (whole, rest) = bytes.as_chunks::<8>();
+    let mut words = Vec::from_iter(whole.iter().copied().map(u64::from_le_bytes));
+
+    let mut last = [0; 8];
+    last[..rest.len()].copy_from_slice(rest);
+    words.extend((!rest.is_empty()).then_some(u64::from_le_bytes(last)));
+    words
 }
 
 /// Encodes each duration as the smallest n for which it is at most 2^n nanoseconds.
@@ -90,26 +146,26 @@ pub(super) fn encode_roots(parent_ids: &[SpanId]) -> Vec<u8> {
 
 /// The spans of a stripe that have no parent ID.
 #[derive(Debug)]
-pub(crate) struct Roots(Vec<u8>);
+pub(crate) struct Roots(Vec<u64>);
 
 impl Roots {
-    pub(crate) fn new(bits: Vec<u8>, total: u32) -> Result<Self, Error> {
+    pub(crate) fn new(bits: &[u8], total: u32) -> Result<Self, Error> {
         if bits.len() != total.div_ceil(8) as usize {
             return Err(Error::corrupt_index(
                 "roots",
                 "it does not have one bit for each row",
             ));
         }
-        Ok(Self(bits))
+        Ok(Self(to_words(bits)))
     }
 
     pub(crate) fn contains(&self, row: u32) -> bool {
-        self.0[row as usize / 8] >> (row % 8) & 1 == 1
+        self.0[row as usize / 64] >> (row % 64) & 1 == 1
     }
 
     pub(crate) fn rows(&self) -> Vec<u32> {
         let mut rows = Vec::new();
-        for (first, mut bits) in (0_u32..).step_by(8).zip(self.0.iter().copied()) {
+        for (first, mut bits) in (0_u32..).step_by(64).zip(self.0.iter().copied()) {
             while bits != 0 {
                 rows.push(first + bits.trailing_zeros());
                 bits &= bits - 1;
@@ -128,17 +184,19 @@ mod tests {
     proptest! {
         #[test]
         fn a_coarse_start_compares_with_whole_seconds_like_the_exact_one(
-            starts in prop::collection::vec((0_u64..4, prop_oneof![Just(0), Just(1), Just(SECOND - 1), 0..SECOND]), 0..40),
+            starts in prop::collection::vec((0_u64..4, prop_oneof![Just(0), Just(1), Just(SECOND - 1), 0..SECOND]), 0..200),
             first in prop_oneof![Just(0), Just(u64::MAX / SECOND - 4), 0..u64::MAX / SECOND - 4],
         ) {
             let exact = Vec::from_iter(starts.iter().map(|(second, nanos)| (first + second) * SECOND + nanos));
-            let bytes = encode_starts(&exact);
+            let bytes = encode_starts(&exact).concat();
             let total = u32::try_from(exact.len()).unwrap();
             let coarse = decode_starts(&bytes, total, &Vec::from_iter(0..total)).unwrap();
             for bound in (first..=first + 4).map(|second| second * SECOND) {
                 prop_assert!(exact.iter().map(|it| it.cmp(&bound)).eq(coarse.iter().map(|it| it.cmp(&bound))));
             }
-            prop_assert!(decode_starts(&bytes, total + 1, &[]).is_err());
+            let odd = decode_starts(&bytes, total, &Vec::from_iter((1..total).step_by(2))).unwrap();
+            prop_assert!(odd.iter().eq(coarse.iter().skip(1).step_by(2)));
+            prop_assert!(decode_starts(&bytes, total + 8000, &[]).is_err());
         }
     }
 

@@ -67,6 +67,7 @@ impl EncodedStripe<'_> {
         }
 
         let durations = compress_symbols(&coarse::encode_durations(&spans.duration));
+        let starts = coarse::encode_starts(&spans.start).map(|it| parts.frame(&it));
         let index_parts = IndexParts {
             trace_ids: sections.trace_ids.clone(),
             services: sections.services,
@@ -74,7 +75,7 @@ impl EncodedStripe<'_> {
             scopes: sections.scopes,
             ends: sections.ends,
             coarse_durations: parts.append(&durations),
-            coarse_starts: parts.compress(&coarse::encode_starts(&spans.start)),
+            coarse_starts: parts.append(&starts.concat()),
             roots: parts.compress(&coarse::encode_roots(&spans.parent_id)),
         };
         index_parts.put(&mut out);

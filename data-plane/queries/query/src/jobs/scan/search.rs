@@ -66,9 +66,10 @@ async fn rank_traces(
     let needs_relatives = tested.has(&Column::Parent) || fields.needs_roots();
     let relevant = RelevantRows::new(&[&search.pipeline], needs_relatives);
 
-    // Fetch the trace table together with the columns, unless they probably have no match.
+    // In a bucket, fetching the trace table with the columns saves a round trip if they match.
     let is_match_likely = !tests_attribute(&tested) || !job.plan.required_value_hashes().is_empty();
-    let needs_table = is_match_likely || fields.needs_trace_table();
+    let is_remote = scan.context.store().local_directory().is_none();
+    let needs_table = is_remote && is_match_likely || fields.needs_trace_table();
 
     let request = fields.request(tested, TraceDetail::Numbers);
     let read = scan.prepare(request, &relevant).await?;

@@ -130,7 +130,7 @@ async fn summaries_from_spans(
         ..ScanRequest::new(shown)
     };
 
-    let parts = gather::read_from_source(context, source, traces, &request, handle).await?;
+    let parts = gather::read_from_source(context, source, traces, &request, None, handle).await?;
     let summary = |id: &TraceId| {
         parts
             .iter()

@@ -472,7 +472,7 @@ fn unnamed_attributes_are_read_only_for_the_rows_that_need_them() {
     let rows = Vec::from_iter(BTreeSet::from_iter(rows));
     let selected = ScanRows {
         with_all_attributes: Some(rows.iter().copied().step_by(3).collect()),
-        rows: Some(rows.clone()),
+        ..Some(rows.clone()).into()
     };
     let columns = [
         attr("a"),
