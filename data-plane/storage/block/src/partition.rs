@@ -4,6 +4,7 @@
 //! catalogue stores an [`IndexPartition`], which says where those parts are. All of it can be rebuilt from the blocks.
 
 mod decisions;
+mod marks;
 mod run;
 mod splits;
 
@@ -12,6 +13,9 @@ use takt_model::{BlockId, TimeRange, UnixNano};
 use uuid::Uuid;
 
 pub use self::decisions::SamplingDecisionBounds;
+pub use self::marks::{
+    LocatedSpans, MarkedTrace, SpanRow, decode_marks, encode_marks, find_later_copies,
+};
 pub use self::run::{FetchedPostingBuckets, Posting, PostingRunWriter, SortedPostingRun};
 pub use self::splits::{SplitTrace, StripeId, decode_split_traces, encode_split_traces};
 use crate::Extent;
@@ -101,6 +105,9 @@ pub struct SplitTraceLists {
     /// The location of a second list, with only the traces that have duplicated spans.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Extent>,
+    /// The location of the [marks](MarkedTrace) of those traces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub marks: Option<Extent>,
     /// The locations of the [corrections](crate::rollup::SplitTraceCorrection) whose traces have parts in the block.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub corrections: Vec<Extent>,

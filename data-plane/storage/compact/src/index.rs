@@ -3,6 +3,7 @@
 mod builder;
 mod compare;
 mod corrections;
+mod marks;
 mod plan;
 mod rollups;
 

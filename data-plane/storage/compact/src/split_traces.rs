@@ -309,6 +309,26 @@ pub(crate) async fn read_parts_within(
     projection: &Projection,
     max_bytes: usize,
 ) -> Result<Option<Vec<SpanColumns>>, Error> {
+    let reads = stripes_in_arrival_order(store, blocks, traces).await?;
+    let (mut parts, mut bytes) = (Vec::new(), 0);
+    for (stripe, fingerprints) in reads {
+        let read = store.read_traces_uncached(&stripe, &fingerprints, projection);
+        let of_stripe = Box::pin(read).await?;
+        bytes += of_stripe.iter().map(SpanColumns::memory).sum::<usize>();
+        if bytes > max_bytes {
+            return Ok(None);
+        }
+        parts.extend(of_stripe);
+    }
+    Ok(Some(parts))
+}
+
+/// Returns the stripes of `traces` in order of arrival, each with its sorted fingerprints.
+pub(crate) async fn stripes_in_arrival_order(
+    store: &Store,
+    blocks: &HashMap<BlockId, Arc<BlockMeta>>,
+    traces: &[SplitTrace],
+) -> Result<Vec<(Arc<BlockMeta>, Vec<u64>)>, Error> {
     let mut by_stripe = BTreeMap::<StripeId, Vec<u64>>::new();
     for trace in traces {
         for stripe in &trace.stripes {
@@ -329,15 +349,5 @@ pub(crate) async fn read_parts_within(
         reads.push((Arc::clone(stripe), fingerprints));
     }
     reads.sort_by_key(|(stripe, _)| stripe.arrival_sort_key());
-    let (mut parts, mut bytes) = (Vec::new(), 0);
-    for (stripe, fingerprints) in reads {
-        let read = store.read_traces_uncached(&stripe, &fingerprints, projection);
-        let of_stripe = Box::pin(read).await?;
-        bytes += of_stripe.iter().map(SpanColumns::memory).sum::<usize>();
-        if bytes > max_bytes {
-            return Ok(None);
-        }
-        parts.extend(of_stripe);
-    }
-    Ok(Some(parts))
+    Ok(reads)
 }

@@ -19,6 +19,7 @@ use takt_trace::span_groups::{exemplar_span_rank, exemplar_trace_rank, mix_bits}
 use takt_trace::{Projection, SpanColumns, reorder};
 
 use super::corrections::write_corrections;
+use super::marks::write_marks;
 use super::plan::{is_due_for_full_comparison, is_partition_full};
 use crate::TenantCompactor;
 use crate::split_traces::{read_parts, sort_by_stripe};
@@ -26,7 +27,7 @@ use crate::split_traces::{read_parts, sort_by_stripe};
 /// Maximum ratio of the other partitions' traces to a new partition's traces at which a full comparison is made right away.
 const MAX_RATIO: u64 = 64;
 /// Maximum number of split traces whose spans are read and checked for duplicates in one batch.
-const TRACES_AT_ONCE: usize = 16 << 10;
+pub(super) const TRACES_AT_ONCE: usize = 16 << 10;
 
 pub(super) struct SplitTraceLister<'a> {
     job: TenantCompactor<'a>,
@@ -235,7 +236,7 @@ impl<'a> SplitTraceLister<'a> {
     }
 
     /// Verifies the candidates, and writes to `upload` one list of split traces for each block that contains any, and their
-    /// corrections. Records these and the extent of the comparison in `partition`.
+    /// corrections and marks. Records these and the extent of the comparison in `partition`.
     pub(super) async fn write_split_trace_lists(
         mut self,
         upload: &mut ObjectUpload,
@@ -252,6 +253,8 @@ impl<'a> SplitTraceLister<'a> {
         self.verify_candidates().await?;
         let write = write_corrections(self.job, &self.blocks, &self.known, &self.replaced, upload);
         let mut corrections = Box::pin(write).await?;
+        let write = write_marks(self.job, &self.blocks, &self.known, &self.replaced, upload);
+        let mut marks = Box::pin(write).await?;
         let mut by_block = BTreeMap::<BlockId, Vec<&SplitTrace>>::new();
         for trace in self.known.values() {
             for same in trace.stripes.chunk_by(|one, next| one.block == next.block) {
@@ -267,6 +270,7 @@ impl<'a> SplitTraceLister<'a> {
                 block: *block,
                 all,
                 copied: None,
+                marks: marks.remove(block),
                 corrections: corrections.remove(block).unwrap_or_default(),
                 times,
             });
