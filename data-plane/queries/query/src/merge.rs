@@ -10,7 +10,8 @@
 //! - A query about whole traces assembles the split traces that have its required spans.
 //! - A search that tests each span separately assembles the split traces that have a matching part, because its sort order and time
 //!   range refer to whole traces.
-//! - A metrics query on single spans assembles the split traces that have duplicate spans.
+//! - A metrics query on single spans leaves out the [marked](crate::sources::marks) duplicate
+//!   spans. It assembles only the traces whose duplicates cannot be marked.
 
 mod concurrency;
 mod restart;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use futures::{FutureExt as _, TryFutureExt as _};
+use takt_block::partition::SpanRow;
 use takt_block::{BlockMeta, TraceFilter};
 use takt_engine::TopTraces;
 use takt_model::{TenantId, TraceId, UnixNano};
@@ -489,10 +491,13 @@ impl QueryExecution {
             ScanAction::ScanInterval(..) => (schedule.sources().find(&task.meta), None),
             ScanAction::Rollup(rollup) => (None, Some(rollup)),
         };
-        let skip = match (source, &mut rollup) {
-            (Some(source), _) => self.take_traces_to_skip(source, schedule),
-            (None, Some(rollup)) => self.take_traces_to_subtract(&task.meta, rollup, schedule),
-            (None, None) => Arc::default(),
+        let (skip, marks) = match (source, &mut rollup) {
+            (Some(source), _) => (
+                self.take_traces_to_skip(source, schedule),
+                Arc::new(schedule.splits.marks_in(source)),
+            ),
+            (None, Some(rollup)) => self.take_spans_to_subtract(&task.meta, rollup, schedule),
+            (None, None) => (Arc::default(), Arc::default()),
         };
         let newest_left = schedule.newest_unread_time().unwrap_or(UnixNano::MIN);
         let count = jobs.len();
@@ -503,6 +508,7 @@ impl QueryExecution {
                 meta: Arc::clone(&task.meta),
                 groups,
                 skip: Arc::clone(&skip),
+                marks: Arc::clone(&marks),
                 rollup: rollup.clone(),
             };
             let kind = CompletedJobKind::Stored {
@@ -558,15 +564,16 @@ impl QueryExecution {
         skip
     }
 
-    /// Records in the `rollup` of a block or stripe which split traces its job must subtract, and
-    /// returns all of them in sorted order.
-    fn take_traces_to_subtract(
+    /// Records in the `rollup` of a block or stripe from which stripes its job must subtract spans.
+    /// Returns the sorted split traces and marks to subtract.
+    fn take_spans_to_subtract(
         &mut self,
         meta: &BlockMeta,
         rollup: &mut EncodedRollup,
         schedule: &mut ScanSchedule,
-    ) -> Arc<Vec<TraceFingerprint>> {
+    ) -> (Arc<Vec<TraceFingerprint>>, Arc<Vec<SpanRow>>) {
         let mut all = Vec::new();
+        let mut marks = Vec::new();
         for source in schedule.sources().find_within(meta) {
             let stripe = schedule.sources().stripe(source).cloned();
             let Some(stripe) = stripe.filter(|it| self.input.plan.may_match_in(it)) else {
@@ -574,13 +581,16 @@ impl QueryExecution {
             };
 
             let traces = self.take_traces_to_skip(source, schedule);
-            if !traces.is_empty() {
+            let rows = schedule.splits.marks_in(source);
+            if !traces.is_empty() || !rows.is_empty() {
                 all.extend_from_slice(&traces);
+                marks.extend(rows);
                 rollup.skipped.push((stripe, traces));
             }
         }
         all.sort_unstable();
-        Arc::new(all)
+        marks.sort_unstable();
+        (Arc::new(all), Arc::new(marks))
     }
 
     fn queue_split_traces(&mut self, mut splits: Vec<SplitTraceSources>) {

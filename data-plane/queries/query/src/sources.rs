@@ -9,6 +9,7 @@ pub(crate) mod dropped;
 pub(crate) mod duplicates;
 pub(crate) mod gather;
 pub(crate) mod locate;
+pub(crate) mod marks;
 pub(crate) mod mask;
 pub(crate) mod matching_parts;
 pub(crate) mod non_random_ids;

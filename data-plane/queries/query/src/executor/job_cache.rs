@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
-use takt_block::partition::PartitionId;
+use takt_block::partition::{PartitionId, SpanRow};
 use takt_block::{BlockKey, StripeKey};
 
 use crate::base::TraceFingerprint;
@@ -32,6 +32,7 @@ pub(crate) enum JobInput {
         stripe: (StripeKey, u64),
         groups: Range<usize>,
         skip: Arc<Vec<TraceFingerprint>>,
+        marks: Arc<Vec<SpanRow>>,
     },
     Rollups(Vec<(BlockKey, PartitionId)>),
     SplitTraces(Vec<SplitTracePart>),
@@ -61,7 +62,9 @@ impl JobCache {
 impl JobCacheKey {
     fn memory(&self) -> usize {
         let input = match &self.input {
-            JobInput::RowGroups { skip, .. } => size_of_val(&skip[..]),
+            JobInput::RowGroups { skip, marks, .. } => {
+                size_of_val(&skip[..]) + size_of_val(&marks[..])
+            }
             JobInput::Rollups(blocks) => size_of_val(&blocks[..]),
             JobInput::SplitTraces(parts) => size_of_val(&parts[..]),
         };

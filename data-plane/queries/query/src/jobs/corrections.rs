@@ -1,6 +1,6 @@
 //! Counts split traces from their stored corrections (ADR 111): all of them for a service report,
 //! and those with duplicates for a metrics query on single spans. The query
-//! [assembles](crate::sources::gather) the others.
+//! [marks](crate::sources::marks) or [assembles](crate::sources::gather) the others.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -137,12 +137,12 @@ pub(super) async fn apply_corrections(
             return None;
         }
     };
-    for trace in traces {
-        if is_report {
+    if is_report {
+        for trace in traces {
             splits.mark_evaluated(trace.fingerprint);
-        } else {
-            splits.stop_skipping(trace.fingerprint);
         }
+    } else {
+        splits.stop_skipping(&traces.iter().map(|it| it.fingerprint).collect());
     }
     Some(output)
 }

@@ -73,9 +73,10 @@ async fn run_with_retries(
     let queriers = &context.executor().state().queriers;
     let mut left = context.settings().max_retries.max(1);
     // Run locally if the job reads dropped traces (queriers read only kept ones), or if its rollup is already in memory.
-    // A job under a label policy also runs here, because the protocol cannot carry its mask.
+    // A job with marks or a label policy also runs here, because the protocol carries neither.
     let is_here = context.kept_or_dropped() == KeptOrDropped::Dropped
         || job.rollup.is_some()
+        || !job.marks.is_empty()
         || context.span_mask(&job.meta.tenant).is_some();
     let mut at = queriers.least_loaded_querier(None).filter(|_| !is_here);
     if at.is_none()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use takt_block::BlockMeta;
+use takt_block::partition::SpanRow;
 use takt_engine::metrics::compute_partial_with_cutoffs;
 use takt_engine::{self as engine, Bitmap, PartialMetrics, SearchOptions, SearchPlan, TraceHit};
 use takt_model::{BlockFormat, TimeRange};
@@ -28,6 +29,9 @@ pub(crate) struct BlockJob {
     pub(crate) groups: Range<usize>,
     /// The sorted fingerprints of split traces. The job skips them, because they are evaluated separately as whole traces.
     pub(crate) skip: Arc<Vec<TraceFingerprint>>,
+    /// The sorted rows of duplicate spans, which a metrics query does not count. A job with marks
+    /// always runs locally.
+    pub(crate) marks: Arc<Vec<SpanRow>>,
     /// The encoded rollup, if the job uses it instead of reading spans. Such a job always runs locally.
     pub(crate) rollup: Option<EncodedRollup>,
 }

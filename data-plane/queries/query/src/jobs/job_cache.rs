@@ -129,6 +129,7 @@ impl<'a> JobCacheEntry<'a> {
             stripe: (job.meta.stripe_key(), job.meta.size),
             groups: job.groups.clone(),
             skip: Arc::clone(&job.skip),
+            marks: Arc::clone(&job.marks),
         };
         Some(Self {
             key: JobCacheKey { query, input },
@@ -196,13 +197,26 @@ impl<'a> JobCacheEntry<'a> {
 
     /// Returns the key for the shared cache. It includes Takt's version, because results may differ between versions.
     fn shared_key(&self) -> Option<SharedCacheKey> {
-        let (JobInput::RowGroups { groups, skip, .. }, Some(block)) = (&self.key.input, self.block)
+        let (
+            JobInput::RowGroups {
+                groups,
+                skip,
+                marks,
+                ..
+            },
+            Some(block),
+        ) = (&self.key.input, self.block)
         else {
             return None;
         };
         let groups = format!("{} {groups:?}", env!("CARGO_PKG_VERSION"));
         let skip: Vec<u8> = skip.iter().flat_map(|it| it.to_le_bytes()).collect();
-        let details = [groups.as_bytes(), self.key.query.as_bytes(), &skip];
+        let marks: Vec<u8> = marks
+            .iter()
+            .flat_map(|it| [it.stripe.number, it.group, it.row])
+            .flat_map(u32::to_le_bytes)
+            .collect();
+        let details = [groups.as_bytes(), self.key.query.as_bytes(), &skip, &marks];
         Some(SharedCacheKey::new(CacheRole::Jobs, block, &details))
     }
 

@@ -3,8 +3,7 @@
 //! A query that can use rollups still scans this data:
 //!
 //! - Recent spans in memory, and blocks that are neither indexed nor merged.
-//! - The traces with a span that is also stored elsewhere, unless the index has a
-//!   [correction](super::corrections) for them.
+//! - Duplicate spans, unless the index has a [correction](super::corrections) for them.
 //! - Blocks whose rollups lack the query's attributes, or have cells that are longer than its
 //!   steps.
 //! - The spans of the [cells that a step divides](super::divided_cells), or the stripes with such
@@ -51,7 +50,8 @@ pub(crate) struct EncodedRollup {
     pub(super) omitted_minutes: Vec<u32>,
     /// The length of those cells in minutes.
     pub(super) omitted_length: u32,
-    /// The sorted traces of each stripe that the job [subtracts](super::skipped_traces).
+    /// The stripes from which the job [subtracts](super::skipped_traces) marked rows or skipped
+    /// traces, with those traces in sorted order.
     pub(crate) skipped: Vec<(Arc<BlockMeta>, Arc<Vec<TraceFingerprint>>)>,
 }
 

@@ -20,6 +20,7 @@ use crate::base::work::QueryHandle;
 use crate::executor::context::RequestContext;
 use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
+use crate::sources::marks::marked_rows;
 use crate::sources::row_group::{RowGroupScan, with_row_groups};
 
 /// Runs a job on a stripe of a native block.
@@ -40,8 +41,8 @@ async fn scan_row_groups(
 ) -> Result<JobOutput, QueryError> {
     let mut output: Option<JobOutput> = None;
 
-    for group in groups
-        .into_iter()
+    for (number, group) in (0..)
+        .zip(groups)
         .take(job.groups.end)
         .skip(job.groups.start)
     {
@@ -49,7 +50,9 @@ async fn scan_row_groups(
         let result = match &*job.plan {
             plan if !scan.has_visible_rows() => PartialResult::empty(plan),
             QueryPlan::Metrics(plan) => {
-                PartialResult::Metrics(metrics::compute(job, plan, &mut scan).boxed().await?)
+                let marked = marked_rows(&job.marks, job.meta.stripe_id(), number);
+                let compute = metrics::compute(job, plan, marked, &mut scan);
+                PartialResult::Metrics(compute.boxed().await?)
             }
             QueryPlan::Search(plan) => {
                 PartialResult::Search(search::find(job, plan, &mut scan).boxed().await?)

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use takt_block::partition::PartitionId;
+use takt_block::partition::{MarkedTrace, PartitionId};
 use takt_block::rollup::RollupTier;
 use takt_block::{BlockKey, BlockMeta};
 use takt_engine::SteppedTimeRange;
@@ -27,6 +27,7 @@ use crate::plan::prune::has_long_enough_span;
 use crate::sources::QuerySources;
 use crate::sources::duplicates::find_duplicated;
 use crate::sources::locate::SplitTraceLocator;
+use crate::sources::marks::{can_mark, find_marks, read_stored_marks};
 use crate::sources::source_table::{SpanSourceId, SpanSourceTable};
 use crate::sources::split_traces::{SplitTraceSources, SplitTraceTracker};
 use crate::sources::stripes::{IndexPartitionsByTenant, list_stripes};
@@ -297,15 +298,22 @@ impl ScanSchedule {
                 .listed_times(meta)
                 .any(|it| plan.needs_split_traces_within(it))
         });
+        let uses_marks = plan.split_scope() == SplitScope::Duplicated;
+        let marked = if uses_marks {
+            blocks.clone()
+        } else {
+            Vec::new()
+        };
         let is_read = |meta: &Arc<BlockMeta>| {
             plan.may_match_in(meta) && !input.sources.rolled_up.contains(&meta.key())
         };
         let (read, unread): (Vec<_>, Vec<_>) = blocks.into_iter().partition(is_read);
         let has_rollup = |meta: &Arc<BlockMeta>| job_rollup(meta, partitions, plan).is_some();
         let (whole, mut by_stripe): (Vec<_>, Vec<_>) = read.into_iter().partition(has_rollup);
-        let (listed, corrections, mut rollups, _heads_are_cached) = futures::join!(
+        let (listed, corrections, marks, mut rollups, _heads_are_cached) = futures::join!(
             Box::pin(self.locator.read_lists(&with_lists)),
             Box::pin(read_corrections(&input, partitions, &with_lists)),
+            Box::pin(read_stored_marks(&input.context, partitions, &marked)),
             Box::pin(rollups::read_block_rollups(
                 &input.context,
                 &input.handle,
@@ -319,6 +327,7 @@ impl ScanSchedule {
         let apply = apply_corrections(&input, corrections, &self.locator.sources, &mut self.splits);
         let corrected = Box::pin(apply).await;
         self.corrections.extend(corrected);
+        Box::pin(self.mark_duplicates(&marked, marks)).await;
         let mut with_splits = self.splits.blocks_with_split_traces(self.sources());
         by_stripe.extend(
             unread
@@ -340,6 +349,29 @@ impl ScanSchedule {
         Box::pin(self.add_stripes(&by_stripe, &with_splits)).await;
         let order = |task: &ScanTask| (task.meta.end, std::cmp::Reverse(task.meta.stripe_id()));
         self.ready.sort_by_key(order);
+    }
+
+    /// Marks the duplicate spans of the split traces in `blocks`, so that the query need not
+    /// assemble those traces.
+    async fn mark_duplicates(&mut self, blocks: &[Arc<BlockMeta>], stored: Vec<MarkedTrace>) {
+        let context = &self.input.context;
+        let table = &self.locator.sources;
+        let ids: Vec<SpanSourceId> = blocks.iter().flat_map(|it| table.find_within(it)).collect();
+        let mut traces = self.splits.pending_in(&ids);
+        traces.retain(|(_, ids)| can_mark(context, &table.all, ids));
+        if traces.is_empty() {
+            return;
+        }
+
+        // After a failure, the jobs that assemble the traces wait for the missing memory or report
+        // the cancellation.
+        match find_marks(context, &table.all, traces, stored, &self.input.handle).await {
+            Ok(marks) => self.splits.add_marks(&marks, table),
+            Err(QueryError::Cancelled) => {}
+            Err(error) => {
+                tracing::warn!(%error, "cannot mark duplicate spans; assembling their traces instead");
+            }
+        }
     }
 
     /// Whether a job can use a rollup although it must [skip](super::skipped_traces) some traces.

@@ -1,11 +1,12 @@
-//! Subtracts the traces that a job skips from the result of its rollup, which has counted them like
-//! all others (ADR 112). The job then has the same counts as a scan that skips them.
+//! Subtracts a job's marked rows and skipped traces from the result of its rollup, which has
+//! counted them like all others (ADR 112). The job then has the counts of a scan without them.
 
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::{BlockMeta, TraceFilter};
 use takt_engine::PartialMetrics;
+use takt_store_reader::RowGroupDirectory;
 use takt_trace::{Projection, reorder};
 
 use super::job::{BlockJob, JobOutput, evaluate_columns};
@@ -14,14 +15,15 @@ use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, buffered_in_order};
 use crate::executor::context::RequestContext;
-use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::scan::QueryFields;
 use crate::plan::services::{negate_counts, remove_cancelled_counts};
 use crate::sources::gather::read_from_block;
+use crate::sources::marks::marked_rows;
+use crate::sources::row_group::read_stored_rows;
 use crate::sources::split_traces::CONCURRENT_SOURCES;
 
-/// Removes the job's skipped traces from `output`, which is the result of the job's `rollup`.
+/// Removes the job's marked rows and skipped traces from `output`, the result of its `rollup`.
 pub(super) async fn subtract(
     job: &BlockJob,
     rollup: &EncodedRollup,
@@ -31,36 +33,58 @@ pub(super) async fn subtract(
 ) -> Result<JobOutput, QueryError> {
     let mut counts = Vec::new();
     for (stripe, traces) in &rollup.skipped {
-        counts.push(count_parts(&job.plan, rollup, stripe, traces, context, handle).boxed());
+        counts.push(count_parts(job, rollup, stripe, traces, context, handle).boxed());
     }
 
     let mut counts = buffered_in_order(counts, CONCURRENT_SOURCES);
-    while let Some(counted) = counts.try_next().await? {
+    let mut subtracted = Vec::clone(&job.skip);
+    while let Some((counted, traces)) = counts.try_next().await? {
+        subtracted.extend(traces);
         output.cost += counted.cost;
         output.result.merge(negate(counted.result));
     }
-    remove_leftovers(&mut output.result, &job.skip);
+    subtracted.sort_unstable();
+    remove_leftovers(&mut output.result, &subtracted);
     Ok(output)
 }
 
-/// Counts the spans of `traces` in one stripe, as far as the job has taken them from `rollup`.
+/// Counts the marked rows and the spans of `traces` in one stripe, as far as the job has taken them
+/// from `rollup`. Also returns the traces of those spans.
 async fn count_parts(
-    plan: &Arc<QueryPlan>,
+    job: &BlockJob,
     rollup: &EncodedRollup,
     stripe: &Arc<BlockMeta>,
     traces: &[TraceFingerprint],
     context: &RequestContext,
     handle: &QueryHandle,
-) -> Result<JobOutput, QueryError> {
+) -> Result<(JobOutput, Vec<TraceFingerprint>), QueryError> {
+    let plan = &job.plan;
     let identity = Projection::only(reorder::IDENTITY_COLUMNS);
     let request = QueryFields::of_plan(plan).uniform_request(plan.columns().union(identity));
-    let parts = read_from_block(context, stripe, traces, &request, handle).await?;
+
+    let mut parts = Vec::new();
+    if !traces.is_empty() {
+        parts = read_from_block(context, stripe, traces, &request, handle).await?;
+    }
+    let id = stripe.stripe_id();
+    if job.marks.iter().any(|it| it.stripe == id) {
+        let rows_in = |group: u32, _: &RowGroupDirectory| marked_rows(&job.marks, id, group);
+        let marked = read_stored_rows(context, stripe, &rows_in, &request, handle).await?;
+        parts.extend(marked.fragments);
+    }
 
     let plan = Arc::clone(plan);
     let rollup = rollup.clone();
     let count = move |handle: &QueryHandle| {
         let mut output = JobOutput::empty(&plan);
+        let mut traces = Vec::new();
         for part in parts {
+            traces.extend(
+                part.traces
+                    .id
+                    .iter()
+                    .map(|id| TraceFilter::fingerprint(*id)),
+            );
             output.cost.bytes += part.memory() as u64;
             let rows: Vec<u32> = (0..)
                 .zip(&part.start)
@@ -73,7 +97,7 @@ async fn count_parts(
                 output.result.merge(result);
             }
         }
-        Ok(output)
+        Ok((output, traces))
     };
     context.workers().run(handle, count).await
 }

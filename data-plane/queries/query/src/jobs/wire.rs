@@ -97,6 +97,7 @@ pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryEr
         meta: Arc::new(meta),
         groups,
         skip,
+        marks: Arc::default(),
         rollup: None,
     })
 }

@@ -96,6 +96,7 @@ impl QueryExecution {
                 meta: Arc::clone(&group.meta),
                 groups: number..number + 1,
                 skip: Arc::default(),
+                marks: Arc::default(),
                 rollup: None,
             };
             let input = Arc::clone(&self.input);

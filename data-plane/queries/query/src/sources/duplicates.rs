@@ -11,6 +11,7 @@ use takt_trace::span_groups::mix_bits;
 use takt_trace::{Column, Projection, SpanColumns, reorder};
 
 use super::gather;
+use super::marks::can_mark;
 use super::source_table::{SpanSource, SpanSourceId};
 use super::split_traces::SplitTraceSources;
 use crate::base::TraceFingerprint;
@@ -29,7 +30,7 @@ enum ComparedColumns {
     Identity,
 }
 
-/// Returns those of `traces` that have duplicate spans.
+/// Returns those of `traces` that may have duplicate spans.
 ///
 /// # Errors
 /// When the query is cancelled or runs out of memory.
@@ -46,12 +47,16 @@ pub(crate) async fn find_duplicated(
         return Ok(duplicated);
     }
 
-    // Equal IDs are rare, so the other columns are read only for the traces that have some.
+    // Equal IDs are rare, so the other columns are read only for the traces that have some. For a
+    // trace that can be marked, the search for its marks does that.
     let candidates = compare(context, sources, &unknown, ComparedColumns::SpanId, handle);
     let candidates = candidates.boxed().await?;
-    let columns = ComparedColumns::Identity;
-    let found = compare(context, sources, &candidates, columns, handle);
-    let found = found.boxed().await?;
+    let (mut found, others): (Vec<_>, Vec<_>) = candidates
+        .into_iter()
+        .partition(|it| can_mark(context, sources, &it.1));
+    let confirmed = compare(context, sources, &others, ComparedColumns::Identity, handle);
+    let confirmed = confirmed.boxed().await?;
+    found.extend(confirmed);
 
     // A comparison that has not seen all spans is valid only for this query.
     if context.has_full_access(tenants) && !handle.has_skipped_blocks() {
@@ -67,7 +72,7 @@ fn look_up(
     sources: &[SpanSource],
     traces: &[SplitTraceSources],
 ) -> (Vec<SplitTraceSources>, Vec<SplitTraceSources>) {
-    let cache = &context.executor().state().split_traces.0;
+    let cache = &context.executor().state().split_traces.verdicts;
     let mut duplicated = Vec::new();
     let mut unknown = Vec::new();
 
@@ -90,7 +95,7 @@ fn remember(
     compared: &[SplitTraceSources],
     duplicated: &[SplitTraceSources],
 ) {
-    let cache = &context.executor().state().split_traces.0;
+    let cache = &context.executor().state().split_traces.verdicts;
     let duplicated: HashSet<TraceFingerprint> = duplicated.iter().map(|it| it.0).collect();
 
     for group in compared.chunk_by(|one, next| one.1 == next.1) {
@@ -105,7 +110,7 @@ fn remember(
 }
 
 /// Returns `None` if one of the sources is a live segment.
-fn stripe_set(sources: &[SpanSource], ids: &[SpanSourceId]) -> Option<StripeSet> {
+pub(super) fn stripe_set(sources: &[SpanSource], ids: &[SpanSourceId]) -> Option<StripeSet> {
     let mut stripes = Vec::new();
     for id in ids {
         let SpanSource::Block(meta) = &sources[*id as usize] else {
@@ -159,7 +164,7 @@ async fn compare_batch(
     context.workers().run(handle, find).await
 }
 
-/// Compares hashes. A collision only makes the query assemble a trace without need.
+/// Compares hashes. A collision only makes the query examine a trace without need.
 fn traces_with_equal_spans(
     parts: &[SpanColumns],
     columns: ComparedColumns,

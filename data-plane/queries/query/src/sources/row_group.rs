@@ -76,6 +76,8 @@ pub(crate) async fn read_trace_table(
 pub(crate) struct StoredTraces {
     /// The spans of each row group that has any of the traces.
     pub(crate) fragments: Vec<SpanColumns>,
+    /// The row group of each fragment, and the rows of its spans.
+    pub(crate) rows: Vec<(u32, Vec<u32>)>,
     pub(crate) fetched_bytes: u64,
 }
 
@@ -99,11 +101,24 @@ pub(crate) async fn read_stored_traces(
         return Ok(StoredTraces::default());
     }
 
+    let rows_in = |_: u32, group: &RowGroupDirectory| group.trace_bounds().rows_of(traces);
+    read_stored_rows(context, stripe, &rows_in, request, handle).await
+}
+
+/// Reads visible spans from a stripe of a native block. `rows_in` returns their ascending rows,
+/// given a row group and its number.
+pub(crate) async fn read_stored_rows(
+    context: &RequestContext,
+    stripe: &Arc<BlockMeta>,
+    rows_in: &(dyn Fn(u32, &RowGroupDirectory) -> Vec<u32> + Sync),
+    request: &ScanRequest,
+    handle: &QueryHandle,
+) -> Result<StoredTraces, QueryError> {
     let read = |groups: Vec<RowGroupDirectory>| {
         let read_groups = async move {
             let mut found = StoredTraces::default();
-            for group in groups {
-                let rows = group.trace_bounds().rows_of(traces);
+            for (number, group) in (0..).zip(groups) {
+                let rows = rows_in(number, &group);
                 if rows.is_empty() {
                     continue;
                 }
@@ -111,8 +126,10 @@ pub(crate) async fn read_stored_traces(
                 let mut scan = RowGroupScan::open(context, handle, group, Some(&rows)).await?;
                 if scan.has_visible_rows() {
                     let read = RowGroupRead::new(request.clone(), Some(rows));
-                    let spans = scan.read(read.with_trace_table(true), |it, _| Ok(it.columns));
-                    found.fragments.push(spans.await?);
+                    let spans = scan.read(read.with_trace_table(true), |it, _| Ok(it));
+                    let spans = spans.await?;
+                    found.fragments.push(spans.columns);
+                    found.rows.push((number, spans.rows));
                 }
                 found.fetched_bytes += scan.fetched_bytes;
             }

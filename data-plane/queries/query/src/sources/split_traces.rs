@@ -1,12 +1,15 @@
 //! Tracks the split traces of a query. Each is left out of the scans of its sources, and evaluated once as a whole.
+//! A trace with [marks](super::marks) is scanned like any other, without its marked rows.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use takt_block::BlockKey;
+use takt_block::partition::SpanRow;
 
 use super::source_table::{SpanSourceId, SpanSourceTable};
 use crate::base::TraceFingerprint;
+use crate::executor::split_trace_cache::TraceMarks;
 
 /// Number of sources read concurrently. Each may hold a row group in memory.
 pub(crate) const CONCURRENT_SOURCES: usize = 4;
@@ -42,6 +45,8 @@ pub(crate) struct SplitTraceTracker {
     /// The sorted split traces of each source that the query has reached. A source can have
     /// several jobs.
     skipped: HashMap<SpanSourceId, Arc<Vec<TraceFingerprint>>>,
+    /// The rows of the duplicate spans in each source.
+    marks: HashMap<SpanSourceId, Vec<SpanRow>>,
 }
 
 impl SplitTraceTracker {
@@ -106,18 +111,50 @@ impl SplitTraceTracker {
         }
     }
 
-    /// Records that a correction cancels the duplicates of a trace, so that scans must count all
-    /// its parts.
-    pub(crate) fn stop_skipping(&mut self, trace: TraceFingerprint) {
-        let Some(sources) = self.pending.remove(&trace) else {
-            return;
-        };
-        self.taken.insert(trace, sources.len());
+    /// Returns the split traces with a part in one of `sources` that the query has not reached yet.
+    pub(crate) fn pending_in(&self, sources: &[SpanSourceId]) -> Vec<SplitTraceSources> {
+        let lists = sources.iter().filter_map(|it| self.by_source.get(it));
+        let traces: HashSet<TraceFingerprint> = lists.flatten().copied().collect();
+        traces
+            .into_iter()
+            .filter_map(|trace| Some((trace, self.pending.get(&trace)?.clone())))
+            .collect()
+    }
 
-        for source in sources {
-            if let Some(traces) = self.by_source.get_mut(&source) {
-                traces.retain(|it| *it != trace);
-                if traces.is_empty() {
+    /// Records the duplicate spans of traces, so that scans leave out only those.
+    pub(crate) fn add_marks(&mut self, marks: &TraceMarks, table: &SpanSourceTable) {
+        for (trace, rows) in marks {
+            for source in self.pending.get(trace).into_iter().flatten() {
+                let stripe = table.stripe(*source).map(|meta| meta.stripe_id());
+                let own = rows.iter().filter(|row| Some(row.stripe) == stripe);
+                self.marks.entry(*source).or_default().extend(own);
+            }
+        }
+        self.stop_skipping(&marks.keys().copied().collect());
+    }
+
+    /// Returns the sorted rows of `source` that must not be counted.
+    pub(crate) fn marks_in(&self, source: SpanSourceId) -> Vec<SpanRow> {
+        let mut rows = self.marks.get(&source).cloned().unwrap_or_default();
+        rows.sort_unstable();
+        rows
+    }
+
+    /// Records that marks or corrections cancel the duplicates of `traces`, so that scans must
+    /// count all their parts.
+    pub(crate) fn stop_skipping(&mut self, traces: &HashSet<TraceFingerprint>) {
+        let mut affected = HashSet::<SpanSourceId>::new();
+        for trace in traces {
+            if let Some(sources) = self.pending.remove(trace) {
+                self.taken.insert(*trace, sources.len());
+                affected.extend(sources);
+            }
+        }
+
+        for source in affected {
+            if let Some(skipped) = self.by_source.get_mut(&source) {
+                skipped.retain(|it| !traces.contains(it));
+                if skipped.is_empty() {
                     self.by_source.remove(&source);
                 }
             }
@@ -131,6 +168,7 @@ impl SplitTraceTracker {
 
     /// Returns the approximate memory used, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        100 * self.pending.len() + 56 * self.taken.len()
+        let marks: usize = self.marks.values().map(|it| size_of_val(&it[..])).sum();
+        100 * self.pending.len() + 56 * self.taken.len() + marks
     }
 }

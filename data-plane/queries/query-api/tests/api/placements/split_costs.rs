@@ -58,7 +58,7 @@ fn bytes_read(response: &Value) -> u64 {
 }
 
 #[tokio::test]
-async fn counting_spans_assembles_only_traces_with_duplicates() {
+async fn counting_spans_assembles_no_stored_traces() {
     let requests = [roots(1..=600), children(1..=600), roots(7..=7)];
     let path = metrics("{ } | count_over_time()");
     let split = query(&requests, &[Send(0), Store, Send(1), Store], &path).await;
@@ -66,8 +66,31 @@ async fn counting_spans_assembles_only_traces_with_duplicates() {
 
     let steps = [Send(0), Store, Send(1), Send(2), Store];
     let retried = query(&requests, &steps, &path).await;
-    assert_eq!(retried["metrics"]["totalJobs"], 3, "{retried}");
+    assert_eq!(retried["metrics"]["totalJobs"], 2, "{retried}");
     assert_eq!(retried["series"], split["series"]);
+}
+
+#[tokio::test]
+async fn a_scan_counts_only_the_first_copy_of_a_span() {
+    let copy = |text: &str| vec![roots(7..=7).remove(0).with("text", text)];
+    let requests = [copy("first"), copy("second"), copy("third")];
+    let path = metrics("{ } | count_over_time() by (span.text)");
+    let expected = query(&requests, &[Send(0), Store], &path).await;
+    assert_eq!(expected["series"].as_array().map(Vec::len), Some(1));
+
+    // The third copy is in a stripe that the stored marks of the first two do not cover.
+    let two = [Send(0), Store, Send(1), Store];
+    for (rest, blocks) in [
+        (&[][..], 2),
+        (&[Index][..], 2),
+        (&[Index, Send(2), Store][..], 3),
+        (&[Index, Send(2), Store, Index][..], 3),
+    ] {
+        let steps = [&two[..], rest].concat();
+        let found = query(&requests, &steps, &path).await;
+        assert_eq!(found["series"], expected["series"], "{steps:?}");
+        assert_eq!(found["metrics"]["totalJobs"], blocks, "{steps:?}");
+    }
 }
 
 #[tokio::test]

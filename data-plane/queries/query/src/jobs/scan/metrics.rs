@@ -21,14 +21,16 @@ use crate::plan::partial_result::PartialResult;
 use crate::plan::scan::{QueryFields, RelevantRows, SpanConditions};
 use crate::sources::row_group::{RowGroupRead, RowGroupScan};
 
-/// Returns a partial result for each of the query's plans.
+/// Returns a partial result for each of the query's plans, without the ascending `marked` rows.
 pub(super) async fn compute(
     job: &Arc<BlockJob>,
     metrics: &CompiledMetrics,
+    marked: Vec<u32>,
     scan: &mut RowGroupScan<'_>,
 ) -> Result<Vec<PartialMetrics>, QueryError> {
     let fields = QueryFields::of_plan(&job.plan);
-    let read = prepare_read(job, metrics, &fields, scan).await?;
+    let mut read = prepare_read(job, metrics, &fields, scan).await?;
+    read.rows.excluded.clone_from(&marked);
     if read.is_empty() {
         return Ok(Vec::from_iter(
             metrics.plans.iter().map(MetricsPlan::empty_partial),
@@ -70,7 +72,9 @@ pub(super) async fn compute(
     if request.projection.has(&Column::Parent) {
         rows = scan.group.trace_bounds().whole_traces(&rows);
     }
-    let read = RowGroupRead::new(request, Some(rows)).with_trace_table(fields.needs_trace_table());
+    let mut read =
+        RowGroupRead::new(request, Some(rows)).with_trace_table(fields.needs_trace_table());
+    read.rows.excluded = marked;
     let job = Arc::clone(job);
     let select = move |spans: ScannedSpans, handle: &QueryHandle| {
         evaluate_plans(&job, &spans.columns, handle, select_exemplars)
