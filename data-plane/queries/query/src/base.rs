@@ -5,6 +5,7 @@ pub(crate) mod bill;
 pub(crate) mod error;
 pub(crate) mod limits;
 pub(crate) mod metrics;
+pub(crate) mod read_limit;
 pub mod request;
 pub(crate) mod response;
 pub(crate) mod settings;

@@ -34,6 +34,7 @@ use tokio::time::Instant;
 use self::concurrency::search_concurrency;
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
+use crate::base::read_limit::ReadLimit;
 use crate::base::slow_queries::QueryTimer;
 use crate::base::work::{MemoryLease, QueryHandle, RunningQuery};
 use crate::executor::context::RequestContext;
@@ -63,8 +64,7 @@ const SPLIT_TRACES_PER_JOB: usize = 8192;
 #[derive(Debug)]
 pub(crate) struct QueryExecution {
     running: RunningQuery,
-    /// Maximum number of bytes that the query may read; 0 means no limit.
-    max_bytes: u64,
+    read_limit: ReadLimit,
     /// When the query began, if its end is delayed because its duration depends on hidden values.
     delayed_since: Option<Instant>,
     input: Arc<ScheduleInput>,
@@ -152,7 +152,9 @@ impl QueryExecution {
         let timer = (context.executor().metrics().slowest).start_timer(tenants, plan.text());
         let listed = list_sources_for_plan(context, tenants, &plan).await?;
         let blocks = listed.0.blocks_that_may_match(&plan);
-        let plan = plan.with_restriction(!context.has_full_access(tenants));
+        let plan = plan
+            .with_restriction(!context.has_full_access(tenants))
+            .with_pruning(context.read_limit(tenants).allows_pruning());
         let plan = Arc::new(plan.with_exemplar_pages_for(&blocks));
         Ok(Self::from_sources(context, tenants, plan, listed, timer))
     }
@@ -194,7 +196,7 @@ impl QueryExecution {
             can_stop_early: matches!(&merged_result, MergedResult::Search(best) if best.can_stop_early()),
         };
         Self {
-            max_bytes: context.read_limit(tenants),
+            read_limit: context.read_limit(tenants),
             delayed_since: (progress.hides_cost && prunes_by_value(&plan)).then(Instant::now),
             input: Arc::new(input),
             schedule: None,
@@ -349,9 +351,11 @@ impl QueryExecution {
     /// Adds the cost of a finished job to the progress. Fails if the query has exceeded its limit on bytes read.
     fn add_cost(&mut self, cost: QueryCost) -> Result<(), QueryError> {
         self.progress.cost += cost;
-        if self.max_bytes > 0 && self.progress.cost.bytes > self.max_bytes {
-            return Err(QueryError::ReadLimitExceeded(self.max_bytes));
-        }
+
+        let QueryCost { bytes, spans, .. } = self.progress.cost;
+        let counted = self.read_limit.counted_bytes(bytes, spans);
+        self.read_limit.check(counted)?;
+
         self.progress.completed_jobs += 1;
         Ok(())
     }

@@ -69,6 +69,8 @@ pub(crate) struct CompiledMetrics {
     /// Whether the caller has a label policy. The query must then not use rollups, which count
     /// hidden spans.
     pub(crate) is_restricted: bool,
+    /// Whether the query may skip stripes because of the values that they have.
+    may_prune: bool,
     /// One plan for each metrics query of the expression, from left to right.
     pub(crate) plans: Vec<MetricsPlan>,
     pub(crate) interval: SteppedTimeRange,
@@ -175,6 +177,7 @@ impl CompiledMetrics {
         Ok(Self {
             text: query.to_string(),
             is_restricted: false,
+            may_prune: true,
             expr: expr.clone(),
             hints: query.hints.clone(),
             plans,
@@ -223,6 +226,7 @@ impl CompiledMetrics {
             expr: self.expr.clone(),
             hints: self.hints.clone(),
             is_restricted: self.is_restricted,
+            may_prune: self.may_prune,
             plans: compile_metrics_plans(&self.expr, interval, options).ok()?,
             interval,
             options,
@@ -273,6 +277,16 @@ impl QueryPlan {
     pub(crate) fn with_restriction(mut self, is_restricted: bool) -> Self {
         if let Self::Metrics(metrics) = &mut self {
             metrics.is_restricted = is_restricted;
+        }
+        self
+    }
+
+    /// Makes the query read every stripe in its time range, unless pruning `is_allowed`.
+    pub(crate) fn with_pruning(mut self, is_allowed: bool) -> Self {
+        match &mut self {
+            Self::Search(search) => search.may_prune &= is_allowed,
+            Self::Metrics(metrics) => metrics.may_prune &= is_allowed,
+            Self::List(_) => {}
         }
         self
     }
@@ -380,7 +394,7 @@ impl QueryPlan {
         let required = |pipeline| takt_engine::terms::required_hashes(pipeline).clauses;
         match self {
             Self::Search(search) if search.may_prune => required(&search.pipeline),
-            Self::Metrics(metrics) => {
+            Self::Metrics(metrics) if metrics.may_prune => {
                 match metrics.queries()[..] {
                     // Nearly every block has a service and a span name, but few have a certain version.
                     [query] if metrics.rollup_attributes().is_none_or(|it| !it.is_empty()) => {
@@ -389,7 +403,7 @@ impl QueryPlan {
                     _ => Vec::new(),
                 }
             }
-            Self::Search(_) | Self::List(_) => Vec::new(),
+            Self::Search(_) | Self::Metrics(_) | Self::List(_) => Vec::new(),
         }
     }
 

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::Executor;
 use crate::base::error::QueryError;
+use crate::base::read_limit::ReadLimit;
 use crate::base::settings::Settings;
 use crate::base::work::{QueryHandle, QueryMemory, QueryPermit, RunningQuery, WorkerPool};
 use crate::plan::access_filter::{CompiledAccessFilter, SpanMask};
@@ -214,13 +215,11 @@ impl RequestContext {
         }
     }
 
-    /// Returns the number of bytes that a query may read, or 0 for no limit. None applies under a
-    /// label policy, because the pages that a query reads also hold hidden spans.
-    pub(crate) fn read_limit(&self, tenants: &[TenantId]) -> u64 {
-        if self.has_full_access(tenants) {
-            self.executor.limits(tenants).max_bytes_per_query.0
-        } else {
-            0
+    /// Returns the limit on the data that a query of `tenants` may read.
+    pub(crate) fn read_limit(&self, tenants: &[TenantId]) -> ReadLimit {
+        ReadLimit {
+            max_bytes: self.executor.limits(tenants).max_bytes_per_query.0,
+            is_restricted: !self.has_full_access(tenants),
         }
     }
 

@@ -47,6 +47,7 @@ pub(crate) struct JobOutput {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct QueryCost {
     pub(crate) bytes: u64,
+    /// Excludes the spans that a label policy hides.
     pub(crate) spans: u64,
     pub(crate) traces: u64,
 }

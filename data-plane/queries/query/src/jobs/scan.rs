@@ -62,7 +62,7 @@ async fn scan_row_groups(
 
         let cost = QueryCost {
             bytes: scan.bytes_read,
-            spans: scan.group.span_count(),
+            spans: scan.visible_span_count(),
             traces: scan.group.trace_count(),
         };
         let of_group = JobOutput { result, cost };

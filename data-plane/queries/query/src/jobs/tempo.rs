@@ -74,12 +74,14 @@ async fn scan_row_group(
     let job = Arc::clone(job);
     let evaluate = move |handle: &QueryHandle| {
         let Some(mask) = mask else {
-            return evaluate_columns(&job.plan, &columns, &job.skip, handle);
+            let result = evaluate_columns(&job.plan, &columns, &job.skip, handle)?;
+            return Ok(JobOutput { result, cost });
         };
         let visible = visible_spans(&columns, &mask, handle)?;
         lease.resize(columns.memory() + visible.memory())?;
-        evaluate_columns(&job.plan, &visible, &job.skip, handle)
+        let result = evaluate_columns(&job.plan, &visible, &job.skip, handle)?;
+        cost.spans = visible.len() as u64;
+        Ok(JobOutput { result, cost })
     };
-    let result = context.workers().run(handle, evaluate).await?;
-    Ok(JobOutput { result, cost })
+    context.workers().run(handle, evaluate).await
 }

@@ -33,7 +33,7 @@ impl LongestSpan {
             }
             QueryPlan::Metrics(metrics) => {
                 let mut queries = metrics.queries().into_iter();
-                queries.any(|query| self.may_match_pipeline(&query.pipeline))
+                !metrics.may_prune || queries.any(|query| self.may_match_pipeline(&query.pipeline))
             }
             QueryPlan::List(_) => true,
         }

@@ -244,6 +244,11 @@ impl<'a> RowGroupScan<'a> {
         self.visible.as_ref().is_none_or(|it| !it.is_empty())
     }
 
+    pub(crate) fn visible_span_count(&self) -> u64 {
+        let visible = self.visible.as_ref();
+        visible.map_or(self.group.span_count(), |it| it.count() as u64)
+    }
+
     /// Returns the rows that the caller may see, or `None` if it may see all rows.
     pub(crate) fn visible_rows(&self) -> Option<Vec<u32>> {
         let visible = self.visible.as_ref().filter(|it| !it.is_full())?;

@@ -178,3 +178,35 @@ async fn a_restricted_query_for_a_hidden_value_ends_like_one_for_an_absent_value
         fixture.close().await;
     }
 }
+
+#[tokio::test]
+async fn the_read_limit_counts_only_visible_spans_whatever_value_is_guessed() {
+    let traces = Vec::from_iter((1..=4).map(|number: u8| {
+        let id = number.to_string();
+        let hidden = span(&id, 2).under(1).of("blue").at(100, 5);
+        vec![
+            span(&id, 1).of("red").at(100, 9),
+            hidden.with("card", &*format!("c-{number}")),
+        ]
+    }));
+    let fixture = Fixture::open(Settings::default());
+    Box::pin(Layout::Indexed.store(&fixture, TenantId::SINGLE, &traces)).await;
+    let caller = seeing(&fixture, &[RED], &[]);
+
+    // Four visible spans count as 128 bytes.
+    for (limit, status) in [("127", 422), ("128", 200)] {
+        fixture.limit("read.max_bytes_per_query", limit);
+        for value in ["c-2", "absent"] {
+            let filter = format!(r#"{{ span.card = "{value}" }}"#);
+            let count = format!("{filter} | count_over_time()");
+            for path in [
+                search(&filter, ""),
+                range_query(&count, "start=60&end=600&step=60"),
+            ] {
+                let response = Box::pin(ask_of(&caller, &path)).await;
+                assert_eq!(response.status, status, "{limit}: {path}");
+            }
+        }
+    }
+    fixture.close().await;
+}

@@ -116,7 +116,7 @@ impl<'a> TraceReader<'a> {
         let mut run = QueryExecution::from_sources(context, tenants, plan, listed, timer);
         while run.advance().await? {}
         run.record_cost();
-        self.check_read_limit(run.progress.cost.bytes)?;
+        self.check_read_limit(run.progress.cost.bytes, run.progress.cost.spans)?;
         // An unreadable time range only makes the result partial, because the caller also searches other ranges.
         let missing = run.partial_reasons();
         self.missing
@@ -175,7 +175,8 @@ impl<'a> TraceReader<'a> {
         let parts = gather::read_fragments(context, &places, &located, &request, handle).await?;
         let bytes = parts.memory() as u64;
         context.executor().record_bytes_read(&self.tenants, bytes);
-        self.check_read_limit(bytes)?;
+        let spans = parts.fragments.iter().map(|it| it.len() as u64).sum();
+        self.check_read_limit(bytes, spans)?;
         let convert = move |_: &QueryHandle| Ok(convert(&parts.merge_deduplicated()));
         context.workers().run(handle, convert).await
     }
@@ -192,34 +193,10 @@ impl<'a> TraceReader<'a> {
         })
     }
 
-    /// Adds `bytes` to the bytes that the request has read, and fails if they exceed its limit.
-    fn check_read_limit(&self, bytes: u64) -> Result<(), QueryError> {
-        let bytes_read = self.bytes_read.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        match self.context.read_limit(&self.tenants) {
-            max_bytes if max_bytes > 0 && bytes_read > max_bytes => {
-                Err(QueryError::ReadLimitExceeded(max_bytes))
-            }
-            _ => Ok(()),
-        }
+    /// Adds a read to those of the request, and fails if they exceed its limit.
+    fn check_read_limit(&self, bytes: u64, visible_spans: u64) -> Result<(), QueryError> {
+        let limit = self.context.read_limit(&self.tenants);
+        let counted = limit.counted_bytes(bytes, visible_spans);
+        limit.check(self.bytes_read.fetch_add(counted, Ordering::Relaxed) + counted)
     }
-}
-
-fn compile_search(
-    query: &Query,
-    range: &Range<u64>,
-    limit: usize,
-) -> Result<plan::CompiledSearch, QueryError> {
-    let window = TimeRange {
-        start: UnixNano(range.start),
-        end: UnixNano(range.end.saturating_sub(1).max(range.start)),
-    };
-    let options = SearchOptions {
-        // The engine expects one more than the number of traces to return.
-        limit: limit + 1,
-        spans_per_set: 1,
-        order: NEWEST_FIRST,
-        after: None,
-    };
-    let query = takt_traceql::optimise(query.clone());
-    plan::CompiledSearch::new(&query, window, options)
 }
