@@ -181,7 +181,9 @@ fn keyword_condition(field: &Field, words: &[&str], matcher: &Matcher) -> Option
 fn keyword(word: &str) -> Option<Static> {
     let status = Status::ALL.into_iter().find(|it| it.name() == word);
     let kind = Kind::ALL.into_iter().find(|it| it.name() == word);
-    status.map(Static::Status).or(kind.map(Static::Kind))
+    status
+        .map(Static::Status)
+        .or_else(|| kind.map(Static::Kind))
 }
 
 fn compare(field: &Field, op: BinaryOp, value: Static) -> Expr {
