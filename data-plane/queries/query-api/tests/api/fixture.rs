@@ -539,6 +539,26 @@ impl Fixture {
         store_block(&self.catalogue, TenantId::SINGLE, spans, Some(rows)).await;
     }
 
+    /// Stores the recorded block of version 2 for the only tenant. It has seven row groups and no
+    /// stripes.
+    pub(crate) async fn store_released_block_with_row_groups(&self) {
+        let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+            .join("../../storage/block/tests/corpus/2-row-groups");
+        let file = |name: &str| std::fs::read(directory.join(name)).unwrap();
+
+        let mut meta = BlockMeta::from_json(&file("meta.json")).unwrap();
+        meta.tenant = TenantId::for_single_tenant_mode();
+        let encoded = takt_block::EncodedBlock {
+            meta,
+            data: file("data.parquet").into(),
+            index: file("index").into(),
+            blooms: Vec::new(),
+        };
+        let store = self.catalogue.store();
+        Box::pin(store.put_block(&encoded)).await.unwrap();
+        self.catalogue.add_block(encoded.meta);
+    }
+
     /// Writes spans straight to a block, which is faster than sending them.
     pub(crate) async fn store_spans(&self, tenant: &str, spans: &[Span]) {
         store_block(&self.catalogue, tenant, spans, None).await;

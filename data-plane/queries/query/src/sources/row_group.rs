@@ -249,10 +249,9 @@ impl<'a> RowGroupScan<'a> {
         visible.map_or(self.group.span_count(), |it| it.count() as u64)
     }
 
-    /// Returns the rows that the caller may see, or `None` if it may see all rows.
+    /// Returns the rows that the caller may see, or `None` without a label policy.
     pub(crate) fn visible_rows(&self) -> Option<Vec<u32>> {
-        let visible = self.visible.as_ref().filter(|it| !it.is_full())?;
-        Some(visible.iter().collect())
+        Some(self.visible.as_ref()?.iter().collect())
     }
 
     /// Fetches and decodes the visible rows of `read`, and calls `work` with their spans on a
@@ -267,7 +266,7 @@ impl<'a> RowGroupScan<'a> {
         };
         if let Some(rows) = &mut read.rows.rows {
             rows.retain(|row| visible.contains(*row));
-        } else {
+        } else if !visible.is_full() {
             read.rows.rows = self.visible_rows();
         }
 

@@ -210,3 +210,19 @@ async fn the_read_limit_counts_only_visible_spans_whatever_value_is_guessed() {
     }
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn tag_names_omit_the_keys_of_hidden_spans_in_other_row_groups() {
+    let fixture = Fixture::open(Settings::default());
+    Box::pin(fixture.store_released_block_with_row_groups()).await;
+    let path = "/api/search/tags?scope=span&start=1789999000&end=1790001000";
+    let all = Box::pin(fixture.get(path)).await.text();
+    assert!(all.contains("seldom"), "{all}");
+
+    // Only this span has the key `seldom`.
+    let caller = seeing(&fixture, &[], &["{ span.items = 5 }"]);
+    let visible = Box::pin(ask_of(&caller, path)).await.text();
+    assert!(visible.contains("items"), "{visible}");
+    assert!(!visible.contains("seldom"), "{visible}");
+    fixture.close().await;
+}

@@ -75,7 +75,8 @@ async fn list_values(
     scan.read(read, find).await
 }
 
-/// Returns the visible rows that pass the filter and the time range, or `None` if all rows do.
+/// Returns the visible rows that pass the filter and the time range, or `None` if all rows of the
+/// stripe do. Under a label policy that is unknown, because a stripe can have other row groups.
 async fn matching_rows(
     job: &Arc<BlockJob>,
     list: &TagListQuery,
