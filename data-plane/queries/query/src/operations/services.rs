@@ -97,7 +97,10 @@ pub async fn count_spans_by_service(
     let mut warnings = prepare_extrapolation(context, tenants, &mut query, &routes)?;
     warnings.extend(request.filter.into_iter().flat_map(takt_traceql::warnings));
     let plan = plan::compile_without_exemplars(context.settings(), &query, request.interval())?;
-    let plan = Arc::new(plan.with_restriction(!context.has_full_access(tenants)));
+    let plan = plan
+        .with_restriction(!context.has_full_access(tenants))
+        .with_pruning(context.read_limit(tenants).allows_pruning());
+    let plan = Arc::new(plan);
 
     let timer = executor.metrics().slowest.start_timer(tenants, plan.text());
     let (mut sources, running) = Box::pin(list_sources_for_plan(context, tenants, &plan)).await?;

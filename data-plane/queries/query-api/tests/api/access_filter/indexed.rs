@@ -10,7 +10,7 @@ use takt_query::Settings;
 use tokio::time::Instant;
 
 use super::cases::{RED, seeing};
-use super::{Random, differences, for_caller};
+use super::{Random, differences, escaped, for_caller};
 use crate::fixture::{Fixture, Span, Where, ask_of, pages_of, span, stripes_of};
 use crate::results::{instant_query, range_query, search};
 
@@ -199,7 +199,9 @@ async fn the_read_limit_counts_only_visible_spans_whatever_value_is_guessed() {
         for value in ["c-2", "absent"] {
             let filter = format!(r#"{{ span.card = "{value}" }}"#);
             let count = format!("{filter} | count_over_time()");
+            let report = "/api/services?start=60&end=360&compare=false";
             for path in [
+                format!("{report}&q={}", escaped(&filter)),
                 search(&filter, ""),
                 range_query(&count, "start=60&end=600&step=60"),
             ] {
