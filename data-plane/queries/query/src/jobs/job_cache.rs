@@ -120,7 +120,9 @@ impl<'a> JobCacheEntry<'a> {
                 if let Some(rollup) = &job.rollup
                     && !rollup.omitted_minutes.is_empty()
                 {
-                    key = format!("without {:?} {key}", rollup.omitted_minutes);
+                    // Cells of different lengths can end in the same minute.
+                    let length = rollup.omitted_length;
+                    key = format!("without {length} {:?} {key}", rollup.omitted_minutes);
                 }
                 (key, skipped_steps)
             }
@@ -267,4 +269,60 @@ pub(crate) fn group_blocks_with_rollups(
     blocks.retain(|meta| choose_block_rollup(meta, &sources.partitions, plan).is_some());
     let groups = blocks.chunk_by(|one, next| one.end.0 / width == next.end.0 / width);
     groups.map(<[_]>::to_vec).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use takt_engine::SteppedTimeRange;
+    use takt_trace::span_groups::MINUTE;
+
+    use super::*;
+    use crate::base::settings::Settings;
+    use crate::jobs::rollups::EncodedRollup;
+    use crate::plan::{compile_without_exemplars, parse_query};
+
+    const META: &str = r#"{
+        "format": "vParquet4",
+        "blockID": "00000000-0000-0000-0000-000000000001",
+        "tenantID": "shop",
+        "startTime": "1970-01-01T09:00:00Z",
+        "endTime": "1970-01-01T11:00:00Z",
+        "totalObjects": 1,
+        "size": 1,
+        "compactionLevel": 0,
+        "totalRecords": 1,
+        "footerSize": 1
+    }"#;
+
+    #[test]
+    fn rollups_that_omit_cells_of_different_lengths_have_different_keys() {
+        let (query, _) = parse_query("{ } | count_over_time()").unwrap();
+        let interval = SteppedTimeRange {
+            start: 0,
+            end: 600 * MINUTE - MINUTE / 2,
+            step: 600 * MINUTE - MINUTE / 2,
+        };
+        let plan = compile_without_exemplars(&Settings::default(), &query, interval);
+        let plan = Arc::new(plan.unwrap());
+        let meta = Arc::new(BlockMeta::from_json(META.as_bytes()).unwrap());
+
+        let key = |length: u32| {
+            let mut rollup = EncodedRollup::new(Bytes::new(), None);
+            rollup.omitted_minutes = vec![600];
+            rollup.omitted_length = length;
+            let job = BlockJob {
+                plan: Arc::clone(&plan),
+                meta: Arc::clone(&meta),
+                groups: 0..1,
+                skip: Arc::default(),
+                marks: Arc::default(),
+                rollup: Some(rollup),
+            };
+            let entry = JobCacheEntry::for_block_job(&job).unwrap();
+            entry.key
+        };
+        assert_eq!(key(10), key(10));
+        assert_ne!(key(1), key(10));
+    }
 }

@@ -56,7 +56,7 @@ pub(crate) struct EncodedRollup {
 }
 
 impl EncodedRollup {
-    fn new(counts: Bytes, detail: Option<Bytes>) -> Self {
+    pub(super) fn new(counts: Bytes, detail: Option<Bytes>) -> Self {
         Self {
             counts,
             chunks: BTreeMap::new(),
