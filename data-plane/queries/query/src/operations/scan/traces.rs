@@ -200,3 +200,23 @@ impl<'a> TraceReader<'a> {
         limit.check(self.bytes_read.fetch_add(counted, Ordering::Relaxed) + counted)
     }
 }
+
+fn compile_search(
+    query: &Query,
+    range: &Range<u64>,
+    limit: usize,
+) -> Result<plan::CompiledSearch, QueryError> {
+    let window = TimeRange {
+        start: UnixNano(range.start),
+        end: UnixNano(range.end.saturating_sub(1).max(range.start)),
+    };
+    let options = SearchOptions {
+        // The engine expects one more than the number of traces to return.
+        limit: limit + 1,
+        spans_per_set: 1,
+        order: NEWEST_FIRST,
+        after: None,
+    };
+    let query = takt_traceql::optimise(query.clone());
+    plan::CompiledSearch::new(&query, window, options)
+}
