@@ -1,11 +1,13 @@
 //! Subtracts a job's marked rows and skipped traces from the result of its rollup, which has
 //! counted them like all others (ADR 112). The job then has the counts of a scan without them.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{BlockMeta, TraceFilter};
+use takt_block::BlockMeta;
 use takt_engine::PartialMetrics;
+use takt_model::{SpanId, TraceId};
 use takt_store_reader::RowGroupDirectory;
 use takt_trace::{Projection, reorder};
 
@@ -37,19 +39,18 @@ pub(super) async fn subtract(
     }
 
     let mut counts = buffered_in_order(counts, CONCURRENT_SOURCES);
-    let mut subtracted = Vec::clone(&job.skip);
-    while let Some((counted, traces)) = counts.try_next().await? {
-        subtracted.extend(traces);
+    let mut subtracted = HashSet::new();
+    while let Some((counted, spans)) = counts.try_next().await? {
+        subtracted.extend(spans);
         output.cost += counted.cost;
         output.result.merge(negate(counted.result));
     }
-    subtracted.sort_unstable();
     remove_leftovers(&mut output.result, &subtracted);
     Ok(output)
 }
 
 /// Counts the marked rows and the spans of `traces` in one stripe, as far as the job has taken them
-/// from `rollup`. Also returns the traces of those spans.
+/// from `rollup`. Also returns the IDs of those spans.
 async fn count_parts(
     job: &BlockJob,
     rollup: &EncodedRollup,
@@ -57,7 +58,7 @@ async fn count_parts(
     traces: &[TraceFingerprint],
     context: &RequestContext,
     handle: &QueryHandle,
-) -> Result<(JobOutput, Vec<TraceFingerprint>), QueryError> {
+) -> Result<(JobOutput, Vec<(TraceId, SpanId)>), QueryError> {
     let plan = &job.plan;
     let identity = Projection::only(reorder::IDENTITY_COLUMNS);
     let request = QueryFields::of_plan(plan).uniform_request(plan.columns().union(identity));
@@ -77,14 +78,11 @@ async fn count_parts(
     let rollup = rollup.clone();
     let count = move |handle: &QueryHandle| {
         let mut output = JobOutput::empty(&plan);
-        let mut traces = Vec::new();
+        let mut spans = Vec::new();
         for part in parts {
-            traces.extend(
-                part.traces
-                    .id
-                    .iter()
-                    .map(|id| TraceFilter::fingerprint(*id)),
-            );
+            let traces = part.trace.iter().map(|it| part.traces.id[*it as usize]);
+            spans.extend(traces.zip(part.span_id.iter().copied()));
+
             output.cost.bytes += part.memory() as u64;
             let rows: Vec<u32> = (0..)
                 .zip(&part.start)
@@ -97,7 +95,7 @@ async fn count_parts(
                 output.result.merge(result);
             }
         }
-        Ok((output, traces))
+        Ok((output, spans))
     };
     context.workers().run(handle, count).await
 }
@@ -117,15 +115,13 @@ fn negate(mut result: PartialResult) -> PartialResult {
     negate_counts(result)
 }
 
-/// Removes the counts that a subtraction has cancelled, and the exemplars of the sorted `traces`,
-/// which may be among the subtracted spans.
-fn remove_leftovers(result: &mut PartialResult, traces: &[TraceFingerprint]) {
+/// Removes the counts that a subtraction has cancelled, and the exemplars of the subtracted `spans`.
+fn remove_leftovers(result: &mut PartialResult, spans: &HashSet<(TraceId, SpanId)>) {
     for partial in partials(result) {
         remove_cancelled_counts(partial);
-        partial.exemplars.retain(|exemplar| {
-            let trace = TraceFilter::fingerprint(exemplar.trace);
-            traces.binary_search(&trace).is_err()
-        });
+        partial
+            .exemplars
+            .retain(|it| !spans.contains(&(it.trace, it.span)));
 
         let sampling = &mut partial.sampling;
         sampling.matched = sampling.matched.max(0.0);

@@ -53,19 +53,6 @@ impl TagListQuery {
         TagListResult::empty(self.limits)
     }
 
-    /// Returns those of `keys` that are in the selected scope, or all of them for `None`.
-    pub(crate) fn result_from_keys(
-        &self,
-        selected: Option<TagScope>,
-        keys: &KeyNames,
-    ) -> TagListResult {
-        let names = |scope| (scope, keys.of_scope(stored_scope(scope)).clone());
-        self.empty_result().with_names(TagNames {
-            scopes: selected_scopes(selected).map(names).collect(),
-            truncated: false,
-        })
-    }
-
     /// Returns the columns that the list is computed from.
     pub(crate) fn columns(&self) -> Projection {
         let filter = self.filter.as_ref();
@@ -96,6 +83,15 @@ impl TagListQuery {
                 .empty_result()
                 .with_values(tag_values(columns, field, filter, limits, scope)?),
         })
+    }
+}
+
+/// Returns those of `keys` that are in the selected scope, or all of them for `None`.
+pub(crate) fn names_from_keys(selected: Option<TagScope>, keys: &KeyNames) -> TagNames {
+    let names = |scope| (scope, keys.of_scope(stored_scope(scope)).clone());
+    TagNames {
+        scopes: selected_scopes(selected).map(names).collect(),
+        truncated: false,
     }
 }
 

@@ -32,9 +32,33 @@ pub(crate) fn visible_spans(
 ) -> Result<SpanColumns, QueryError> {
     let rows = Vec::from_iter(mask.visible_rows(spans, handle)?.iter());
     let mut visible = reorder::select_rows(spans, &rows);
-    reorder::recompute_traces(&mut visible);
+    recompute_traces(&mut visible);
     strip_sampling_decisions(&mut visible, ReadPurpose::Evaluation);
     Ok(visible)
+}
+
+/// Computes the trace table from the visible spans.
+///
+/// A trace that ends far in the future is stored under its arrival time, and keeps that position.
+fn recompute_traces(visible: &mut SpanColumns) {
+    let stored_starts = visible.traces.start.clone();
+    let stored_ends = visible.traces.end.clone();
+    reorder::recompute_traces(visible);
+
+    let traces = &mut visible.traces;
+    let times = traces.start.iter_mut().zip(&mut traces.end);
+    let stored = stored_starts.into_iter().zip(stored_ends);
+    for ((start, end), (stored_start, stored_end)) in times.zip(stored) {
+        if stored_end == 0 || *end <= stored_end {
+            continue;
+        }
+
+        let duration = *end - *start;
+        if *start > stored_end {
+            *start = stored_start;
+        }
+        *end = stored_end.min(*start + duration);
+    }
 }
 
 /// Replaces each of `fragments` by its [visible spans](visible_spans).
@@ -107,7 +131,7 @@ impl DerivedValues {
     /// Corrects the values in `spans`. `visible` has all visible spans of some of their traces.
     pub(super) fn recompute(self, spans: &mut ScannedSpans, mut visible: ScannedSpans) {
         if self.trace_table {
-            reorder::recompute_traces(&mut visible.columns);
+            recompute_traces(&mut visible.columns);
             copy_trace_table(spans, &visible);
         }
         if self.parents {

@@ -30,8 +30,8 @@ fn children(traces: RangeInclusive<u64>) -> Vec<Span> {
 }
 
 fn metrics(query: &str) -> String {
-    let range = "start=3000&end=9000&step=60&exemplars=0";
-    format!("/api/metrics/query_range?{range}&q={}", escaped(query))
+    let query = escaped(&format!("{query} with (exemplars=false)"));
+    format!("/api/metrics/query_range?start=3000&end=9000&step=60&q={query}")
 }
 
 async fn query_with(
@@ -52,6 +52,13 @@ async fn query(requests: &[Vec<Span>], steps: &[Step], path: &str) -> Value {
     Box::pin(query_with(Settings::default(), requests, steps, path)).await
 }
 
+/// Returns the number of jobs that scan two blocks of `traces` each, which have no trace in common.
+async fn scan_jobs(traces: u64, path: &str) -> u64 {
+    let requests = [roots(1..=traces), children(traces + 1..=2 * traces)];
+    let response = query(&requests, &[Send(0), Store, Send(1), Store], path).await;
+    response["metrics"]["totalJobs"].as_u64().unwrap()
+}
+
 fn bytes_read(response: &Value) -> u64 {
     let bytes = response["metrics"]["inspectedBytes"].as_str();
     bytes.unwrap().parse().unwrap()
@@ -59,14 +66,15 @@ fn bytes_read(response: &Value) -> u64 {
 
 #[tokio::test]
 async fn counting_spans_assembles_no_stored_traces() {
-    let requests = [roots(1..=600), children(1..=600), roots(7..=7)];
+    let requests = [roots(1..=500), children(1..=500), roots(7..=7)];
     let path = metrics("{ } | count_over_time()");
     let split = query(&requests, &[Send(0), Store, Send(1), Store], &path).await;
-    assert_eq!(split["metrics"]["totalJobs"], 2, "{split}");
+    let scans = scan_jobs(500, &path).await;
+    assert_eq!(split["metrics"]["totalJobs"], scans, "{split}");
 
     let steps = [Send(0), Store, Send(1), Send(2), Store];
     let retried = query(&requests, &steps, &path).await;
-    assert_eq!(retried["metrics"]["totalJobs"], 2, "{retried}");
+    assert_eq!(retried["metrics"]["totalJobs"], scans, "{retried}");
     assert_eq!(retried["series"], split["series"]);
 }
 
@@ -135,7 +143,8 @@ async fn one_job_assembles_many_split_traces_within_the_memory_limit() {
     let path = metrics(r#"{ } > { span.text =~ ".*" } | count_over_time()"#);
     let steps = [Send(0), Store, Send(1), Store];
     let expected = query(&requests, &steps, &path).await;
-    assert_eq!(expected["metrics"]["totalJobs"], 3, "{expected}");
+    let scans = scan_jobs(2000, &path).await;
+    assert_eq!(expected["metrics"]["totalJobs"], scans + 1, "{expected}");
 
     // The texts and their joined copy exceed this limit.
     let settings = Settings {

@@ -14,7 +14,7 @@ use crate::jobs::job::{BlockJob, evaluate_columns, skip_bitmap};
 use crate::plan::QueryPlan;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::scan::{QueryFields, RelevantRows};
-use crate::plan::tag_list::{TagListQuery, TagListTarget, name_columns};
+use crate::plan::tag_list::{TagListQuery, TagListTarget, name_columns, names_from_keys};
 use crate::sources::row_group::{RowGroupRead, RowGroupScan};
 
 pub(super) async fn list(
@@ -34,7 +34,10 @@ pub(super) async fn list(
     let store = scan.context.store();
     let keys = store.read_key_names(&scan.group, rows.as_deref()).await?;
     if !keys.is_superset {
-        return Ok(PartialResult::List(list.result_from_keys(scope, &keys)));
+        let empty = list.empty_result();
+        let convert = move |_: &QueryHandle| Ok(empty.with_names(names_from_keys(scope, &keys)));
+        let result = scan.context.workers().run(scan.handle, convert).await?;
+        return Ok(PartialResult::List(result));
     }
 
     // Only the values show which of the keys these spans have.
