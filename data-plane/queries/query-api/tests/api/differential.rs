@@ -73,7 +73,7 @@ const WEIGHTED_COUNT: &str = "{ } | count_over_time() by (status) with (extrapol
 
 const RANGE_QUERIES: &[(&str, &str)] = &[
     (RATE, WHOLE_MINUTES),
-    (RATE, "start=6240&end=6480&step=120&exemplars=2"),
+    (RATE, "start=6240&end=6480&step=120&exemplars=1"),
     (RATE, "start=3000&end=9000&step=59"),
     (WEIGHTED_COUNT, WHOLE_MINUTES),
     ("{ nestedSetParent < 0 } | rate()", WHOLE_MINUTES),

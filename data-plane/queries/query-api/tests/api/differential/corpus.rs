@@ -9,7 +9,7 @@ pub(super) const TRACES: u64 = 200;
 /// There is one request for each minute.
 const REQUESTS: usize = 10;
 const START: u64 = 6_000;
-/// Only these first requests have spans that are sent twice. A stripe with such a span is not answered from its rollup.
+/// Only these first requests have spans that are sent twice.
 const RETRIED_REQUESTS: usize = 3;
 /// One trace in this many is long: its root takes 200 seconds, and its last span ends 29 seconds later.
 const TRACES_PER_LONG: u64 = 25;

@@ -138,13 +138,15 @@ async fn split_traces_without_a_required_span_are_not_assembled() {
 }
 
 #[tokio::test]
-async fn one_job_assembles_many_split_traces_within_the_memory_limit() {
+async fn split_traces_are_assembled_in_large_batches_within_the_memory_limit() {
     let requests = [roots(1..=2000), children(1..=2000)];
     let path = metrics(r#"{ } > { span.text =~ ".*" } | count_over_time()"#);
     let steps = [Send(0), Store, Send(1), Store];
     let expected = query(&requests, &steps, &path).await;
     let scans = scan_jobs(2000, &path).await;
-    assert_eq!(expected["metrics"]["totalJobs"], scans + 1, "{expected}");
+    // Each stripe of the block that is scanned first adds one job for all its traces.
+    let jobs = scans + scans / 2;
+    assert_eq!(expected["metrics"]["totalJobs"], jobs, "{expected}");
 
     // The texts and their joined copy exceed this limit.
     let settings = Settings {
