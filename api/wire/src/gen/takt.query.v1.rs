@@ -21,7 +21,7 @@ pub mod run_request {
     }
 }
 /// Row groups of one block.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Part {
     /// The block's meta.json: a querier needs no block list of its own.
     #[prost(bytes = "vec", tag = "1")]
@@ -35,6 +35,17 @@ pub struct Part {
     /// Of those, a search for single spans names the ones that match here, without spansets.
     #[prost(bytes = "vec", tag = "4")]
     pub skip_traces: ::prost::alloc::vec::Vec<u8>,
+    /// Duplicate spans, which a metrics query must not count.
+    #[prost(message, repeated, tag = "5")]
+    pub marks: ::prost::alloc::vec::Vec<MarkedRow>,
+}
+/// The location of a span in the stripe of a job.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MarkedRow {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint32, tag = "2")]
+    pub row: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SearchQuestion {
@@ -150,6 +161,9 @@ pub struct MetricsQuestion {
 pub struct RunResponse {
     #[prost(message, optional, tag = "1")]
     pub cost: ::core::option::Option<Cost>,
+    /// Whether the querier has left out the marked rows. Earlier releases ignore them.
+    #[prost(bool, tag = "5")]
+    pub applies_marks: bool,
     #[prost(oneof = "run_response::Found", tags = "2, 3, 4")]
     pub found: ::core::option::Option<run_response::Found>,
 }

@@ -1,5 +1,6 @@
 //! Queriers elsewhere: they find the same, and may be gone.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use takt_query_api::{Params, request};
 use takt_wire::takt::query::v1 as proto;
 use tonic::service::Routes;
 
-use crate::fixture::{self, Fixture, Journals, Where, serve};
+use crate::fixture::{self, Fixture, Journals, Where, serve, span};
 use crate::queries::escaped;
 use crate::shop;
 
@@ -155,6 +156,7 @@ async fn a_querier_searches_by_tags_for_an_older_frontend() {
             first_group: 0,
             groups: 1,
             skip_traces: split.to_be_bytes().to_vec(),
+            marks: Vec::new(),
         }),
         question: Some(proto::run_request::Question::Tags(tags)),
     };
@@ -204,6 +206,65 @@ async fn time_on_processors_elsewhere_is_paid_by_who_asks() {
     answers(&away).await;
     assert!(fixture.used("queried_cpu_nanoseconds") > MINUTE);
     stop(tasks).await;
+    fixture.close().await;
+}
+
+/// A querier that counts the marks it receives. It may ignore them, as earlier releases do.
+struct MarkCounter {
+    querier: QuerierService,
+    marks: Arc<AtomicUsize>,
+    ignores_marks: bool,
+}
+
+#[tonic::async_trait]
+impl proto::querier_service_server::QuerierService for MarkCounter {
+    async fn run(
+        &self,
+        mut request: tonic::Request<proto::RunRequest>,
+    ) -> Result<tonic::Response<proto::RunResponse>, tonic::Status> {
+        let part = request.get_mut().part.as_mut().unwrap();
+        self.marks.fetch_add(part.marks.len(), Ordering::Relaxed);
+        if self.ignores_marks {
+            part.marks.clear();
+        }
+
+        let mut response = self.querier.run(request).await?;
+        response.get_mut().applies_marks &= !self.ignores_marks;
+        Ok(response)
+    }
+}
+
+#[tokio::test]
+async fn queriers_of_any_release_count_a_retried_span_once() {
+    let fixture = Fixture::open(Settings::default());
+    let retried = span("1", 1).at(100, 5).with("size", 1_i64);
+    let other = span("2", 1).at(100, 5).with("size", 10_i64);
+    let stored_first = [retried.clone()];
+    fixture.store_spans(TenantId::SINGLE, &stored_first).await;
+    fixture
+        .store_spans(TenantId::SINGLE, &[retried, other])
+        .await;
+
+    for ignores_marks in [false, true] {
+        let marks = Arc::new(AtomicUsize::new(0));
+        let querier = MarkCounter {
+            querier: QuerierService::new(fixture.executor.clone()),
+            marks: Arc::clone(&marks),
+            ignores_marks,
+        };
+        let service = proto::querier_service_server::QuerierServiceServer::new(querier);
+        let frontend = fixture.another(Settings {
+            queriers: vec![fixture.serve(Routes::new(service)).await],
+            ..Settings::default()
+        });
+
+        let query = escaped("{ } | sum_over_time(span.size)");
+        let path = format!("/api/metrics/query?start=60&end=360&q={query}");
+        let response = fixture::ask_of(&fixture::pages_of(&frontend), &path).await;
+
+        assert_eq!(response.json()["series"][0]["value"], 11.0);
+        assert_eq!(marks.load(Ordering::Relaxed), 1);
+    }
     fixture.close().await;
 }
 

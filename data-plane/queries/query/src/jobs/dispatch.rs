@@ -12,7 +12,7 @@ use super::wire;
 use crate::base::error::QueryError;
 use crate::base::work::QueryHandle;
 use crate::executor::context::{KeptOrDropped, RequestContext};
-use crate::executor::queriers::{QuerierClient, QuerierPool};
+use crate::executor::queriers::QuerierClient;
 use crate::plan::QueryPlan;
 
 /// Returns the output of `job`, from the cache or by running it.
@@ -73,10 +73,9 @@ async fn run_with_retries(
     let queriers = &context.executor().state().queriers;
     let mut left = context.settings().max_retries.max(1);
     // Run locally if the job reads dropped traces (queriers read only kept ones), or if its rollup is already in memory.
-    // A job with marks or a label policy also runs here, because the protocol carries neither.
+    // A job with a label policy also runs here, because the protocol does not carry one.
     let is_here = context.kept_or_dropped() == KeptOrDropped::Dropped
         || job.rollup.is_some()
-        || !job.marks.is_empty()
         || context.span_mask(&job.meta.tenant).is_some();
     let mut at = queriers.least_loaded_querier(None).filter(|_| !is_here);
     if at.is_none()
@@ -89,7 +88,7 @@ async fn run_with_retries(
         left -= 1;
         let output = match at {
             None => job.clone().run(context, handle).await,
-            Some(at) => run_on_querier(queriers, job, at, handle).await,
+            Some(at) => run_on_querier(context, job, at, handle).await,
         };
         // If one querier is short of memory, another may not be.
         let is_retryable = |failure: &QueryError| {
@@ -133,7 +132,7 @@ async fn run_on_caching_peer(
     let timeout = context.settings().querier_timeout;
     let querier = QuerierClient::from_channel(peer.channel.clone(), timeout);
     let there = Box::pin(async {
-        let run = async { Ok(send_job(&querier, job, handle).await) };
+        let run = async { Ok(send_job(context, &querier, job, handle).await) };
         match peer.call(run).await {
             Ok(Ok(output)) => Ok(Some(output)),
             _ => Err(()),
@@ -150,28 +149,35 @@ async fn run_on_caching_peer(
 
 /// Runs a job on querier `at`, and also on a second querier if it is slow. The first success wins.
 async fn run_on_querier(
-    queriers: &QuerierPool,
+    context: &RequestContext,
     job: &BlockJob,
     at: usize,
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
-    let first = Box::pin(send_job(&queriers.clients[at], job, handle));
+    let queriers = &context.executor().state().queriers;
+    let first = Box::pin(send_job(context, &queriers.clients[at], job, handle));
     if queriers.clients.len() == 1 {
         return first.await;
     }
     let second = Box::pin(async {
         let other = queriers.least_loaded_querier(Some(at)).unwrap_or(at);
-        let output = send_job(&queriers.clients[other], job, handle).await;
+        let output = send_job(context, &queriers.clients[other], job, handle).await;
         output.inspect(|_| queriers.clients[at].record_failed_or_slow_job())
     });
     queriers.hedger.run(first, second).await
 }
 
+/// Runs a job on `querier`. If that is of an earlier release, and has counted the job's duplicate
+/// spans, runs the job again in this process.
 async fn send_job(
+    context: &RequestContext,
     querier: &QuerierClient,
     job: &BlockJob,
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
     let reply = querier.run(wire::encode_job(job), handle).await?;
+    if !job.marks.is_empty() && !reply.applies_marks {
+        return Box::pin(job.clone().run(context, handle)).await;
+    }
     wire::decode_output(reply, &job.plan)
 }

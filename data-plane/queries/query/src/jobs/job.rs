@@ -29,8 +29,7 @@ pub(crate) struct BlockJob {
     pub(crate) groups: Range<usize>,
     /// The sorted fingerprints of split traces. The job skips them, because they are evaluated separately as whole traces.
     pub(crate) skip: Arc<Vec<TraceFingerprint>>,
-    /// The sorted rows of duplicate spans, which a metrics query does not count. A job with marks
-    /// always runs locally.
+    /// The sorted rows of duplicate spans, which a metrics query does not count.
     pub(crate) marks: Arc<Vec<SpanRow>>,
     /// The encoded rollup, if the job uses it instead of reading spans. Such a job always runs locally.
     pub(crate) rollup: Option<EncodedRollup>,

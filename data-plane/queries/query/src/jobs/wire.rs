@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_block::BlockMeta;
+use takt_block::partition::SpanRow;
 use takt_engine::{
     CompensatedSum, ExemplarCandidate, GroupStepValues, MetricsGroup, MetricsOptions, NEWEST_FIRST,
     PartialMetrics, SamplingStats, SearchOptions, SpanHit, SpansetHit, SteppedTimeRange, TagLimits,
@@ -30,6 +31,12 @@ pub(crate) fn encode_job(job: &BlockJob) -> proto::RunRequest {
         saturating_u32(job.groups.start),
         saturating_u32(job.groups.len()),
     );
+
+    let marks = job.marks.iter().map(|mark| proto::MarkedRow {
+        group: mark.group,
+        row: mark.row,
+    });
+    part.marks = marks.collect();
     request
 }
 
@@ -91,13 +98,22 @@ pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryEr
     })?;
     let first = part.first_group as usize;
     let groups = first..first.saturating_add(part.groups as usize);
+
+    let marks = part.marks.iter().map(|mark| SpanRow {
+        stripe: meta.stripe_id(),
+        group: mark.group,
+        row: mark.row,
+    });
+    let mut marks = Vec::from_iter(marks);
+    marks.sort_unstable();
+
     let (plan, skip) = decode_plan(request)?;
     Ok(BlockJob {
         plan,
         meta: Arc::new(meta),
         groups,
         skip,
-        marks: Arc::default(),
+        marks: Arc::new(marks),
         rollup: None,
     })
 }
@@ -254,6 +270,7 @@ pub(crate) fn encode_output(
             ..proto::Cost::default()
         }),
         found: Some(partial_result),
+        applies_marks: true,
     }
 }
 
