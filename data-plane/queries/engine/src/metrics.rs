@@ -1,14 +1,15 @@
-//! Series over time: spans to partials, partials to one, one to series.
+//! Evaluates metrics queries: computes partial results from spans, merges them, and builds series.
 //!
 //! - A [`MetricsPlan`] is one metrics query over one [`SteppedTimeRange`].
-//! - [`compute_partial_metrics`] makes a [`PartialMetrics`] of some spans, and partials of any split of the
-//!   spans [merge](PartialMetrics::merge) to the same whole.
-//! - [`evaluate`](evaluate()) makes [`Series`] of the partials of all queries of an expression: names,
-//!   quantiles, arithmetic, `topk`.
+//! - [`compute_partial_metrics`] computes a [`PartialMetrics`] (a *partial*) from some spans.
+//!   Partials [merge](PartialMetrics::merge) to the same result however the spans are split.
+//! - [`evaluate`](evaluate()) builds [`Series`] from the partials of all queries in an expression.
+//!   It adds names, and computes quantiles, arithmetic and `topk`.
 //!
-//! How spans are counted: the rows that match are taken in batches; of each row its step, its group (a
-//! small number folded from the codes of the fields it is grouped by) and what is measured are read into
-//! short arrays; one loop adds them up by place. Labels are made once per group, at the end.
+//! Matching rows are processed in batches. Each row's step, group and measured value are read into
+//! short arrays. A group is a small integer derived from the codes of the `by` fields. One loop
+//! then adds each row to the *cell* for its group, step and bucket. Labels are built once per
+//! group, at the end.
 
 mod accumulate;
 mod aggregate_rows;
@@ -84,18 +85,21 @@ pub struct MetricsPlan {
     is_ranking: bool,
 }
 
-/// How a metrics query is answered.
+/// Limits and options for evaluating a metrics query.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct MetricsOptions {
-    /// Examples of spans at most, over all series.
+    /// Maximum number of exemplars across all series.
     pub exemplars: usize,
-    /// Groups at most (for `compare()`: values of an attribute); those with the smallest keys stay.
+    /// Maximum number of groups or, for `compare()`, of values per attribute. Those with the
+    /// smallest keys are kept.
     pub max_groups: usize,
-    /// Whether a span that was sampled with probability `p`, as its trace state tells, counts for `1 / p`.
+    /// Whether a span counts as `1 / p` spans if its trace state has the sampling probability `p`.
     pub extrapolate: bool,
-    /// Which part of the traces to look at, if not all; counts and sums are scaled up.
+    /// Fraction of the traces to evaluate, or `None` for all. Counts and sums are scaled up to
+    /// match.
     pub sample: Option<f64>,
-    /// With `extrapolate`: one end of the confidence interval of each sample, instead of its estimate.
+    /// The end of each sample's confidence interval to return instead of the estimate. Applies with
+    /// `extrapolate`.
     pub bound: Option<ConfidenceBound>,
     /// Whether quantiles and histograms use 16 buckets for each power of two, instead of Tempo's one.
     pub precise: bool,
@@ -103,7 +107,7 @@ pub struct MetricsOptions {
     pub by_end_time: bool,
 }
 
-/// Why a metrics query is not run.
+/// The reason why a metrics query is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MetricsPlanError {
     #[error("metrics group by {0} values not yet supported")]
@@ -126,13 +130,13 @@ pub enum MetricsPlanError {
 /// versions pass it on to queriers and scale their counts by this fraction, so the value must not change.
 const SAMPLE: f64 = 0.1;
 
-/// The places of all fine buckets in this many steps fit into 30 bits.
+/// Maximum number of steps with fine buckets, so that every cell index fits into 30 bits.
 const MAX_PRECISE_STEPS: usize = 1 << 20;
 
 impl MetricsOptions {
-    /// With what a query's hints ask for: `exemplars` as a number (not more than before) or a bool,
-    /// `sample` as a ratio or a bool, `extrapolate` and `precise` as bools, `bound` and `span_time`
-    /// as strings. Hints of other types mean nothing.
+    /// Applies a query's hints. `exemplars` is a boolean or an integer, and can only lower the
+    /// limit. `sample` is a ratio or a boolean, `extrapolate` and `precise` are booleans, and
+    /// `bound` and `span_time` are strings. Hints of other types are ignored.
     #[must_use]
     pub fn with_hints(mut self, hints: &[Hint]) -> Self {
         for hint in hints {
@@ -158,8 +162,12 @@ impl MetricsOptions {
 }
 
 impl MetricsPlan {
+    /// Validates and compiles a metrics query.
+    ///
     /// # Errors
-    /// When the query groups by more fields than Tempo can, or the interval has no or too many steps.
+    /// When the query groups by more fields than Tempo allows, its pipeline is not supported, the
+    /// interval has no steps or too many, or the `bound` or `precise` option does not fit the
+    /// query.
     pub fn new(
         query: &MetricsQuery,
         interval: SteppedTimeRange,
@@ -220,7 +228,7 @@ impl MetricsPlan {
         }
     }
 
-    /// Returns the number of places for the buckets of one step.
+    /// Returns the number of cells that one step's buckets occupy.
     fn buckets_per_step(&self) -> u32 {
         kernel::BUCKETS * self.buckets_per_power_of_two()
     }
@@ -244,7 +252,7 @@ impl MetricsPlan {
         self.is_ranking
     }
 
-    /// What [`compute_partial_metrics`] reads.
+    /// Returns the columns that [`compute_partial_metrics`] reads.
     #[must_use]
     pub fn columns(&self) -> Projection {
         self.columns_for_source(false)
@@ -335,13 +343,14 @@ impl MetricsPlan {
             || referenced_fields::refers_to(&self.query.pipeline, &id)
     }
 
-    /// Whether spans of any step decide which series there are, so that no sample is sure before all are counted.
+    /// Whether the choice of series depends on all steps, so that no sample is final until all
+    /// spans have been counted.
     #[must_use]
     pub fn ranks_over_all_steps(&self) -> bool {
         matches!(self.query.function, MetricsFunction::Compare(_))
     }
 
-    /// Whether no span matches, whatever the spans are.
+    /// Whether the query is known to match no span, regardless of the data.
     #[must_use]
     pub fn never_matches(&self) -> bool {
         self.filter.never_matches()
@@ -352,7 +361,7 @@ impl MetricsPlan {
         self.interval
     }
 
-    /// What no spans contribute: the start of merging.
+    /// Returns a partial without spans, into which other partials can be merged.
     #[must_use]
     pub fn empty_partial(&self) -> PartialMetrics {
         PartialMetrics {
@@ -368,7 +377,7 @@ impl MetricsPlan {
         by.chain(measured_field(&self.query.function)).collect()
     }
 
-    /// What an example is shown with: all that the query touches, each once.
+    /// Returns the distinct fields that the query refers to and that can be exemplar labels.
     fn exemplar_fields(&self) -> Vec<&Field> {
         let mut touched = self.fields_read();
         referenced_fields::for_each_field(&self.query.pipeline, &mut |field| touched.push(field));
@@ -381,7 +390,7 @@ impl MetricsPlan {
     fn partial_result_limits(&self) -> PartialMetricsLimits {
         let max = self.options.max_groups.max(1);
         let (groups, groups_per_attribute) = match &self.query.function {
-            // Of each attribute the totals, and so many values.
+            // Each attribute has one group for its totals, in addition to one for each value.
             MetricsFunction::Compare(compare) => (
                 usize::MAX,
                 Some(max.max(compare.top as usize).saturating_add(1)),
@@ -396,7 +405,8 @@ impl MetricsPlan {
         }
     }
 
-    /// In how many parts of the interval examples are looked for, and how many in each.
+    /// Returns the number of time slots into which the interval is divided for exemplars, and the
+    /// maximum number of exemplars per slot.
     fn exemplar_slots(&self) -> (usize, usize) {
         exemplar_slots(self.max_exemplars(), self.interval.steps())
     }
@@ -411,7 +421,7 @@ impl MetricsPlan {
         }
     }
 
-    /// Whether spans weigh what their trace state tells; extremes do not change with that.
+    /// Whether spans are weighted by their trace state. Weights do not affect a minimum or maximum.
     fn uses_sampling_weights(&self) -> bool {
         let extremes = matches!(
             self.query.function,
@@ -420,7 +430,7 @@ impl MetricsPlan {
         self.options.extrapolate && !extremes
     }
 
-    /// By what counts and sums are multiplied.
+    /// Returns the factor by which counts and sums are scaled up to compensate for `sample`.
     fn scale_factor(&self) -> f64 {
         self.sample_fraction().map_or(1.0, |ratio| 1.0 / ratio)
     }
@@ -438,7 +448,8 @@ fn exemplar_slots(exemplars: usize, steps: usize) -> (usize, usize) {
     (slots, (exemplars / slots).max(usize::from(exemplars > 0)))
 }
 
-/// How many fields a query may group by; buckets and averages take the place of one.
+/// Returns the maximum number of `by` fields. Buckets and averages use up one of the five, and
+/// `compare()` allows none.
 fn max_group_by_fields(function: &MetricsFunction) -> usize {
     match function {
         MetricsFunction::Rate
@@ -453,7 +464,7 @@ fn max_group_by_fields(function: &MetricsFunction) -> usize {
     }
 }
 
-/// The field that is measured, where one is.
+/// Returns the field that the function measures, or `None` if it only counts spans.
 fn measured_field(function: &MetricsFunction) -> Option<&Field> {
     match function {
         MetricsFunction::Rate | MetricsFunction::CountOverTime | MetricsFunction::Compare(_) => {

@@ -1,4 +1,4 @@
-//! Spans to a partial, a few thousand rows at a time.
+//! Computes a partial result from spans, in batches of a few thousand rows.
 
 use std::marker::PhantomData;
 
@@ -26,13 +26,13 @@ use crate::Bitmap;
 use crate::evaluator::ColumnEvaluator;
 use crate::{EvalAborted, EvalContext};
 
-/// What these spans contribute to a metrics query.
+/// Computes the partial result of a metrics query for the spans in `columns`.
 ///
-/// `columns` must have what [`MetricsPlan::columns`] names. The scope's window does not matter: spans
-/// count by their own start or end, and the plan knows its interval.
+/// `columns` must include [`MetricsPlan::columns`]. `scope.window` is ignored: a span counts if its
+/// own start or end is within the plan's interval.
 ///
 /// # Errors
-/// When the caller says no to going on, or to holding more memory.
+/// When the caller cancels the evaluation or denies it memory.
 pub fn compute_partial_metrics(
     columns: &SpanColumns,
     plan: &MetricsPlan,
@@ -177,7 +177,7 @@ fn scan(
     Ok((partial, run.rows))
 }
 
-/// One plan over one set of columns.
+/// State of one metrics plan's evaluation over one set of columns.
 pub(super) struct MetricsScan<'a> {
     pub(super) evaluator: &'a ColumnEvaluator<'a>,
     pub(super) plan: &'a MetricsPlan,
@@ -185,12 +185,13 @@ pub(super) struct MetricsScan<'a> {
     pub(super) field_reader: FirstValueReader,
     /// The spans that match.
     pub(super) rows: Bitmap,
-    /// Only if spans do not all weigh the same.
+    /// The weight of each row, or `None` if every span counts as one.
     pub(super) weights: Option<RowWeights<'a>>,
 }
 
 impl MetricsScan<'_> {
-    /// Reads the spans with what their function needs. `on_batch` sees each batch once, unless they are compared.
+    /// Aggregates the matching spans into `partial`, using the kernel for the query's function.
+    /// Calls `on_batch` once for each batch, except for `compare()`.
     pub(super) fn fill_partial(
         &self,
         on_batch: &mut dyn FnMut(&MatchedRowBatch),

@@ -11,7 +11,8 @@ use super::partial::{MetricsGroup, PartialMetrics, cmp_keys, key_bytes};
 use super::step_values::StepValueTable;
 use crate::EvalAborted;
 
-/// Groups the matching rows by the plan's fields and adds them up. `on_batch` sees each batch once.
+/// Groups the matching rows by the plan's fields, and aggregates them. Calls `on_batch` once for
+/// each batch.
 pub(super) fn aggregate_rows<K: AggregationKernel>(
     run: &MetricsScan<'_>,
     kernel: &K,
@@ -35,18 +36,18 @@ pub(super) fn aggregate_rows<K: AggregationKernel>(
     Ok(())
 }
 
-/// A group and its number.
+/// A group's key and its number.
 type KeyedGroup = (Vec<Option<Value>>, u32);
 
-/// The groups that are kept where there are too many.
+/// The groups that are kept when there are more than the limit.
 struct RetainedGroups {
-    /// By group: its new number. Those that are left out share the number after the last.
+    /// The new number of each group. All dropped groups share the number after the last kept one.
     numbers: Vec<u32>,
-    /// By new number: the group.
+    /// The original number of each kept group, indexed by its new number.
     groups: Vec<u32>,
 }
 
-/// Those with the smallest keys, if there are more than `max`.
+/// Selects the `max` groups with the smallest keys. Returns `None` if there are at most `max`.
 fn select_retained_groups<K: AggregationKernel>(
     run: &MetricsScan<'_>,
     kernel: &K,
@@ -73,7 +74,7 @@ fn select_retained_groups<K: AggregationKernel>(
     if groups.len() <= max {
         return Ok(None);
     }
-    // Keys are made once, and only here.
+    // Build each key once before sorting. Only queries over the limit need the keys of all groups.
     let mut bytes = kernel.memory() + grouper.memory() + groups.len() * size_of::<KeyedGroup>();
     let mut keys: Vec<KeyedGroup> = Vec::with_capacity(groups.len());
     for group in groups {
@@ -91,7 +92,7 @@ fn select_retained_groups<K: AggregationKernel>(
     Ok(Some(RetainedGroups { numbers, groups }))
 }
 
-/// The numbers of all groups.
+/// Aggregates all matching rows. Returns the non-empty cells of all groups, sorted by index.
 fn accumulate_step_values<K: AggregationKernel>(
     run: &MetricsScan<'_>,
     kernel: &K,
@@ -100,7 +101,7 @@ fn accumulate_step_values<K: AggregationKernel>(
     on_batch: &mut dyn FnMut(&MatchedRowBatch),
 ) -> Result<Vec<(u64, K::Number)>, EvalAborted> {
     let steps = run.plan.interval.step_mapper().steps();
-    // One step more, for rows outside of the interval: no row needs a branch.
+    // An extra step collects the rows outside the interval, so that no row needs a branch.
     let stride = (u64::from(steps) + 1) * u64::from(K::WIDTH);
     let mut tally = StepValueTable::<K::Number>::new();
     let mut reserved = 0;
@@ -133,13 +134,13 @@ fn accumulate_step_values<K: AggregationKernel>(
         }
         Ok(())
     })?;
-    // As a list and as the cells of groups, for a moment both.
+    // The values briefly exist twice: in the sorted list, and in the cells of the groups.
     let twice = tally.len() * 2 * size_of::<(u64, K::Number)>();
     run.evaluator.guard.reserve_scratch(reserved + twice)?;
     Ok(tally.into_sorted_entries())
 }
 
-/// Where each row of a batch counts, if a group has so many places.
+/// Returns each row's position in the batch and its cell index. Each group has `stride` cells.
 fn step_value_indexes<K: AggregationKernel>(
     batch: &MatchedRowBatch,
     stride: u64,
@@ -151,7 +152,8 @@ fn step_value_indexes<K: AggregationKernel>(
     })
 }
 
-/// On its own, so that it has the registers: as a part of its caller it was a third slower in some builds.
+/// Adds a batch to the dense array. It is never inlined, so that the loop has the registers to
+/// itself: inlined, it was a third slower in some builds.
 #[inline(never)]
 fn add_batch<K: AggregationKernel>(array: &mut [K::Number], batch: &MatchedRowBatch, stride: u64) {
     for (at, index) in step_value_indexes::<K>(batch, stride) {
@@ -160,7 +162,7 @@ fn add_batch<K: AggregationKernel>(array: &mut [K::Number], batch: &MatchedRowBa
     }
 }
 
-/// Numbers by place as groups with their keys, sorted.
+/// Converts cells, which must be sorted by index, into groups sorted by key.
 fn build_groups<K: AggregationKernel>(
     run: &MetricsScan<'_>,
     grouper: &RowGrouper<'_>,

@@ -1,29 +1,30 @@
-//! Rows in pieces that fit the nearest cache.
+//! Splits the matching rows into batches that fit into the processor's fastest cache.
 
 use super::accumulate::MetricsScan;
 use super::interval::TimeToStepMapper;
 use super::span_times::SpanTimes;
 use crate::EvalAborted;
 
-/// Rows of one batch at most; a multiple of 64.
+/// Maximum number of rows in a batch. Must be a multiple of 64.
 pub(super) const ROWS: usize = 4096;
-/// Batches between two questions to the caller.
+/// Number of batches between two cancellation checks.
 const CHECK_INTERVAL: usize = 16;
 
-/// Some matching rows, in ascending order, and what is known of each.
+/// A batch of matching rows in ascending order, with parallel arrays of their values.
 pub(super) struct MatchedRowBatch {
     pub(super) rows: Vec<u32>,
-    /// The number of steps for a row outside of the interval.
+    /// The step of each row. A row outside the interval has the number of steps instead.
     pub(super) steps: Vec<u32>,
     pub(super) groups: Vec<u32>,
     pub(super) weights: Vec<f64>,
-    /// What the function measures, as one of these.
+    /// The measured values. The kernel fills at most one of `numbers`, `buckets` and
+    /// `fine_buckets`.
     pub(super) numbers: Vec<f64>,
     pub(super) buckets: Vec<u8>,
     pub(super) fine_buckets: Vec<u16>,
 }
 
-/// Calls `visit` with all matching rows, their steps and weights.
+/// Calls `visit` with each batch of matching rows, with their steps and weights filled in.
 pub(super) fn for_each_batch(
     run: &MetricsScan<'_>,
     mut visit: impl FnMut(&mut MatchedRowBatch) -> Result<(), EvalAborted>,
@@ -74,7 +75,7 @@ pub(super) fn for_each_batch(
 }
 
 impl MatchedRowBatch {
-    /// The rows of set bits.
+    /// Appends the rows whose bits are set in `words`, and their steps. Bit 0 is row `first`.
     fn push_rows_from_bitmap(
         &mut self,
         first: usize,

@@ -1,4 +1,4 @@
-//! The values of one field as small numbers, one for each row.
+//! Dictionary-encodes a field for grouping, so that each row has a small integer code.
 
 use std::hash::BuildHasher as _;
 
@@ -15,34 +15,35 @@ use crate::leaf::index_range;
 use crate::row::{read_scope_intrinsic, read_trace_intrinsic};
 use crate::value::to_result_value;
 
-/// What a row without a value has.
+/// Code of a row that has no value.
 const NONE: u32 = 0;
 
 pub(super) struct DictEncodedField<'a> {
     source: DictCodeSource<'a>,
-    /// Codes are below this.
+    /// Exclusive upper bound of the codes.
     count: u32,
-    /// Bytes that `values` holds.
+    /// Memory owned by `values`, in bytes.
     value_bytes: usize,
     values: Box<dyn Fn(u32) -> Option<Value> + 'a>,
 }
 
 enum DictCodeSource<'a> {
     Absent,
-    /// The code is one more than the number the row holds itself.
+    /// A column of dictionary codes. A row's code is its value in the column plus one.
     Direct(&'a [u32]),
-    /// The row points into a table, and that tells the code.
+    /// Each row refers to a table entry through `refs`, and `codes` has the code of each entry.
     Table {
         refs: &'a [u32],
         codes: Vec<u32>,
     },
-    /// The same of the numbers below a bound. All others have no name of their own, and that of 0.
+    /// A column of enumeration numbers, and the count of numbers that have a name. A row's code is
+    /// its number plus one. A number without a name is treated as 0.
     Bytes(&'a [u8], u8),
     Rows(Vec<u32>),
 }
 
 impl<'a> DictEncodedField<'a> {
-    /// The codes of `field` for all rows that match.
+    /// Encodes `field` for all matching rows.
     pub(super) fn new(field: &Field, run: &MetricsScan<'a>) -> Result<Self, EvalAborted> {
         let search = run.evaluator;
         search
@@ -124,7 +125,7 @@ impl<'a> DictEncodedField<'a> {
         }
     }
 
-    /// How many codes there are at most.
+    /// Returns the exclusive upper bound of the codes.
     pub(super) fn count(&self) -> u32 {
         self.count
     }
@@ -133,7 +134,7 @@ impl<'a> DictEncodedField<'a> {
         (code != NONE).then(|| (self.values)(code))?
     }
 
-    /// Bytes held for the sake of speed.
+    /// Returns the memory used by the precomputed codes and values, in bytes.
     pub(super) fn memory(&self) -> usize {
         let codes = match &self.source {
             DictCodeSource::Absent | DictCodeSource::Direct(_) | DictCodeSource::Bytes(..) => 0,
@@ -144,7 +145,7 @@ impl<'a> DictEncodedField<'a> {
         codes + self.value_bytes
     }
 
-    /// The codes of `rows`, into `codes` of the same length.
+    /// Writes the codes of `rows` into `codes`, which must have the same length.
     pub(super) fn read_codes(&self, rows: &[u32], codes: &mut [u32]) {
         let rows = rows.iter().map(|row| *row as usize);
         let codes = codes.iter_mut().zip(rows);
@@ -161,7 +162,7 @@ impl<'a> DictEncodedField<'a> {
         }
     }
 
-    /// No row has a value.
+    /// Returns a field for which no row has a value.
     fn absent() -> Self {
         Self {
             source: DictCodeSource::Absent,
@@ -171,7 +172,7 @@ impl<'a> DictEncodedField<'a> {
         }
     }
 
-    /// `names` are by number.
+    /// Encodes a column of enumeration numbers, which are indexes into `names`.
     fn from_byte_column(bytes: &'a [u8], names: &'a [&str]) -> Self {
         Self {
             source: DictCodeSource::Bytes(bytes, u8::try_from(names.len()).unwrap_or(u8::MAX)),
@@ -204,8 +205,9 @@ impl<'a> DictEncodedField<'a> {
         (sparse, codes)
     }
 
-    /// A span attribute, of which no row can be [read](Self::read_codes). A text has one more than its code in the dictionary, and other values
-    /// come after those: their rows and codes are listed.
+    /// Builds the dictionary of an attribute, but not the row codes that
+    /// [`read_codes`](Self::read_codes) needs. A string's code is its code in the column plus one.
+    /// Other values have higher codes, which are returned as (row, code) pairs.
     fn from_sparse_column(column: &'a KeyColumn) -> (Self, Vec<(u32, u32)>) {
         let texts = code_count(column.strings.len());
         let (mut others, mut rows) = (FieldValueInterner::default(), Vec::new());
@@ -227,7 +229,7 @@ impl<'a> DictEncodedField<'a> {
         (codes, rows)
     }
 
-    /// A span without one has the empty text.
+    /// Encodes status messages. A span without a message has the empty string.
     fn from_status_messages(columns: &'a SpanColumns) -> Self {
         let mut interner = FieldValueInterner::default();
         let mut codes = vec![interner.intern(string_value("")); columns.len()];
@@ -252,7 +254,7 @@ impl<'a> DictEncodedField<'a> {
         })
     }
 
-    /// An attribute of what the rows point at.
+    /// Encodes an attribute of a table that the rows refer to, such as the resources.
     fn from_referenced_attribute(
         refs: &'a [u32],
         column: Option<&'a KeyColumn>,
@@ -269,7 +271,8 @@ impl<'a> DictEncodedField<'a> {
         }
     }
 
-    /// What `value` adds for the entries of a table that the rows point at.
+    /// Encodes a field of a table that the rows refer to. `value` emits the value of one table
+    /// entry.
     fn from_referenced_entries(
         refs: &'a [u32],
         entries: usize,
@@ -286,7 +289,7 @@ impl<'a> DictEncodedField<'a> {
         interner.into_encoded_field(DictCodeSource::Table { refs, codes })
     }
 
-    /// An attribute without a scope groups by that of the span, or else of the resource.
+    /// Encodes an attribute without a scope, using the span's value or else the resource's.
     fn from_unscoped_attribute(columns: &'a SpanColumns, key: &str) -> Self {
         let mut interner = FieldValueInterner::default();
         let mut codes = match columns.resources.attrs.column(key) {
@@ -319,7 +322,7 @@ impl<'a> DictEncodedField<'a> {
         interner.into_encoded_field(DictCodeSource::Rows(codes))
     }
 
-    /// The first value of each row, read one by one.
+    /// Encodes any field by reading the first value of each matching row.
     fn from_row_scan(field: &Field, run: &MetricsScan<'a>) -> Result<Self, EvalAborted> {
         let search = run.evaluator;
         let mut interner = FieldValueInterner::default();
@@ -356,7 +359,7 @@ fn for_each_non_string(column: &KeyColumn, mut visit: impl FnMut(u32, Value)) {
     }
 }
 
-/// So many new values are met before memory for them is asked for.
+/// Number of new distinct values between two memory reservations.
 const RESERVE_INTERVAL: usize = 4096;
 
 /// Distinct values, numbered from 1.
@@ -364,7 +367,7 @@ const RESERVE_INTERVAL: usize = 4096;
 struct FieldValueInterner {
     table: HashTable<u32>,
     values: Vec<Value>,
-    /// Bytes of the values outside of the list.
+    /// Heap memory that the values own outside the vector, in bytes.
     texts: usize,
 }
 
@@ -391,7 +394,7 @@ impl FieldValueInterner {
         values + self.texts + self.table.allocation_size()
     }
 
-    /// The codes that rows have, with the values that they stand for.
+    /// Combines the interned values with the rows' codes in `source`.
     fn into_encoded_field(self, source: DictCodeSource<'_>) -> DictEncodedField<'_> {
         DictEncodedField {
             source,
@@ -417,7 +420,7 @@ fn string_value(text: &str) -> Value {
     Value::String(text.to_owned())
 }
 
-/// One more than the number of values: 0 is for none.
+/// Returns the number of codes needed for `values` values, including code 0 for a missing value.
 fn code_count(values: usize) -> u32 {
     u32::try_from(values + 1).expect("there are fewer values than rows, and rows are u32")
 }

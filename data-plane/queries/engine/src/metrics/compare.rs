@@ -1,4 +1,5 @@
-//! `compare()`: how often each value of each attribute occurs in a selection of spans, and in all others.
+//! Implements `compare()`, which counts how often each attribute value occurs in a selection of
+//! spans and in the remaining spans.
 
 mod counts;
 mod key;
@@ -34,7 +35,8 @@ pub const ROOT_ATTRIBUTE_PREFIX: &str = "root.";
 /// Endings of the attribute keys that store stack traces.
 const STACK_TRACE_SUFFIXES: [&str; 3] = ["stacktrace", "stack_trace", "error.stack"];
 
-/// What is compared besides attributes: no durations and no ids, of which most values are unique.
+/// The intrinsics that are compared in addition to attributes. Durations and IDs are excluded,
+/// because most of their values are unique.
 const INTRINSICS: [Intrinsic; 9] = [
     Intrinsic::Name,
     Intrinsic::Status,
@@ -47,7 +49,7 @@ const INTRINSICS: [Intrinsic; 9] = [
     Intrinsic::InstrumentationVersion,
 ];
 
-/// What it reads beside the columns of the pipeline.
+/// Returns the columns that `compare()` reads in addition to those of the pipeline.
 pub(super) fn columns(compare: &CompareArgs, has_parent_rows: bool) -> Projection {
     let of = |intrinsic| match intrinsic {
         Intrinsic::ChildCount if has_parent_rows => Projection::only([Column::Parent]),
@@ -184,7 +186,7 @@ fn empty_string_code(texts: &Dict) -> u32 {
     texts.find(b"").unwrap_or(next)
 }
 
-/// The matching spans that are in the selection; all others are the baseline.
+/// Returns the matching spans that are in the selection. The other matching spans are the baseline.
 fn selected_rows(run: &MetricsScan<'_>, compare: &CompareArgs) -> Result<Bitmap, EvalAborted> {
     let search = run.evaluator;
     let selected = search.eval_filter(&compile_filter(&compare.selection), &run.rows)?;
@@ -198,7 +200,7 @@ fn selected_rows(run: &MetricsScan<'_>, compare: &CompareArgs) -> Result<Bitmap,
     })
 }
 
-/// Places within a step: baseline and selection.
+/// Number of cells per step: one for the baseline and one for the selection.
 pub(super) const SIDES: u32 = 2;
 
 pub(super) const TYPE: &str = "__meta_type";
@@ -208,7 +210,8 @@ pub(super) const SIDES_AS_TYPES: [(&str, &str); 2] = [
     ("selection", "selection_total"),
 ];
 
-/// The most frequent values of each attribute, on each side, and how often it occurs at all.
+/// Builds, for each attribute and side, series for the most frequent values and for the total
+/// count.
 pub(super) fn build_series(
     plan: &MetricsPlan,
     compare: &CompareArgs,
@@ -249,11 +252,11 @@ pub(super) fn build_series(
     Ok(series)
 }
 
-/// A value that occurs on one side.
+/// An attribute value with its frequency in the baseline or in the selection.
 struct ValueFrequency<'a> {
     key: SortableValueKey<'a>,
     counts: &'a [ValueCount],
-    /// Its weight on that side, over all steps.
+    /// Total weight of the value on the side being ranked, over all steps.
     sum: f64,
 }
 
@@ -278,7 +281,7 @@ fn most_frequent(
     let (_, next, _) = values.select_nth_unstable_by_key(top, |it| DescendingCount(it.sum));
     let min = next.sum;
     values.retain(|it| it.sum >= min);
-    // Equally frequent values come in the order of their texts.
+    // Break ties between equally frequent values by their text.
     values.sort_by_cached_key(|it| {
         let text = label_sort_key(Some(&it.key.decode())).into_owned();
         (DescendingCount(it.sum), text, it.key)
@@ -287,7 +290,7 @@ fn most_frequent(
     (values, true)
 }
 
-/// A count, largest first.
+/// A count that sorts in descending order.
 #[derive(PartialEq)]
 struct DescendingCount(f64);
 
@@ -305,7 +308,7 @@ impl Ord for DescendingCount {
     }
 }
 
-/// The counts of one side, by step.
+/// Returns the counts of one side as (step, weight) pairs.
 fn step_counts_for_side(counts: &[ValueCount], side: usize) -> Vec<(u32, f64)> {
     let counts = counts
         .iter()

@@ -1,17 +1,22 @@
-//! How far off counts and quantiles may be that were estimated from sampled traces.
+//! Confidence intervals for counts and quantiles that are estimated from sampled traces.
 //!
-//! A trace is kept as a whole, so one of weight `w` that adds `y` spans to a count adds `w (w − 1) y²` to its variance (Horvitz and Thompson;
-//! Särndal, Swensson and Wretman, Model Assisted Survey Sampling, 1992, section 3.5). Each span adds `w (w − 1) n` instead, with `n` the
-//! matching spans of its trace: the same where all of them count for one sample, and more where they do not.
+//! Sampling keeps whole traces. A trace of weight `w` that adds `y` spans to a count therefore adds
+//! `w (w − 1) y²` to its variance (Horvitz and Thompson; Särndal, Swensson and Wretman, Model
+//! Assisted Survey Sampling, 1992, section 3.5). The engine instead adds `w (w − 1) n` for each
+//! span, where `n` is the number of matching spans in its trace. The result is the same if all
+//! those spans count towards one sample, and larger otherwise.
 //!
-//! Kept traces tell nothing of a kind of which none was kept. So there is always room for as many as can [go unseen](super::SamplingStats::max_unobserved_spans).
+//! The kept traces give no information about a kind of trace that was dropped entirely. An interval
+//! therefore always allows for the spans that may be
+//! [unobserved](super::SamplingStats::max_unobserved_spans).
 
 use super::partial::{GroupStepValues, PartialMetrics};
 use super::quantile::quantile;
 
-/// Standard deviations for 99 % of a normal distribution. Sums of few traces are not normal, so 95 % is what is promised.
+/// The z-score for 99 % confidence under a normal distribution. Sums over few traces are not
+/// normally distributed, so Takt promises only 95 %.
 pub(super) const Z: f64 = 2.576;
-/// The variance of a count is kept so many places behind it, beyond all steps and buckets.
+/// Offset from a count's cell index to that of its variance. It is beyond all steps and buckets.
 const VARIANCES: u32 = 1 << 31;
 
 /// One end of a confidence interval.
@@ -21,7 +26,8 @@ pub enum ConfidenceBound {
     Upper,
 }
 
-/// A bound, and how many spans of a sample may have gone unseen.
+/// Computes one end of confidence intervals. `unseen` is the number of spans that sampling may have
+/// dropped from a sample without keeping a similar one.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ConfidenceBoundEstimator {
     pub(super) bound: ConfidenceBound,
@@ -31,7 +37,7 @@ pub(super) struct ConfidenceBoundEstimator {
 type StepCounts = [(u32, f64)];
 
 impl ConfidenceBound {
-    /// As the hint `bound` names it.
+    /// Parses the value of the `bound` hint.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         match name {
@@ -50,12 +56,13 @@ impl ConfidenceBound {
 }
 
 impl ConfidenceBoundEstimator {
-    /// Of a step without spans.
+    /// Returns the bound for a step without spans.
     pub(super) fn empty_step_bound(self) -> f64 {
         self.bound_for_count(0.0, 0.0)
     }
 
-    /// Of a score interval: the variance is taken to grow with the true count, so few traces leave more room above than below.
+    /// Returns one end of a score interval. The variance is assumed to grow with the true count, so
+    /// with few traces the interval extends further above the estimate than below it.
     fn bound_for_count(self, count: f64, variance: f64) -> f64 {
         let shift = Z * Z * variance / count.max(1.0) / 2.0;
         let spread = (Z * Z * variance + shift * shift).sqrt();
@@ -65,7 +72,7 @@ impl ConfidenceBoundEstimator {
         }
     }
 
-    /// This end of all counts of a group.
+    /// Replaces each count of a group with its bound.
     pub(super) fn bounds_for_counts(self, cells: &GroupStepValues) -> GroupStepValues {
         let (counts, variances) = split_counts_and_variances(cells);
         GroupStepValues::Counts(
@@ -81,8 +88,9 @@ impl ConfidenceBoundEstimator {
         )
     }
 
-    /// The quantile at this end of the interval of its rank (Woodruff, 1952). `buckets` are those of one step, from the place `first` of `cells`
-    /// on. Not a number where too few were kept to tell.
+    /// Returns the quantile at this end of the confidence interval of its rank (Woodruff, 1952).
+    /// `buckets` belong to one step, whose first index in `cells` is `first`. An upper bound is
+    /// `NaN` if too few traces were kept to determine it.
     pub(super) fn quantile_bound(
         self,
         fraction: f64,
@@ -110,7 +118,7 @@ impl ConfidenceBoundEstimator {
     }
 }
 
-/// Keeps what was counted in `variances` as the variances of what was counted in `partial`.
+/// Stores the counts of `variances` in `partial`, as the variances of the corresponding counts.
 pub(super) fn attach_variances(partial: &mut PartialMetrics, mut variances: PartialMetrics) {
     for group in &mut variances.groups {
         if let GroupStepValues::Counts(cells) = &mut group.cells {
@@ -120,7 +128,7 @@ pub(super) fn attach_variances(partial: &mut PartialMetrics, mut variances: Part
     partial.merge(variances);
 }
 
-/// Counts, and variances.
+/// Splits a group's cells into counts and variances.
 pub(super) fn split_counts_and_variances(cells: &GroupStepValues) -> (&StepCounts, &StepCounts) {
     let GroupStepValues::Counts(cells) = cells else {
         return (&[], &[]);

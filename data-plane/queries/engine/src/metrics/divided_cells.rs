@@ -31,7 +31,7 @@ impl MetricsPlan {
             return None;
         }
 
-        // An interval has up to two steps, and each must be a slot of exemplars.
+        // An interval has up to two steps, and each step needs its own exemplar slot.
         let exemplars = match self.exemplar_slots().1 {
             0 => 0,
             per_slot => 2 * per_slot.max(2),

@@ -1,4 +1,4 @@
-//! Whole partials to series.
+//! Builds the final series from fully merged partial results.
 
 use takt_trace::Value;
 use takt_traceql::{BinaryOp, MetricsExpr, MetricsFunction};
@@ -15,18 +15,18 @@ use super::series::{Exemplar, NAME, Series, sort};
 use crate::guard::ResourceGuard;
 use crate::{EvalAborted, EvalContext};
 
-/// The label of series that count what is in a bucket: where it ends.
+/// Label that has the upper bound of a histogram series' bucket.
 pub(super) const BUCKET: &str = "__bucket";
 
 type Labels = Vec<(String, Option<Value>)>;
 
-/// The series of a metrics expression, in the order of an answer.
+/// Returns the series of a metrics expression, in result order.
 ///
-/// `plans` are those of the metrics queries of the expression, from left to right, and `partials` all
-/// that spans contribute to each. Of the scope only what stops an evaluation matters.
+/// `plans` has the plans of the expression's queries from left to right, and `partials` has the
+/// fully merged partial of each. Only the cancellation and memory callbacks of `scope` are used.
 ///
 /// # Errors
-/// When the caller says no to going on, or to holding more memory.
+/// When the caller cancels the evaluation or denies it memory.
 pub fn evaluate(
     expr: &MetricsExpr,
     plans: &[MetricsPlan],
@@ -58,7 +58,8 @@ fn eval_expr<'a>(
         MetricsExpr::Number(number) => Operand::Number(*number),
         MetricsExpr::Binary { op, left, right } => {
             let left = eval_expr(left, bound, parts, guard)?;
-            // Of what is never negative, a difference or a ratio is least where its right side is greatest.
+            // For non-negative operands, a difference or ratio is smallest when its right side is
+            // largest, so the right side needs the opposite bound.
             let is_inverse = matches!(op, BinaryOp::Sub | BinaryOp::Div);
             let bound = bound.map(|bound| if is_inverse { bound.opposite() } else { bound });
             let right = eval_expr(right, bound, parts, guard)?;
@@ -71,10 +72,10 @@ fn eval_expr<'a>(
     })
 }
 
-/// A group and its examples.
+/// A group and its exemplars.
 type GroupWithExemplars<'a> = (&'a MetricsGroup, Vec<&'a ExemplarCandidate>);
 
-/// The series of one query.
+/// Builds the series of one query.
 fn partial_to_series(
     plan: &MetricsPlan,
     partial: &PartialMetrics,
@@ -132,7 +133,7 @@ fn partial_to_series(
     }
 }
 
-/// Whether there is one series of counts, even of no spans.
+/// Whether the query is a count or rate without `by`, which has one series even if no span matches.
 fn is_ungrouped_count(plan: &MetricsPlan) -> bool {
     let counts = matches!(
         plan.query.function,
@@ -141,7 +142,7 @@ fn is_ungrouped_count(plan: &MetricsPlan) -> bool {
     counts && plan.query.by.is_empty()
 }
 
-/// By time, and one of each trace.
+/// Returns the `max` earliest exemplars, at most one per trace, sorted by time.
 fn choose_exemplars(examples: &[ExemplarCandidate], max: usize) -> Vec<&ExemplarCandidate> {
     let mut examples: Vec<&ExemplarCandidate> = examples.iter().collect();
     examples.sort_by_key(|example| (example.time, example.trace, example.span));
@@ -151,12 +152,13 @@ fn choose_exemplars(examples: &[ExemplarCandidate], max: usize) -> Vec<&Exemplar
     examples
 }
 
-/// What one of the measured numbers is in an answer: durations come in seconds.
+/// Returns the divisor that converts a measured value to the unit of results. Durations are
+/// converted from nanoseconds to seconds.
 pub(super) fn unit_divisor(duration: bool) -> f64 {
     if duration { SECOND } else { 1.0 }
 }
 
-/// One sample for each step.
+/// Returns one sample for each step of a group.
 fn step_samples(
     plan: &MetricsPlan,
     cells: &GroupStepValues,
@@ -207,8 +209,9 @@ pub(super) fn to_dense_samples<T: Copy>(
     samples
 }
 
-/// The labels of a group: fields that have a value. Where none has, the first one has no value, and
-/// where there is no field the function gives its name, unless a label of its own will follow.
+/// Returns a label for each `by` field that has a value in `key`. `alone` means that the caller
+/// adds no label of its own. If it is set and no field has a value, returns one label: the first
+/// `by` field with the value `None` or, without `by`, the function's name.
 fn group_labels(plan: &MetricsPlan, key: &[Option<Value>], alone: bool) -> Labels {
     let by = &plan.query.by;
     let mut labels: Labels = by
@@ -229,7 +232,8 @@ fn group_labels(plan: &MetricsPlan, key: &[Option<Value>], alone: bool) -> Label
     labels
 }
 
-/// Examples with their values: where spans are only counted, that of the sample they stand by.
+/// Converts candidates to exemplars. A `NaN` value, which means that spans are only counted, is
+/// replaced with the step's sample. Omits candidates whose step has no sample.
 fn resolve_exemplars<'a>(
     plan: &MetricsPlan,
     examples: impl Iterator<Item = (&'a ExemplarCandidate, f64)>,
@@ -248,7 +252,7 @@ fn resolve_exemplars<'a>(
         .collect()
 }
 
-/// Places of buckets as (exponent, count), step by step.
+/// Returns each step that has counts, with its buckets as (bucket index, count) pairs.
 fn buckets_by_step(plan: &MetricsPlan, cells: &GroupStepValues) -> Vec<(u32, Vec<(u32, f64)>)> {
     let width = plan.buckets_per_step();
     let (counts, _) = confidence::split_counts_and_variances(cells);
@@ -261,7 +265,7 @@ fn buckets_by_step(plan: &MetricsPlan, cells: &GroupStepValues) -> Vec<(u32, Vec
         .collect()
 }
 
-/// For each group a series of each quantile.
+/// Builds one series for each group and quantile.
 fn quantile_series(
     plan: &MetricsPlan,
     groups: Vec<GroupWithExemplars<'_>>,
@@ -298,7 +302,7 @@ fn quantile_series(
             }
             let mut labels = group_labels(plan, &group.key, false);
             labels.push(("p".to_owned(), Some(Value::Float(*fraction))));
-            // An example is shown by the quantile it is nearest to.
+            // Attach each exemplar to the quantile whose overall value is nearest to its own.
             let near = examples
                 .iter()
                 .filter(|e| index_of_nearest(&levels, e.value) == at);
@@ -313,7 +317,7 @@ fn quantile_series(
     Ok(series)
 }
 
-/// The buckets of all groups and steps together.
+/// Sums the buckets over all groups and steps.
 fn merge_group_histograms(
     plan: &MetricsPlan,
     groups: &[GroupWithExemplars<'_>],
@@ -337,7 +341,7 @@ fn index_of_nearest(levels: &[f64], value: f64) -> usize {
         .unwrap_or_default()
 }
 
-/// For each group a series of each bucket that has anything in it.
+/// Builds one series for each group and non-empty bucket.
 fn histogram_series(
     plan: &MetricsPlan,
     groups: Vec<GroupWithExemplars<'_>>,
@@ -366,7 +370,7 @@ fn histogram_series(
                 n * plan.scale_factor()
             });
             let examples = examples.iter().filter(|example| within(example.value));
-            // A bucket counts, so its examples stand by the count.
+            // A bucket's samples are counts, so its exemplars take the count as their value.
             let examples = examples.map(|example| (*example, f64::NAN));
             let one = Series {
                 labels,

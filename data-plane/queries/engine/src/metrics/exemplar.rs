@@ -1,7 +1,8 @@
-//! Examples of spans, spread over the interval.
+//! Selects exemplars that are spread over the interval.
 //!
-//! Each part of the interval keeps the traces with the lowest ranks, and of each trace one span there.
-//! A rank is a hash of the trace's id, so which spans stay does not depend on how the spans are split.
+//! Each time slot of the interval keeps the traces with the lowest ranks, and one span of each in
+//! that slot. A rank is a hash of the trace ID, so the selection does not depend on how the spans
+//! are split.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -21,22 +22,23 @@ use super::span_times::SpanTimes;
 use crate::EvalAborted;
 use crate::value::{FieldValue, to_result_value};
 
-/// For each example, so many traces are looked at beforehand.
+/// Approximate number of traces that the first pass examines for each requested exemplar.
 const OVERSAMPLING: u64 = 6;
-/// So many rows are passed over at once where all are in steps that are settled.
+/// Number of rows that are skipped at once if all of them are in steps whose exemplars are final.
 const CHUNK_ROWS: usize = 32;
 
-/// The examples among the spans that were offered.
+/// Selects exemplars from the spans that are offered to it.
 pub(super) struct ExemplarCollector {
-    /// None if no examples are wanted.
+    /// The time slots. Empty if no exemplars are requested.
     slots: Vec<ExemplarTimeSlot>,
     steps: u32,
-    /// Steps whose examples are known.
+    /// Steps whose exemplars are final after the first pass.
     final_steps: Range<u32>,
 }
 
 impl ExemplarCollector {
-    /// Looks at the traces with the lowest ranks. A slot that they fill is settled: no other trace has a chance there.
+    /// Creates a collector, and makes a first pass over the traces with the lowest ranks. A slot
+    /// that they fill is final, because every other trace has a higher rank.
     pub(super) fn new(run: &MetricsScan<'_>) -> Result<Self, EvalAborted> {
         let ((count, max), clock) = (run.plan.exemplar_slots(), run.plan.interval.step_mapper());
         let mut this = Self {
@@ -49,7 +51,7 @@ impl ExemplarCollector {
             OVERSAMPLING * (count * max) as u64,
             columns.traces.len() as u64,
         );
-        // Otherwise the rows that match are looked at as soon.
+        // Skip the first pass if it would be no faster than offering all matching rows.
         if wanted == 0 || wanted > traces / 2 || (run.rows.count() as u64) < traces {
             return Ok(this);
         }
@@ -79,7 +81,7 @@ impl ExemplarCollector {
         Ok(this)
     }
 
-    /// The longest stretch of steps whose slots are full.
+    /// Returns the longest range of steps whose slots are all full.
     fn longest_full_step_range(&self) -> Range<u32> {
         let is_full = |slot: &ExemplarTimeSlot| slot.chosen.len() == slot.capacity;
         let (mut longest, mut at) = (0..0, 0);
@@ -113,7 +115,7 @@ impl ExemplarCollector {
             .chunks(CHUNK_ROWS)
             .zip(batch.steps.chunks(CHUNK_ROWS))
         {
-            // Without a branch, so that several are compared at once.
+            // `fold` does not branch, so the compiler can compare several steps at once.
             if steps.iter().fold(false, |any, step| any | is_open(step)) {
                 self.offer_rows(rows, steps, run);
             }
@@ -156,13 +158,13 @@ impl ExemplarCollector {
     }
 }
 
-/// In which of `slots` equal parts of so many steps one is.
+/// Returns the slot of `step`, when `steps` steps are divided evenly into `slots` slots.
 pub(super) fn slot_for_step(step: u32, steps: u32, slots: usize) -> u32 {
     u32::try_from(u64::from(step) * slots as u64 / u64::from(steps))
         .expect("there are fewer slots than steps")
 }
 
-/// Of each slot the traces with the lowest ranks, and of each of these one span.
+/// Keeps the `max` traces with the lowest ranks in each slot, and one span of each.
 pub(super) fn keep_lowest_ranks(candidates: &mut Vec<ExemplarCandidate>, max: usize) {
     candidates.sort_by(cmp_candidates);
     candidates.dedup_by(|a, b| (a.slot, a.rank, a.trace) == (b.slot, b.rank, b.trace));
@@ -176,7 +178,8 @@ pub(super) fn keep_lowest_ranks(candidates: &mut Vec<ExemplarCandidate>, max: us
     });
 }
 
-/// Total, so that not even spans with the same id and time depend on their order.
+/// Orders candidates totally, so that the selection does not depend on the input order even if
+/// spans have the same ID and time.
 fn cmp_candidates(a: &ExemplarCandidate, b: &ExemplarCandidate) -> Ordering {
     let key = |c: &ExemplarCandidate| {
         (
@@ -203,13 +206,13 @@ fn cmp_candidates(a: &ExemplarCandidate, b: &ExemplarCandidate) -> Ordering {
         })
 }
 
-/// The spans chosen so far for one part of the interval.
+/// The spans chosen so far for one time slot of the interval.
 #[derive(Clone)]
 struct ExemplarTimeSlot {
     capacity: usize,
-    /// Ranks above this have no chance any more.
+    /// The highest rank that can still enter the slot.
     highest: u64,
-    /// By rank.
+    /// One span per trace, sorted by rank.
     chosen: Vec<ExemplarSpan>,
 }
 
@@ -278,14 +281,14 @@ impl ExemplarTimeSlot {
     }
 }
 
-/// What the function measures of a row: not a number where spans are only counted, `None` where the
-/// row has nothing to measure.
+/// Returns the value that the function measures in a row. Returns `NaN` if the function only counts
+/// spans, and `None` if the row has no usable value.
 fn measured_value(run: &MetricsScan<'_>, row: u32) -> Option<f64> {
     let Some(field) = measured_field(&run.plan.query.function) else {
         return Some(f64::NAN);
     };
     let value = run.field_reader.read_number(run.evaluator, field, row)?;
-    // Floats have no buckets.
+    // Histograms and quantiles ignore float values.
     let bucketed = matches!(
         run.plan.query.function,
         MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_)
@@ -320,7 +323,8 @@ fn build_candidate(slot: u32, chosen: &ExemplarSpan, run: &MetricsScan<'_>) -> E
     }
 }
 
-/// The value a row is grouped by: like [`super::codes::DictEncodedField`], but for one row.
+/// Returns the value by which one row is grouped, as [`super::codes::DictEncodedField`] does for
+/// all rows.
 fn grouping_value(run: &MetricsScan<'_>, field: &Field, row: u32) -> Option<Value> {
     let mut found = None;
     run.field_reader

@@ -1,4 +1,4 @@
-//! The one value by which a span is grouped or measured, where it has several.
+//! Chooses the value by which a span is grouped or measured when a field has several values.
 
 use takt_traceql::{Field, FieldKind, Filter, Pipeline, Scope, SpansetExpr, Stage};
 
@@ -7,7 +7,8 @@ use crate::plan::{EventOrLink, compile_filter};
 use crate::row::SpanCursor;
 use crate::value::{FieldValue, as_number};
 
-/// Events and links: the first one that satisfies what the first filter asks of one alone.
+/// Reads the first value of a field. For events and links, it uses the first one that satisfies the
+/// event or link conditions of the pipeline's first filter.
 pub(super) struct FirstValueReader {
     same: Vec<EventOrLinkConditions>,
 }
@@ -22,7 +23,7 @@ impl FirstValueReader {
         }
     }
 
-    /// The first value of the field that is a number: a duration in nanoseconds, an integer or a float.
+    /// Returns the field's first numeric value: a duration in nanoseconds, an integer or a float.
     pub(super) fn read_number(
         &self,
         search: &ColumnEvaluator<'_>,
@@ -37,8 +38,8 @@ impl FirstValueReader {
         found
     }
 
-    /// Calls `emit` with the value that the row is grouped by, if there is one: the first of the field,
-    /// where a field without a scope is that of the span, or else of the resource, and no other.
+    /// Calls `emit` with the field's first value, if any, by which the row is grouped. An attribute
+    /// without a scope is read from the span or else the resource, and from no other scope.
     pub(super) fn read_value(
         &self,
         search: &ColumnEvaluator<'_>,
@@ -69,7 +70,8 @@ impl FirstValueReader {
         }
     }
 
-    /// Looks for an event or a link only where the field may be one of it.
+    /// Returns the cursor for reading `field`. Searches for a matching event or link only if the
+    /// field can belong to one.
     fn cursor_for(&self, search: &ColumnEvaluator<'_>, field: &Field, row: u32) -> SpanCursor {
         let of_any = !field.parent && matches!(field.kind, FieldKind::Attribute(Scope::Any, _));
         if of_any || EventOrLink::for_field(field).is_some() {
@@ -80,7 +82,8 @@ impl FirstValueReader {
     }
 }
 
-/// The filter a pipeline begins with: what it asks of one event or link is what the query is about.
+/// Returns the filter with which a pipeline begins. Its conditions determine which event or link
+/// the query groups by and measures.
 fn first_filter(pipeline: &Pipeline) -> Option<&Filter> {
     match pipeline.stages.first()? {
         Stage::Spansets(SpansetExpr::Filter(filter)) => Some(filter),

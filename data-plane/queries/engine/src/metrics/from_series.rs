@@ -1,7 +1,9 @@
-//! Partials of finished series, for spans whose keeper tells no more than series.
+//! Rebuilds partial results from finished series, for remote sources that return only series.
 //!
-//! Averages, quantiles and shares of two keepers cannot be joined. So whoever has other spans is asked for [`to_mergeable_queries`] of a query,
-//! whose samples add up, and [`MetricsPlan::partial_from_series`] makes of them what [`crate::compute_partial_metrics`] would have made of the spans.
+//! Averages, quantiles and ratios from two sources cannot be merged. The caller therefore sends
+//! such a source the queries from [`to_mergeable_queries`], whose samples can be merged.
+//! [`MetricsPlan::partial_from_series`] converts their series to the partial that
+//! [`crate::compute_partial_metrics`] would have computed from the spans.
 
 use takt_model::TraceId;
 use takt_trace::Value;
@@ -21,10 +23,11 @@ use super::partial::{
 use super::series::{Exemplar, Series};
 use super::sum::CompensatedSum;
 
-/// The label of examples that says which trace they are of.
+/// Exemplar label that has the trace ID.
 pub(super) const TRACE_ID: &str = "trace:id";
 
-/// The queries to ask for what [`MetricsPlan::partial_from_series`] takes, in its order.
+/// Returns the queries whose series [`MetricsPlan::partial_from_series`] needs, in the order in
+/// which it reads them.
 #[must_use]
 pub fn to_mergeable_queries(query: &MetricsQuery) -> Vec<MetricsQuery> {
     let ask = |function| MetricsQuery {
@@ -54,7 +57,8 @@ pub fn to_mergeable_queries(query: &MetricsQuery) -> Vec<MetricsQuery> {
     }
 }
 
-/// Keeps the spans that have an attribute. Every span has intrinsics.
+/// Returns a stage that keeps the spans that have the attribute `field`. Returns `None` for an
+/// intrinsic, which is assumed to exist on every span.
 fn attribute_exists_stage(field: &Field) -> Option<Stage> {
     let FieldKind::Attribute(..) = field.kind else {
         return None;
@@ -68,8 +72,9 @@ fn attribute_exists_stage(field: &Field) -> Option<Stage> {
 }
 
 impl MetricsPlan {
-    /// What spans contribute of which there are only series: those of the [`to_mergeable_queries`] of this plan's query over the same interval,
-    /// which are taken from `parts`. And whether there were more than were told, as there may be of `compare()`.
+    /// Rebuilds a partial from series. Takes one item from `parts` for each query that
+    /// [`to_mergeable_queries`] returns for this plan, evaluated over the same interval. Also
+    /// returns whether the source omitted values, as `compare()` can.
     pub fn partial_from_series(
         &self,
         parts: &mut impl Iterator<Item = Vec<Series>>,
@@ -122,7 +127,7 @@ impl MetricsPlan {
         )
     }
 
-    /// Groups by key, with the samples of their series as cells.
+    /// Converts series to groups sorted by key, with the samples as cells.
     fn groups_from_series(
         &self,
         series: &[Series],
@@ -153,7 +158,8 @@ impl MetricsPlan {
         joined
     }
 
-    /// As they were before counts and sums of a sample were scaled up; what counts nothing is left out.
+    /// Reverses the scaling that the `sample` option applies to counts and sums. Removes zero
+    /// counts.
     fn unscale_samples(&self, mut samples: Vec<(u32, f64)>) -> Vec<(u32, f64)> {
         match self.query.function {
             MetricsFunction::MinOverTime(_)
@@ -173,7 +179,8 @@ impl MetricsPlan {
         samples
     }
 
-    /// The key of a series' group, how many places a step has there, and which of them is its own.
+    /// Returns the key of a series' group, the number of cells per step, and the series' cell
+    /// within a step.
     fn group_key_and_bucket(&self, series: &Series) -> Option<(Vec<Option<Value>>, u32, u32)> {
         if let MetricsFunction::Compare(_) = self.query.function {
             let kind = series.label_value(TYPE)?;
@@ -200,7 +207,8 @@ impl MetricsPlan {
         (place < width).then(|| (key.collect(), width, place))
     }
 
-    /// Where the bucket ends that a series counts, if it does.
+    /// Returns the upper bound of a histogram series' bucket, with durations in nanoseconds.
+    /// Returns `None` if the function has no buckets.
     fn bucket_upper_bound(&self, series: &Series) -> Option<f64> {
         let (MetricsFunction::QuantileOverTime(field, _)
         | MetricsFunction::HistogramOverTime(field)) = &self.query.function
@@ -259,7 +267,7 @@ impl MetricsPlan {
                 MetricsFunction::Rate
                 | MetricsFunction::CountOverTime
                 | MetricsFunction::Compare(_) => f64::NAN,
-                // Somewhere in its bucket.
+                // The exact value is unknown, so use the upper bound of its bucket.
                 MetricsFunction::QuantileOverTime(field, _)
                 | MetricsFunction::HistogramOverTime(field) => {
                     self.bucket_upper_bound(series)? / unit_divisor(is_duration(field))
@@ -286,8 +294,9 @@ fn weighted_sum(compensated_sum: f64, weight: f64) -> WeightedSum {
     }
 }
 
-/// How many spans an average is of, follows from their sum. Only where that is nothing they have to be counted, and then those
-/// are in it that have the attribute, but as a text.
+/// Rebuilds the sums and weights of averages. A weight is the sum divided by the average. If the
+/// average is zero, the weight comes from `having`, the count of spans that have the attribute.
+/// That count also includes spans whose value is not a number.
 fn reconstruct_means(
     sums: &[(u32, f64)],
     [averages, having]: [&[(u32, f64)]; 2],

@@ -1,4 +1,5 @@
-//! Rows to groups: the codes of several fields folded into one small number, two at a time.
+//! Assigns rows to groups by combining the codes of the `by` fields, one field at a time, into a
+//! small integer.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -6,26 +7,27 @@ use takt_trace::Value;
 
 use super::codes::DictEncodedField;
 
-/// Pairs up to this many are numbered by an array.
+/// Maximum number of possible pairs to index with an array. More pairs use a hash table.
 const MAX_DENSE_PAIRS: u64 = 4 << 20;
-/// A single field with up to this many codes needs no numbering: its codes are the groups.
+/// Maximum number of codes for which a single field's codes serve directly as group numbers.
 const MAX_DIRECT_CODES: u32 = 4096;
-/// No number given yet.
+/// Marks a pair that has no number yet.
 const UNASSIGNED: u32 = u32::MAX;
 
 pub(super) struct RowGrouper<'a> {
     fields: Vec<DictEncodedField<'a>>,
-    /// One for each field; none if codes are groups.
+    /// One interner for each field. Empty if codes serve directly as group numbers.
     folds: Vec<GroupCodePairInterner>,
-    /// Codes of one field, for one batch.
+    /// Buffer for the codes of one field in one batch.
     codes: Vec<u32>,
 }
 
-/// Numbers pairs of a group by the fields before and a code of this field, as they are met.
+/// Numbers (group, code) pairs in order of first appearance. The group comes from the preceding
+/// fields, and the code from this field.
 struct GroupCodePairInterner {
     width: u64,
     numbers: GroupCodePairIndex,
-    /// By number.
+    /// The pairs, indexed by their number.
     pairs: Vec<(u32, u32)>,
 }
 
@@ -53,14 +55,14 @@ impl<'a> RowGrouper<'a> {
         }
     }
 
-    /// How many groups there may be in the end, or more.
+    /// Returns an upper bound on the final number of groups.
     pub(super) fn max_groups(&self) -> usize {
         self.fields.iter().fold(1, |bound, codes| {
             bound.saturating_mul(codes.count() as usize)
         })
     }
 
-    /// Groups are below this, so far.
+    /// Returns the exclusive upper bound of the group numbers assigned so far.
     pub(super) fn group_count(&self) -> u32 {
         match (self.folds.last(), self.fields.first()) {
             (Some(fold), _) => u32::try_from(fold.pairs.len()).expect("not more than rows"),
@@ -69,7 +71,7 @@ impl<'a> RowGrouper<'a> {
         }
     }
 
-    /// The groups of `rows`.
+    /// Writes the group number of each of `rows` into `groups`.
     pub(super) fn assign_groups(&mut self, rows: &[u32], groups: &mut Vec<u32>) {
         groups.resize(rows.len(), 0);
         if self.folds.is_empty() {
@@ -88,7 +90,7 @@ impl<'a> RowGrouper<'a> {
         }
     }
 
-    /// The values of a group, one for each field.
+    /// Returns the key of a group: one value for each field.
     pub(super) fn key(&self, mut group: u32) -> Vec<Option<Value>> {
         if self.folds.is_empty() {
             return self
@@ -128,7 +130,8 @@ impl GroupCodePairInterner {
         }
     }
 
-    /// Replaces groups (below `count`) by the numbers of the pairs with their codes.
+    /// Replaces each entry of `groups` with the number of its (group, code) pair. All entries must
+    /// be below `count`.
     fn intern_pairs(&mut self, count: u64, groups: &mut [u32], codes: &[u32]) {
         let Self {
             width,

@@ -1,10 +1,10 @@
-//! Time cut into steps.
+//! Divides a time range into steps.
 
-/// The time a metrics query looks at, in nanoseconds since the Unix epoch.
+/// The time range and step of a metrics query, in nanoseconds. Times count from the Unix epoch.
 ///
-/// Step `i` holds the spans that start in `(start + i * step, start + (i + 1) * step]`, and its sample
-/// is stamped with the end of that. When one step is all there is, the query is an instant one: then
-/// the start belongs to it as well.
+/// Step `i` covers the spans whose time is in `(start + i * step, start + (i + 1) * step]`, and its
+/// sample has the end of the step as its timestamp. If `end - start` equals `step`, the query is an
+/// instant query, and its one step also includes `start`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SteppedTimeRange {
     pub start: u64,
@@ -12,25 +12,26 @@ pub struct SteppedTimeRange {
     pub step: u64,
 }
 
-/// Longer intervals (146 years) and more steps than this are refused.
+/// Maximum length of an interval, in nanoseconds (about 146 years). A plan rejects longer
+/// intervals, and those with more than `MAX_STEPS` steps.
 const MAX_LENGTH: u64 = 1 << 62;
 const MAX_STEPS: u64 = 1 << 24;
 
 impl SteppedTimeRange {
-    /// Whether the interval is one step.
+    /// Whether the interval is exactly one step long.
     #[must_use]
     pub fn is_instant(&self) -> bool {
         self.end - self.start == self.step
     }
 
-    /// How many steps there are; the last one may be cut by the end.
+    /// Returns the number of steps. The last step may be shorter than the others.
     #[must_use]
     pub fn steps(&self) -> usize {
         usize::try_from((self.end - self.start).div_ceil(self.step))
             .expect("a plan has at most 2^24 steps")
     }
 
-    /// The time of a step's sample.
+    /// Returns the timestamp of a step's sample.
     #[must_use]
     pub fn step_timestamp(&self, step: usize) -> u64 {
         self.start + (step as u64 + 1) * self.step
@@ -62,14 +63,14 @@ impl SteppedTimeRange {
     }
 }
 
-/// Times to steps, without dividing.
+/// Maps times to steps with a multiplication instead of a division.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TimeToStepMapper {
-    /// The first nanosecond, and how many there are.
+    /// The first nanosecond of the interval, which covers `length` nanoseconds.
     first: u64,
     length: u64,
-    /// `2^(63 + shift) / step`, rounded up. Multiplied with an offset below 2^62 it is off by less
-    /// than one part in the quotient's own unit, so the whole part is exact.
+    /// `2^(63 + shift) / step`, rounded up. For an offset below 2^62, the rounding adds less than
+    /// `1 / step` to the quotient, so its integer part is exact.
     factor: u64,
     shift: u32,
     steps: u32,
@@ -88,12 +89,12 @@ impl TimeToStepMapper {
         }
     }
 
-    /// How many steps there are.
+    /// Returns the number of steps.
     pub(super) fn steps(&self) -> u32 {
         self.steps
     }
 
-    /// The step of a time; the number of steps for times outside of the interval.
+    /// Returns the step that contains `time`, or the number of steps if it is outside the interval.
     pub(super) fn step_index(&self, time: u64) -> u32 {
         let offset = time.wrapping_sub(self.first);
         let product = u128::from(offset << 1) * u128::from(self.factor);

@@ -1,4 +1,4 @@
-//! What each function adds up.
+//! Aggregation kernels, which define how each metrics function accumulates rows.
 
 use std::marker::PhantomData;
 
@@ -9,33 +9,34 @@ use super::measure::MeasuredColumn;
 use super::partial::{GroupStepValues, WeightedSum};
 use super::step_values::{Extremum, StepValue};
 
-/// How one row adds to the number of its place.
+/// Defines how a row is added to the value of its cell.
 pub(super) trait AggregationKernel {
     type Number: StepValue;
-    /// Places within a step.
+    /// Number of cells per step.
     const WIDTH: u32 = 1;
 
-    /// Reads what is measured of a batch.
+    /// Reads the measured value of each row into the batch.
     fn read_measured_values(&self, batch: &mut MatchedRowBatch);
 
-    /// Whether a row has anything to add.
+    /// Whether the row at position `at` has a value to add.
     fn has_value(batch: &MatchedRowBatch, at: usize) -> bool;
 
-    /// The place within the step.
+    /// Returns the row's cell within its step.
     fn bucket_index(_batch: &MatchedRowBatch, _at: usize) -> u32 {
         0
     }
 
-    /// Also called for rows that have nothing to add.
+    /// Adds a row to a cell. May also be called for rows without a value, and must ignore them.
     fn add(number: &mut Self::Number, batch: &MatchedRowBatch, at: usize);
 
     fn to_step_values(numbers: Vec<(u32, Self::Number)>) -> GroupStepValues;
 
-    /// Bytes held for measuring.
+    /// Returns the memory used for the measured values, in bytes.
     fn memory(&self) -> usize;
 }
 
-/// Whole numbers where spans have no weights: the next row need not wait for such an addition.
+/// A count of spans. Unweighted spans use an integer, because an integer addition does not delay
+/// the next row as a float addition does.
 pub(super) trait SpanCounter: StepValue + Into<f64> {
     fn add(&mut self, batch: &MatchedRowBatch, at: usize);
 }
@@ -69,7 +70,7 @@ pub(super) struct HistogramKernel<'a, C>(pub(super) MeasuredColumn<'a>, pub(supe
 /// Counts the durations of a column in fine buckets.
 pub(super) struct FineHistogramKernel<'a, C>(pub(super) &'a [u64], pub(super) PhantomData<C>);
 
-/// Log2 buckets of a step; the first one is for rows that have nothing to add.
+/// Number of log2 buckets per step. Bucket 0 is reserved for rows without a value.
 pub(super) const BUCKETS: u32 = 64;
 
 impl<C: SpanCounter> AggregationKernel for CountKernel<C> {
@@ -187,7 +188,7 @@ impl<C: SpanCounter> AggregationKernel for HistogramKernel<'_, C> {
     }
 
     fn add(count: &mut C, batch: &MatchedRowBatch, at: usize) {
-        // A bucket number of 0 would count rows that have nothing to add.
+        // Bucket 0 means that the row has no value, so it must not be counted.
         if batch.buckets[at] != 0 {
             count.add(batch, at);
         }

@@ -1,4 +1,4 @@
-//! The spans a metrics query is about.
+//! Finds the candidate spans of a metrics query.
 
 use takt_trace::SpanColumns;
 
@@ -13,7 +13,7 @@ pub(super) fn new_evaluator<'a>(
     ColumnEvaluator::new(columns, scope)
 }
 
-/// The rows that may be evaluated here.
+/// Returns all rows except those of the traces in `scope.skip`. Ignores `scope.window`.
 pub(super) fn rows_in_scope(
     search: &ColumnEvaluator<'_>,
     scope: &EvalContext<'_>,

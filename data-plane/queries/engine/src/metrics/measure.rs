@@ -1,4 +1,4 @@
-//! The number that each row has for a function over a field.
+//! Reads the value that a metrics function measures in each row.
 
 use takt_traceql::{Field, FieldKind, Intrinsic, Scope};
 
@@ -7,20 +7,20 @@ use super::batch::MatchedRowBatch;
 use crate::EvalAborted;
 use crate::value::FieldValue;
 
-/// Durations are measured in nanoseconds and shown in seconds.
+/// Nanoseconds per second. Durations are stored in nanoseconds and reported in seconds.
 pub(super) const SECOND: f64 = 1e9;
 
 pub(super) enum MeasuredColumn<'a> {
-    /// In nanoseconds.
+    /// Span durations in nanoseconds.
     Duration(&'a [u64]),
-    /// `NaN` where a row has no number.
+    /// The value of each row, or `NaN` if the row has no number.
     Numbers(Vec<f64>),
-    /// 0 where a row has no number that fits a bucket.
+    /// The log2 bucket of each row, or 0 if the row has no number that fits a bucket.
     Buckets(Vec<u8>),
 }
 
 impl<'a> MeasuredColumn<'a> {
-    /// The values of `field` as numbers, for all rows that match.
+    /// Reads the numeric value of `field` for all matching rows.
     pub(super) fn for_numbers(field: &Field, run: &MetricsScan<'a>) -> Result<Self, EvalAborted> {
         let (search, columns) = (run.evaluator, run.evaluator.columns);
         if *field == Field::intrinsic(Intrinsic::Duration) {
@@ -49,7 +49,7 @@ impl<'a> MeasuredColumn<'a> {
         Ok(Self::Numbers(numbers))
     }
 
-    /// The values of `field` as numbers of buckets, for all rows that match.
+    /// Reads the log2 bucket of `field` for all matching rows.
     pub(super) fn for_buckets(field: &Field, run: &MetricsScan<'a>) -> Result<Self, EvalAborted> {
         let (search, columns) = (run.evaluator, run.evaluator.columns);
         if *field == Field::intrinsic(Intrinsic::Duration) {
@@ -122,7 +122,7 @@ pub(super) fn is_duration(field: &Field) -> bool {
     )
 }
 
-/// The key, if it is a plain span attribute.
+/// Returns the key if `field` is a span-scoped attribute without `parent.`.
 fn span_attribute_key(field: &Field) -> Option<&str> {
     match &field.kind {
         FieldKind::Attribute(Scope::Span, key) if !field.parent => Some(key),
@@ -130,7 +130,7 @@ fn span_attribute_key(field: &Field) -> Option<&str> {
     }
 }
 
-/// Not a number for what is none; durations in seconds.
+/// Converts a value to a float, with durations in seconds. Returns `NaN` for non-numeric values.
 #[expect(clippy::cast_precision_loss, reason = "samples are floats")]
 pub(super) fn to_sample_value(value: FieldValue<'_>) -> f64 {
     match value {
@@ -145,15 +145,16 @@ pub(super) fn to_sample_value(value: FieldValue<'_>) -> f64 {
     }
 }
 
-/// The exponent of the next power of two, from 1 to 63; 0 for numbers below two.
+/// Returns the base-2 logarithm of `number`, rounded up (1 to 63), or 0 for numbers below two.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_precision_loss,
     reason = "only the exponent is taken, which is at most 63"
 )]
 fn log2_bucket(number: i64) -> u8 {
-    // By way of a float: counting zeros takes many cycles on processors that are not known to have the instruction for it. With
-    // the bit after the highest cleared, nothing rounds up to the next power.
+    // Use the exponent of a float, because counting leading zeros is slow if the build target lacks
+    // an instruction for it. Clearing the bit below the highest set bit prevents the conversion
+    // from rounding up to the next power of two.
     let below = number.max(1) - 1;
     let exponent = ((below & !(below >> 1)) as f64).to_bits() >> 52;
     exponent.saturating_sub(1022) as u8

@@ -39,7 +39,8 @@ impl MetricsPlan {
         let intrinsics =
             [Intrinsic::Name, Intrinsic::Kind, Intrinsic::Status].map(Field::intrinsic);
         fields.retain(|field| !intrinsics.contains(field));
-        // Of `nestedSetParent`, only the question for roots does without the tree.
+        // A rollup supports `nestedSetParent` only in a test for roots, which needs no parent
+        // column.
         let reads_tree = || self.filter.predicate_columns().has(&Column::Parent);
         let fits = counts && query.pipeline.stages.iter().all(is_filter) && !reads_tree();
         fits.then(|| resource_attributes(fields))?
@@ -64,7 +65,8 @@ impl MetricsPlan {
             (true, None) if starts.start.0 > 0 => (start, step),
             (true, None) => return None,
         };
-        // A bound needs the exact variance of every step, and rollups count spans by their start.
+        // A confidence bound needs the exact variance of every step, and rollups count spans by
+        // their start.
         let fits = self.options.bound.is_none()
             && !self.options.by_end_time
             && self.sample_fraction().is_none();

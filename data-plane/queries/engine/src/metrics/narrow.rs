@@ -1,5 +1,6 @@
-//! Some spans asked about their own steps alone. What they contribute then is the same for every interval with such steps around them, so a
-//! dashboard that has moved on need not ask them again.
+//! Narrows a query's interval to the steps that some spans cover. Their partial result is then
+//! valid for every interval that contains those steps, so it can be reused when a dashboard's time
+//! range moves.
 
 use takt_model::TimeRange;
 use takt_traceql::MetricsFunction;
@@ -8,7 +9,8 @@ use super::compare::SIDES;
 use super::partial::{GroupStepValues, PartialMetrics};
 use super::{MetricsOptions, MetricsPlan, SteppedTimeRange, exemplar, exemplar_slots};
 
-/// Every step keeps examples, since any may become a slot of its own. More are not worth it.
+/// Maximum number of exemplars for a narrowed interval. Every step keeps its own exemplars, because
+/// any step may become a slot. Above this limit, narrowing is not worthwhile.
 const MAX_EXEMPLARS: usize = 4096;
 
 /// Returns the part of `interval` that covers spans counted within `times`, with its options.
@@ -24,13 +26,13 @@ pub fn narrow_interval(
         return None;
     }
     let step = |time: u64| (time - interval.start - 1) / interval.step;
-    // A single one would be an instant.
+    // Use at least two steps, because a single step would make it an instant query.
     let steps = (step(last) - step(first) + 1).max(2);
     let start = interval.start + step(first) * interval.step;
     let end = start.checked_add(steps.checked_mul(interval.step)?)?;
     let of_each = match exemplar_slots(options.exemplars, interval.steps()).1 {
         0 => 0,
-        // Fewer would make slots of several steps.
+        // With fewer than two exemplars per step, a slot would cover several steps.
         max => max.max(2),
     };
     let exemplars = of_each.checked_mul(usize::try_from(steps).ok()?)?;
@@ -49,7 +51,8 @@ pub fn narrow_interval(
 }
 
 impl MetricsPlan {
-    /// Makes what spans contribute to the same query over a [narrowed](narrow_interval) interval what they contribute to this plan.
+    /// Converts a partial of the same query over a [narrowed](narrow_interval) interval into a
+    /// partial of this plan.
     pub fn remap_to_full_interval(&self, partial: &mut PartialMetrics, narrow: SteppedTimeRange) {
         let width = match self.query.function {
             MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_) => {

@@ -1,4 +1,4 @@
-//! What happens to finished series: arithmetic, `topk` and `bottomk`, comparisons.
+//! Operators on finished series: arithmetic, `topk`, `bottomk` and comparisons.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -21,7 +21,7 @@ pub(super) enum Operand {
     Number(f64),
 }
 
-/// One second stage.
+/// Applies `topk`, `bottomk` or a comparison to the series.
 pub(super) fn apply_second_stage(
     series: Vec<Series>,
     stage: MetricsSecondStage,
@@ -34,8 +34,8 @@ pub(super) fn apply_second_stage(
     }
 }
 
-/// Of each step the `limit` greatest samples, or least ones. Where samples are equal, topk takes the series
-/// that is first by its texts, and bottomk the last one, as Tempo does.
+/// Keeps the `limit` largest or smallest samples of each step. As in Tempo, `topk` breaks ties in
+/// favour of the first series by label text, and `bottomk` in favour of the last.
 fn top_or_bottom_k(
     mut series: Vec<Series>,
     limit: usize,
@@ -50,12 +50,12 @@ fn top_or_bottom_k(
     let directed = |order: Ordering| if greatest { order } else { order.reverse() };
     in_order.sort_by(|a, b| directed(cmp_by_label_text(&series[*a], &series[*b])));
     let steps = series.iter().map(|series| series.samples.len()).max();
-    // Samples and the places of their series in that order.
+    // The samples of one step, each with the position of its series in `in_order`.
     let mut ranked: Vec<(f64, usize)> = Vec::with_capacity(series.len());
     for step in 0..steps.unwrap_or_default() {
         guard.check_cancelled()?;
         ranked.clear();
-        // -0 is equal to 0.
+        // Adding 0 turns -0 into 0, so that `total_cmp` treats them as equal.
         let samples = in_order.iter().map(|at| series[*at].samples[step] + 0.0);
         ranked.extend(samples.zip(0..).filter(|(sample, _)| !sample.is_nan()));
         if ranked.len() <= limit {
@@ -72,8 +72,9 @@ fn top_or_bottom_k(
     Ok(series)
 }
 
-/// By the texts of values in the order of the labels, where no value has an empty one; then a value
-/// before none; then by keys and types.
+/// Compares series by the text of their label values, in label order. A missing value counts as the
+/// empty string. On a tie, a present value sorts before a missing one, and then keys and types
+/// decide.
 fn cmp_by_label_text(a: &Series, b: &Series) -> Ordering {
     fn values(series: &Series) -> impl Iterator<Item = Option<&Value>> {
         series.labels.iter().map(|(_, value)| value.as_ref())
@@ -129,7 +130,7 @@ fn compare_sample(op: BinaryOp, sample: f64, value: f64) -> bool {
     }
 }
 
-/// `left op right`: series of the same labels, sample by sample.
+/// Evaluates `left op right` sample by sample, pairing series that have the same labels.
 pub(super) fn apply_binary_op(
     op: BinaryOp,
     left: Operand,
@@ -168,12 +169,12 @@ fn map_samples(mut series: Vec<Series>, change: impl Fn(f64) -> f64) -> Vec<Seri
     series
 }
 
-/// The series of one side of an operator, to be found by their labels.
+/// The series on one side of an operator, indexed by their labels.
 struct SeriesIndex<'a> {
     series: &'a [Series],
-    /// Of several with the same labels the first one.
+    /// Positions in `series`. If several series have the same labels, only the first is indexed.
     by_labels: HashTable<usize>,
-    /// The one without labels.
+    /// The first series that has no labels other than its name.
     unlabelled: Option<&'a Series>,
 }
 
@@ -198,7 +199,8 @@ impl<'a> SeriesIndex<'a> {
         })
     }
 
-    /// What `other` meets here, and whether only because that has no labels.
+    /// Returns the series with the same labels as `other`, or else the series without labels. The
+    /// flag is true in the second case.
     fn find_match(&self, other: &Series) -> Option<(&'a Series, bool)> {
         let same = |known: &usize| has_same_labels(&self.series[*known], other);
         let same = self.by_labels.find(hash_of_labels(other), same);
@@ -207,8 +209,8 @@ impl<'a> SeriesIndex<'a> {
     }
 }
 
-/// Series meet those of the same labels, whatever their names. One without labels meets all of the
-/// other side.
+/// Applies `op` to pairs of series with the same labels, ignoring their names. A series without
+/// labels is paired with every series of the other side.
 fn join_series(
     op: BinaryOp,
     left: &[Series],
@@ -219,7 +221,7 @@ fn join_series(
         SeriesIndex::new(left, guard)?,
         SeriesIndex::new(right, guard)?,
     );
-    // A side with a series without labels gives way to the labels of the other side.
+    // If the right side has a series without labels, the left side determines the result's labels.
     let lead = if rights.unlabelled.is_some() {
         left
     } else {
@@ -230,7 +232,8 @@ fn join_series(
         let (right, right_alone) = rights.find_match(series)?;
         let samples = left.samples.iter().zip(&right.samples);
         let mut exemplars = Vec::new();
-        // Examples of a side that meets many series belong to none of them.
+        // Omit the exemplars of a series that matched only because it has no labels. They do not
+        // belong to any one of the series that it is paired with.
         if !left_alone || right_alone {
             exemplars.extend(left.exemplars.iter().cloned());
         }
@@ -250,7 +253,7 @@ fn join_series(
     joined.collect()
 }
 
-/// The same for the same labels, in whatever order.
+/// Hashes the labels of a series, ignoring their order and the series' name.
 fn hash_of_labels(series: &Series) -> u64 {
     const STATE: FixedState = FixedState::with_seed(0x6c61_6265);
     let labels = series.identifying_labels();
@@ -258,7 +261,7 @@ fn hash_of_labels(series: &Series) -> u64 {
     hashes.fold(0, u64::wrapping_add)
 }
 
-/// In whatever order their queries name them.
+/// Whether two series have the same labels, ignoring their order and the series' names.
 fn has_same_labels(a: &Series, b: &Series) -> bool {
     let equal = |a: &(String, Option<Value>), b: &(String, Option<Value>)| {
         a.0 == b.0 && cmp_values(a.1.as_ref(), b.1.as_ref()).is_eq()
@@ -282,7 +285,7 @@ fn joined_labels(op: BinaryOp, left: &Series, right: &Series) -> Vec<(String, Op
     labels
 }
 
-/// What is divided by nothing is no number.
+/// Applies an arithmetic operator to two samples. Division by zero gives `NaN`.
 fn apply_arithmetic(op: BinaryOp, left: f64, right: f64) -> f64 {
     match op {
         BinaryOp::Add => left + right,

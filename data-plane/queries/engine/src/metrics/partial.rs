@@ -1,4 +1,4 @@
-//! What one source of spans contributes to a metrics query, and how contributions add up.
+//! Partial results of a metrics query, and how they are merged.
 
 use std::cmp::Ordering;
 
@@ -10,90 +10,94 @@ use super::exemplar;
 use super::sampling::SamplingStats;
 use super::sum::CompensatedSum;
 
-/// What some spans contribute to a metrics query: plain data, made by [`crate::compute_partial_metrics`].
+/// The partial result of a metrics query for some spans. It is plain data, which
+/// [`crate::compute_partial_metrics`] produces.
 ///
-/// Merging is associative and commutative, so any split of the spans gives the same whole (sums of
-/// floats: to the last bits that [`CompensatedSum`] keeps). Groups and exemplars are sorted.
+/// Merging is associative and commutative, so any split of the spans gives the same result. For
+/// sums of floats, this applies within the precision of [`CompensatedSum`]. Groups and exemplars
+/// are sorted.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartialMetrics {
-    /// By key.
+    /// The groups, sorted by key.
     pub groups: Vec<MetricsGroup>,
     /// The counts of `compare()`, which has no groups.
     pub comparison: ComparisonCounts,
     /// Whether there were more groups than allowed. Those with the smallest keys are kept, and are
     /// complete.
     pub groups_truncated: bool,
-    /// By slot, then rank.
+    /// The exemplar candidates, sorted by slot and then by rank.
     pub exemplars: Vec<ExemplarCandidate>,
     pub sampling: SamplingStats,
-    /// What merging must keep to, the same in all partials of a plan.
+    /// The limits that merging applies. All partials of a plan have the same limits.
     pub limits: PartialMetricsLimits,
 }
 
-/// How large a partial may become.
+/// Size limits for a partial result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PartialMetricsLimits {
     pub groups: usize,
-    /// Within groups that share the first part of their key; only `compare()` bounds these.
+    /// Maximum number of groups for one attribute, which is the first part of their key. Set only
+    /// for `compare()`.
     pub groups_per_attribute: Option<usize>,
     /// Whether `compare()` limits the values of an attribute by dropping rare ones, instead of by `groups_per_attribute`.
     pub drops_rare_values: bool,
     pub exemplars_per_slot: usize,
 }
 
-/// The numbers of the spans that agree in the values they are grouped by.
+/// The aggregated values of the spans that have the same grouping key.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MetricsGroup {
-    /// One value for each field of `by`; `compare()` has the name of the field and its value.
+    /// One value for each `by` field. For `compare()`, the name of a field and its value.
     pub key: Vec<Option<Value>>,
     pub cells: GroupStepValues,
 }
 
-/// Numbers by place, ascending. Places without spans are left out.
+/// The cells of a group, as (index, value) pairs in ascending order of index. Cells without spans
+/// are omitted.
 ///
-/// A place is a step; with buckets it is `step * 64 + log2 bucket`, or `step * 1024 + fine bucket`; for `compare()` it is `step * 2`,
-/// plus one for the selection.
+/// The index is normally the step. With buckets, it is `step * 64 + log2 bucket` or
+/// `step * 1024 + fine bucket`. For `compare()`, it is `step * 2`, plus one for the selection.
 #[derive(Debug, Clone, PartialEq)]
 pub enum GroupStepValues {
-    /// How many spans (or how much they weigh).
+    /// Span counts, or total weights if spans are weighted.
     Counts(Vec<(u32, f64)>),
     Min(Vec<(u32, f64)>),
     Max(Vec<(u32, f64)>),
     Means(Vec<(u32, WeightedSum)>),
 }
 
-/// What an average or a sum is made of.
+/// A weighted sum of values and their total weight, from which a sum or an average is computed.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct WeightedSum {
     pub sum: CompensatedSum,
     pub weight: f64,
 }
 
-/// A span that may be shown as an example.
+/// A span that may become an exemplar in the result.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExemplarCandidate {
-    /// The part of the interval it is an example for.
+    /// The time slot of the interval that contains the span.
     pub slot: u32,
-    /// The lowest stay; the same for all spans of a trace.
+    /// A hash of the trace ID. Each slot keeps the candidates with the lowest ranks.
     pub rank: u64,
     pub trace: TraceId,
     pub span: SpanId,
-    /// When the span starts, in nanoseconds since the Unix epoch.
+    /// The span's start (or its end, with `by_end_time`), in nanoseconds since the Unix epoch.
     pub time: u64,
-    /// What was measured; `NaN` where spans are only counted.
+    /// The measured value, or `NaN` if the function only counts spans.
     pub value: f64,
     pub key: Vec<Option<Value>>,
     pub labels: Vec<(String, Value)>,
 }
 
 impl PartialMetrics {
-    /// Adds what other spans contribute.
+    /// Merges the partial result of other spans into this one.
     pub fn merge(&mut self, other: Self) {
         self.append(other);
         self.normalize();
     }
 
-    /// Puts cells in order again, each place once.
+    /// Sorts the cells, and combines those with the same index.
     pub fn normalize(&mut self) {
         self.groups
             .iter_mut()
@@ -121,8 +125,9 @@ impl PartialMetrics {
         self
     }
 
-    /// As [`merge`](Self::merge), but that cells must not be looked at until it is [settled](Self::normalize). Merging many one by one
-    /// would copy the first as often as there are others; this takes time by what is added.
+    /// Merges like [`merge`](Self::merge), but the cells must not be read until after
+    /// [`normalize`](Self::normalize). Use it to merge many partials: its amortized cost for cells
+    /// depends on how many are added, whereas `merge` processes all existing cells on every call.
     pub fn append(&mut self, other: Self) {
         self.groups = merge_sorted(
             std::mem::take(&mut self.groups),
@@ -139,7 +144,7 @@ impl PartialMetrics {
         self.sampling.add(other.sampling);
     }
 
-    /// Drops the groups beyond the bounds.
+    /// Drops the groups beyond the limit, and the `compare()` values that are far beyond theirs.
     pub(super) fn enforce_limits(&mut self) {
         self.groups_truncated |= self.comparison.enforce_limits(self.limits);
         if self.groups.len() > self.limits.groups {
@@ -148,7 +153,7 @@ impl PartialMetrics {
         }
     }
 
-    /// Bytes held, near enough for a budget.
+    /// Returns the approximate memory used, in bytes.
     #[must_use]
     pub fn memory(&self) -> usize {
         let groups: usize = self.groups.iter().map(MetricsGroup::memory).sum();
@@ -166,7 +171,7 @@ impl PartialMetricsLimits {
         groups.map_or(usize::MAX, |groups| groups - 1)
     }
 
-    /// Those of the plan: an empty partial made by `default()` has none yet.
+    /// Returns `other` if these limits are unset, as they are in a partial created by `default()`.
     fn or_if_unset(self, other: Self) -> Self {
         if self == Self::default() { other } else { self }
     }
@@ -195,7 +200,6 @@ impl GroupStepValues {
         self.len_and_capacity().0 == 0
     }
 
-    /// How many there are, and for how many there is room.
     fn len_and_capacity(&self) -> (usize, usize) {
         match self {
             Self::Counts(cells) | Self::Min(cells) | Self::Max(cells) => {
@@ -219,7 +223,8 @@ impl GroupStepValues {
         }
     }
 
-    /// The same places may come again and again, so they are made one before there is more room for them.
+    /// Appends the cells of `other`. The same indexes can recur many times, so duplicates are
+    /// combined before the vector grows.
     fn append(&mut self, other: Self) {
         let ((length, capacity), (more, _)) = (self.len_and_capacity(), other.len_and_capacity());
         let is_full = length + more > capacity;
@@ -253,7 +258,8 @@ fn append_step_values<T: Copy>(mine: &mut Vec<T>, theirs: &[T], is_full: bool) {
     mine.extend_from_slice(theirs);
 }
 
-/// The sort is stable: numbers of one place are combined in the order in which they came, whenever that is done.
+/// Sorts cells by index and combines duplicates. The sort is stable, so a cell's values are
+/// combined in arrival order regardless of when this runs.
 fn sort_and_combine<T: Copy>(cells: &mut Vec<(u32, T)>, combine: impl Fn(&mut T, T)) {
     cells.sort_by_key(|(index, _)| *index);
     cells.dedup_by(|next, first| {
@@ -265,7 +271,7 @@ fn sort_and_combine<T: Copy>(cells: &mut Vec<(u32, T)>, combine: impl Fn(&mut T,
     });
 }
 
-/// Two sorted lists as one, with equal elements combined.
+/// Merges two sorted lists, and combines equal elements.
 pub(super) fn merge_sorted<T>(
     left: Vec<T>,
     right: Vec<T>,
@@ -294,7 +300,7 @@ pub(super) fn merge_sorted<T>(
     result
 }
 
-/// A total order of keys, the same on every machine.
+/// Compares group keys in a total order that is the same on every machine.
 pub(super) fn cmp_keys(a: &[Option<Value>], b: &[Option<Value>]) -> Ordering {
     a.iter()
         .zip(b)
@@ -303,7 +309,8 @@ pub(super) fn cmp_keys(a: &[Option<Value>], b: &[Option<Value>]) -> Ordering {
         .unwrap_or_else(|| a.len().cmp(&b.len()))
 }
 
-/// No value first, then by type, then by value; floats by their total order.
+/// Orders a missing value first, and others by type and then by value. Floats use their total
+/// order.
 pub(super) fn cmp_values(a: Option<&Value>, b: Option<&Value>) -> Ordering {
     match (a, b) {
         (Some(Value::String(a)), Some(Value::String(b))) => a.cmp(b),

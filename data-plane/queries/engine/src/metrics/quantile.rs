@@ -2,12 +2,13 @@
 
 use takt_trace::rollup::fine_bucket_duration;
 
-/// The value below which the fraction `quantile` of what was counted lies; 0 without any.
+/// Estimates a quantile from log2 buckets. Returns 0 if they are empty.
 ///
-/// Buckets are (exponent, count), ascending. At least one value is looked for, and the fraction of them
-/// is rounded up. Where they fill up buckets exactly, the last one's upper end is the answer; else it
-/// lies within the next bucket, whose lower end is that of the bucket before (or half of its own), and
-/// grows exponentially from there.
+/// `buckets` has (exponent, count) pairs in ascending order. The target rank is `quantile` times
+/// the total count, rounded up, and at least 1. If that rank is the last of a bucket, the result is
+/// the bucket's upper bound. Otherwise, the result is interpolated exponentially within the bucket,
+/// starting from the upper bound of the previous listed bucket (for the first bucket, from half of
+/// its own).
 pub(super) fn quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
     let total: f64 = buckets.iter().map(|(_, count)| count).sum();
     if total == 0.0 || !(0.0..=1.0).contains(&quantile) {
@@ -28,7 +29,7 @@ pub(super) fn quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
         }
         lower = Some(upper);
     }
-    // Weights need not be whole, so the fraction rounded up may be more than there is.
+    // Weights can be fractional, so the rounded-up rank may exceed the total.
     lower.unwrap_or_default().exp2()
 }
 

@@ -1,4 +1,4 @@
-//! The fields a pipeline names.
+//! Finds the fields that a pipeline refers to.
 
 use takt_traceql::{
     Aggregate, Field, FieldKind, Intrinsic, Pipeline, ScalarExpr, SpansetExpr, Stage,
@@ -57,9 +57,9 @@ fn visit_scalar<'a>(scalar: &'a ScalarExpr, visit: &mut impl FnMut(&'a Field)) {
     }
 }
 
-/// Whether an example shows it: not the numbers of a tree's shape, which say nothing on their own and
-/// cost a walk through the trace, and not the trace's id, which it has anyway. It also omits
-/// `anyAttribute`, which has no single value.
+/// Whether `field` can be an exemplar label. Child counts and nested-set numbers cannot, because
+/// they mean little on their own and need a walk through the trace. The trace ID is always a label
+/// already, and `anyAttribute` has no single value.
 pub(super) fn is_exemplar_label(field: &Field) -> bool {
     !matches!(
         field.kind,

@@ -45,7 +45,7 @@ pub fn accumulate_rollup(
     }
     if plan.max_exemplars() > 0 {
         let cells = cells_with_best_exemplars(&cells, plan);
-        // Each example can also add a trace, which takes about as much memory as a row.
+        // Each exemplar can also add a trace, which takes about as much memory as a row.
         partial.exemplars = with_reserved_row_memory(scope, cells.len() * 2, |scope| {
             select_exemplars(&rollup.exemplar_rows(&cells), plan, scope)
         })?;

@@ -1,4 +1,4 @@
-//! Looking at a part of the traces only, and how wrong the answer may then be.
+//! Evaluates only a sample of the traces, and estimates the resulting error.
 
 use takt_trace::span_groups::exemplar_trace_rank;
 
@@ -10,21 +10,22 @@ use crate::Bitmap;
 use crate::EvalAborted;
 use crate::evaluator::ColumnEvaluator;
 
-/// How much of the spans was looked at where the query asked for a sample, and what they stand for where they are weighed; zero otherwise.
+/// Statistics for estimating the error of a query that samples traces or weights spans. For other
+/// queries, all fields are zero.
 ///
-/// Whether a trace is looked at depends on its id alone, so every source of its spans agrees.
+/// The decision to sample a trace depends only on its ID, so all sources of its spans agree.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct SamplingStats {
-    /// Spans of traces that were looked at, and of those that were not.
+    /// Number of spans in the sampled traces. `skipped` counts the spans of the other traces.
     pub sampled: u64,
     pub skipped: u64,
-    /// Spans that were counted, and the sum of the squares of how many those were in each trace.
+    /// Number of counted spans. `squares` is the sum of each trace's count squared.
     pub matched: f64,
     pub squares: f64,
-    /// The weight of the spans that were counted, and its variance.
+    /// Total weight of the counted spans. `variance` is the variance of that total.
     pub weight: f64,
     pub variance: f64,
-    /// The greatest weight of any span that was looked at, matching or not, if bounds are asked for.
+    /// The largest weight of any evaluated span, matching or not. Set only for confidence bounds.
     pub max_weight: f64,
 }
 
@@ -39,8 +40,9 @@ impl SamplingStats {
         self.max_weight = self.max_weight.max(other.max_weight);
     }
 
-    /// How many matching spans can have been dropped without one like them being kept. Of `k` traces with a weight of `w`, none is kept with
-    /// a probability below `exp(-k / w)`, which is 2.5 % at `k = w ln 40`.
+    /// Returns how many matching spans sampling may have dropped without keeping a similar one. The
+    /// probability that none of `k` traces with weight `w` is kept is below `exp(-k / w)`, which
+    /// is 2.5 % at `k = w ln 40`.
     pub(super) fn max_unobserved_spans(&self) -> f64 {
         let of_a_trace = (self.squares / self.matched).max(1.0);
         if self.max_weight > 1.0 {
@@ -50,20 +52,22 @@ impl SamplingStats {
         }
     }
 
-    /// By how much the weight of all counted spans may be off, as a fraction of it; `None` where none was kept by chance.
+    /// Returns the relative margin of error of the total weight of the counted spans. Returns
+    /// `None` if none of them was kept by probabilistic sampling.
     #[must_use]
     pub fn extrapolation_error(&self) -> Option<f64> {
         (self.variance > 0.0).then(|| Z * self.variance.sqrt() / self.weight)
     }
 
-    /// By how much a count may be off, as a fraction of it, with a confidence of 95 %: `None` where
-    /// nothing was skipped, or nothing matched.
+    /// Returns the relative margin of error of a count, at 95 % confidence. Returns `None` if no
+    /// span was skipped or none matched.
     ///
-    /// Each trace is taken with probability π (here: the part of the spans that was sampled),
-    /// independent of all others (Bernoulli sampling of clusters). The total of `y` over all traces is estimated by `t = Σ y/π`, and the variance of
-    /// that by `(1/π)(1/π − 1) Σ y²`, both sums over the sampled traces (the Horvitz–Thompson
-    /// estimator; Särndal, Swensson and Wretman, Model Assisted Survey Sampling, 1992, section 3.2).
-    /// Hence `1.96 √V / t = 1.96 √((1 − π) Σ y²) / Σ y`.
+    /// Each trace is sampled independently with probability π (Bernoulli sampling of clusters).
+    /// Here, π is the fraction of the spans that was sampled. The total of `y` over all traces is
+    /// estimated by `t = Σ y/π`, and its variance by `V = (1/π)(1/π − 1) Σ y²`, with both sums over
+    /// the sampled traces (the Horvitz–Thompson estimator; Särndal, Swensson and Wretman, Model
+    /// Assisted Survey Sampling, 1992, section 3.2). Hence
+    /// `1.96 √V / t = 1.96 √((1 − π) Σ y²) / Σ y`.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "a ratio of counts")]
     pub fn relative_error(&self) -> Option<f64> {
@@ -73,7 +77,8 @@ impl SamplingStats {
     }
 }
 
-/// Those of `rows` whose trace is looked at; the others are noted as skipped.
+/// Returns the rows among `rows` whose trace is in the sample. Adds the numbers of sampled and
+/// skipped rows to `sampling`.
 pub(super) fn sample_rows(
     search: &ColumnEvaluator<'_>,
     rows: &Bitmap,
@@ -95,7 +100,8 @@ pub(super) fn sample_rows(
     Ok(kept)
 }
 
-/// Notes how many spans count and what they weigh. Returns how many they are of each trace.
+/// Adds the number and weight of the matching spans within the interval to `sampling`. Returns the
+/// number of those spans in each trace.
 pub(super) fn count_matches_per_trace(
     run: &MetricsScan<'_>,
     sampling: &mut SamplingStats,
@@ -124,13 +130,13 @@ pub(super) fn count_matches_per_trace(
             sampling.weight += weight;
             sampling.variance += span_variance_contribution(weight, counts[trace(row)]);
         })?;
-        // Whole numbers add up alike in any order.
+        // Round up, because integers add up to the same value in any order.
         sampling.variance = sampling.variance.ceil();
     }
     Ok(counts)
 }
 
-/// Hashes below this are sampled.
+/// Returns the threshold below which a trace's hash is in a sample of the given ratio.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -1,4 +1,4 @@
-//! What a metrics query answers.
+//! The series that a metrics query returns.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -9,32 +9,33 @@ use super::partial::{cmp_values, label_bytes, value_heap_bytes};
 use crate::EvalAborted;
 use crate::guard::ResourceGuard;
 
-/// Samples over time with labels.
+/// A labelled time series.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Series {
-    /// In the order of the query; a label without a value stands where no span had any.
+    /// The labels in query order. A label without a value means that the spans did not have the
+    /// field.
     pub labels: Vec<(String, Option<Value>)>,
-    /// One for each step of the interval; not a number where there is no sample.
+    /// One sample for each step of the interval, or `NaN` if the step has none.
     pub samples: Vec<f64>,
-    /// By time.
+    /// The exemplars, sorted by time.
     pub exemplars: Vec<Exemplar>,
 }
 
-/// A span as an example of a sample.
+/// A span that serves as an example for a sample.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Exemplar {
-    /// `trace:id`, and what the query touched.
+    /// `trace:id`, and the fields that the query refers to.
     pub labels: Vec<(String, Value)>,
     pub value: f64,
-    /// When the span starts, in nanoseconds since the Unix epoch.
+    /// The span's start (or its end, with `by_end_time`), in nanoseconds since the Unix epoch.
     pub time: u64,
 }
 
-/// The label of series that have no others.
+/// Label that has the name of a series. Only series without other labels get a name.
 pub(super) const NAME: &str = "__name__";
 
 impl Series {
-    /// Bytes held, near enough for a budget.
+    /// Returns the approximate memory used, in bytes.
     #[must_use]
     pub fn memory(&self) -> usize {
         let labels = self.labels.iter().map(|(key, value)| {
@@ -51,20 +52,20 @@ impl Series {
             + exemplars.sum::<usize>()
     }
 
-    /// The series, if there is room for it and somebody waits for it still.
+    /// Checks for cancellation, reserves memory for the series, and returns it.
     pub(super) fn reserve_memory(self, guard: &ResourceGuard<'_>) -> Result<Self, EvalAborted> {
         guard.check_cancelled()?;
         guard.reserve_bytes(self.memory())?;
         Ok(self)
     }
 
-    /// Whether it only says that there is more than is shown.
+    /// Whether the series only signals that `compare()` omitted some values of an attribute.
     pub(super) fn is_overflow_marker(&self) -> bool {
         let first = self.labels.first();
         first.is_some_and(|(key, _)| key == super::compare::ERROR)
     }
 
-    /// What a label says.
+    /// Returns the value of a label, or `None` if the label or its value is missing.
     pub(super) fn label_value(&self, label: &str) -> Option<&Value> {
         let (_, value) = self.labels.iter().find(|(key, _)| key == label)?;
         value.as_ref()
@@ -81,13 +82,13 @@ impl Series {
         })
     }
 
-    /// The labels that tell series apart.
+    /// Returns the labels that distinguish series, which are all except the name.
     pub(super) fn identifying_labels(&self) -> impl Iterator<Item = &(String, Option<Value>)> {
         self.labels.iter().filter(|(key, _)| key != NAME)
     }
 }
 
-/// The order of an answer: few labels first, then by key and the text of the value.
+/// Sorts series into result order: by number of labels, then by label keys and value text.
 pub(super) fn sort(series: &mut [Series]) {
     series.sort_by(|a, b| {
         let by_count = a.labels.len().cmp(&b.labels.len());
@@ -95,7 +96,7 @@ pub(super) fn sort(series: &mut [Series]) {
     });
 }
 
-/// Label by label: key, text of the value, type.
+/// Compares labels pairwise by key, then by the text of the value, then by its type.
 pub(super) fn cmp_labels(a: &[(String, Option<Value>)], b: &[(String, Option<Value>)]) -> Ordering {
     a.iter()
         .zip(b)
@@ -109,7 +110,7 @@ pub(super) fn cmp_labels(a: &[(String, Option<Value>)], b: &[(String, Option<Val
         .unwrap_or(Ordering::Equal)
 }
 
-/// A value as Tempo prints it to sort by.
+/// Formats a value as Tempo does for sorting.
 pub(super) fn label_sort_key(value: Option<&Value>) -> Cow<'_, str> {
     match value {
         None => "nil".into(),

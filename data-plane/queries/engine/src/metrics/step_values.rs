@@ -1,4 +1,4 @@
-//! Numbers by place while spans are read: a plain array, or a hash table once that would be too large.
+//! Stores cell values during aggregation, in an array or, if that would be too large, a hash table.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -6,16 +6,16 @@ use hashbrown::HashMap;
 use super::partial::WeightedSum;
 use super::sum::CompensatedSum;
 
-/// Places up to this many are an array (of 64 MiB, with eight bytes each).
+/// Maximum number of cells in the array. With eight bytes per cell, that is 64 MiB.
 const MAX_DENSE_CELLS: u64 = 8 << 20;
 
-/// A number that knows when nothing has gone into it.
+/// The value of a cell. A special value marks a cell to which nothing has been added.
 pub(super) trait StepValue: Copy {
     const EMPTY: Self;
     fn is_empty(&self) -> bool;
 }
 
-/// A count.
+/// A weighted count of spans.
 impl StepValue for f64 {
     const EMPTY: Self = 0.0;
     fn is_empty(&self) -> bool {
@@ -23,7 +23,7 @@ impl StepValue for f64 {
     }
 }
 
-/// A count of spans that all weigh the same.
+/// An unweighted count of spans.
 impl StepValue for u32 {
     const EMPTY: Self = 0;
     fn is_empty(&self) -> bool {
@@ -31,7 +31,7 @@ impl StepValue for u32 {
     }
 }
 
-/// The least or the greatest value.
+/// A minimum or maximum. `NaN` means that there is no value yet.
 #[derive(Clone, Copy)]
 pub(super) struct Extremum(pub(super) f64);
 
@@ -68,7 +68,8 @@ impl<T: StepValue> StepValueTable<T> {
         }
     }
 
-    /// Makes room for places below `capacity`: an array, if there are not too many.
+    /// Prepares for cell indexes below `capacity`, and returns the array. If there are too many
+    /// cells, moves them to the hash table and returns `None`.
     pub(super) fn reserve(&mut self, capacity: u64) -> Option<&mut [T]> {
         if capacity <= MAX_DENSE_CELLS && self.sparse.is_empty() {
             let capacity = usize::try_from(capacity).expect("a few million");
@@ -83,12 +84,12 @@ impl<T: StepValue> StepValueTable<T> {
         None
     }
 
-    /// One place, after [`Self::reserve`] said that it is no array.
+    /// Returns a cell of the hash table. Use it only after [`Self::reserve`] has returned `None`.
     pub(super) fn sparse_entry(&mut self, index: u64) -> &mut T {
         self.sparse.entry(index).or_insert(T::EMPTY)
     }
 
-    /// Bytes held once there is room for places below `capacity`.
+    /// Estimates the memory used after reserving `capacity` cells, in bytes.
     pub(super) fn memory_for_capacity(&self, capacity: u64) -> usize {
         let array = match usize::try_from(capacity) {
             Ok(capacity) if capacity as u64 <= MAX_DENSE_CELLS => capacity.max(self.dense.len()),
@@ -97,13 +98,13 @@ impl<T: StepValue> StepValueTable<T> {
         array * size_of::<T>() + self.sparse.allocation_size()
     }
 
-    /// How many places hold something.
+    /// Returns the number of non-empty cells.
     pub(super) fn len(&self) -> usize {
         let dense = self.dense.iter().filter(|number| !number.is_empty());
         dense.count() + self.sparse.len()
     }
 
-    /// The places that hold something, ascending.
+    /// Returns the non-empty cells in ascending order of index.
     pub(super) fn into_sorted_entries(self) -> Vec<(u64, T)> {
         let mut used: Vec<(u64, T)> = if self.sparse.is_empty() {
             let capacity = (0..).zip(self.dense);

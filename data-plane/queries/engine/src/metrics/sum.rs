@@ -1,9 +1,9 @@
-//! Sums that do not depend on their order.
+//! Floating-point sums that do not depend on the order of addition.
 
-/// A sum as the nearest float and what is missing to the exact value (Knuth's two-sum, "double-double").
+/// A sum stored as the nearest float and its rounding error (Knuth's two-sum, "double-double").
 ///
-/// Whole numbers (nanoseconds, integer attributes) below 2^106 add up exactly; of other floats about
-/// 106 bits are kept, so that sums of parts in any order round to the same float.
+/// Integer values add up exactly below 2^106. For other floats, about 106 bits are kept, so that
+/// partial sums added in any order round to the same float.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct CompensatedSum {
     pub high: f64,
@@ -23,14 +23,14 @@ impl CompensatedSum {
         *self = Self::renormalize(first.high, first.low + rest);
     }
 
-    /// The nearest float.
+    /// Returns the float nearest to the sum.
     #[must_use]
     pub fn value(self) -> f64 {
         self.high + self.low
     }
 
     fn renormalize(high: f64, low: f64) -> Self {
-        // What is infinite has no error that could be told.
+        // An infinite or `NaN` sum has no meaningful rounding error.
         if !high.is_finite() {
             return Self { high, low: 0.0 };
         }
@@ -39,7 +39,7 @@ impl CompensatedSum {
     }
 }
 
-/// The rounded sum and its error, exactly.
+/// Returns the rounded sum of `a` and `b`, and its exact rounding error.
 fn two_sum(a: f64, b: f64) -> (f64, f64) {
     let sum = a + b;
     let part = sum - a;

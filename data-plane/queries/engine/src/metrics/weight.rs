@@ -1,16 +1,17 @@
-//! How many spans one span stands for, by what its sampler wrote into the trace state.
+//! Computes how many spans each sampled span represents, from its trace state.
 
 use takt_policy::trace_state::span_weight;
 use takt_trace::SpanColumns;
 pub(super) use takt_trace::rollup::span_variance_contribution;
 
-/// The weight of every row: `1 / p`, with `p` from the consistent probability sampling field of the
-/// W3C trace state (`ot=th:…`); 1 where there is none.
+/// The weight of every row: `1 / p`, where `p` comes from the consistent probability sampling field
+/// of the W3C trace state (`ot=th:…`). A row without that field has weight 1.
 pub(super) struct RowWeights<'a> {
     columns: &'a SpanColumns,
-    /// By code of the trace state.
+    /// The weight of each trace state, indexed by its dictionary code.
     by_state: Vec<f64>,
-    /// The matching spans of each trace, where [variances](super::confidence) are counted instead of spans.
+    /// The number of matching spans in each trace. If set, each row yields its contribution to the
+    /// [variance](super::confidence) instead of its weight.
     pub(super) clusters: Option<Vec<u32>>,
     /// For rows that come from a rollup, the number of spans that each row stands for.
     pub(super) counts: &'a [f64],

@@ -31,7 +31,8 @@ pub struct AttributeCounts {
     totals: Vec<ValueCount>,
     /// The encoded values, in no particular order.
     keys: Dict,
-    /// Once settled, sorted by code and place, with each pair only once.
+    /// The counts of the values. After normalization, they are sorted by code and cell, and each
+    /// such pair occurs once.
     counts: Vec<ValueCount>,
     /// The largest key that was kept when the limit was last applied. Larger keys can no longer be among the smallest.
     cutoff: Option<Vec<u8>>,
@@ -58,7 +59,7 @@ impl LargestKeptValues {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct ValueCount {
     pub(super) code: u32,
-    /// See [`GroupStepValues`].
+    /// The cell index, as described at [`GroupStepValues`].
     pub(super) cell: u32,
     pub weight: f64,
 }
@@ -108,7 +109,8 @@ impl ComparisonCounts {
         LargestKeptValues(self.attributes.iter().filter_map(cutoff).collect())
     }
 
-    /// Adds the counts of other spans. The result must be [settled](Self::normalize) before it is read.
+    /// Adds the counts of other spans. Call [`normalize`](Self::normalize) before reading the
+    /// result.
     pub(in crate::metrics) fn append(&mut self, other: Self) {
         self.attributes = merge_sorted(
             std::mem::take(&mut self.attributes),
@@ -118,7 +120,8 @@ impl ComparisonCounts {
         );
     }
 
-    /// Drops values where there are far too many. Returns whether an attribute exceeds the limit of an exact comparison.
+    /// Drops values from attributes that are far over their limit. Returns whether any attribute
+    /// had more values than `max_values` allows, which never happens for ranking.
     pub(in crate::metrics) fn enforce_limits(&mut self, bounds: PartialMetricsLimits) -> bool {
         let (max, mut is_exceeded) = (bounds.max_values(), false);
         for attribute in &mut self.attributes {
@@ -141,7 +144,7 @@ impl ComparisonCounts {
         }
     }
 
-    /// Adds `offset` to every place.
+    /// Adds `offset` to every cell index.
     pub(in crate::metrics) fn shift_cells(&mut self, offset: u32) {
         for attribute in &mut self.attributes {
             attribute.shift_step_indexes(offset);
@@ -232,7 +235,8 @@ impl AttributeCounts {
         values.map(|counts| (SortableValueKey(self.keys.get(counts[0].code)), counts))
     }
 
-    /// Adds the values of a type that has none yet. `counts` is sorted by code, and `content` returns the value of a code.
+    /// Adds values of the type `tag`, of which the attribute must have none yet. `counts` must be
+    /// sorted by code, and `content` returns the value of a code.
     pub(super) fn add_values<B: AsRef<[u8]>>(
         &mut self,
         tag: ValueTypeTag,
@@ -260,7 +264,7 @@ impl AttributeCounts {
             .extend(counts.map(|count| ValueCount { code: 0, ..count }));
     }
 
-    /// Computes the totals of the added values, whose places are below `places`.
+    /// Computes the totals of the added values, whose cell indexes must be below `places`.
     pub(super) fn compute_totals(&mut self, places: usize) {
         let mut totals = vec![0.0; places];
         for count in &self.counts {
@@ -302,7 +306,7 @@ impl AttributeCounts {
         append_counts(&mut self.totals, &other.totals, 1);
     }
 
-    /// Keeps the `max` smallest values, of which any split of the spans has complete counts.
+    /// Keeps the `max` smallest values. Their counts are complete however the spans were split.
     fn keep_smallest_values(&mut self, max: usize) {
         if self.keys.len() <= max {
             return;
@@ -358,7 +362,8 @@ fn append_counts(counts: &mut Vec<ValueCount>, more: &[ValueCount], codes: usize
     counts.extend_from_slice(more);
 }
 
-/// Sorts by code and place, and sums the counts that agree in both, in their original order. All codes are below `codes`.
+/// Sorts by code and cell, and sums the counts that agree in both, in their original order. All
+/// codes must be below `codes`.
 pub(super) fn sum_duplicates(counts: &mut Vec<ValueCount>, codes: usize) {
     if counts.is_sorted_by(|a, b| (a.code, a.cell) < (b.code, b.cell)) {
         return;

@@ -19,22 +19,23 @@ use crate::metrics::accumulate::MetricsScan;
 use crate::metrics::batch::for_each_batch;
 use crate::{Bitmap, EvalAborted};
 
-/// The matching spans within the interval.
+/// Counts attribute values over the matching spans within the interval.
 pub(super) struct AttributeValueCounter<'a> {
     guard: &'a ResourceGuard<'a>,
     cutoffs: &'a LargestKeptValues,
-    /// For each row, its place minus `first_cell`. The rows that do not count have `width`, which spares the loops a branch.
+    /// For each row, its cell index minus `first_cell`. Rows that do not count have `width`, so
+    /// that the loops need no branch.
     cells: Vec<u32>,
     /// For each row, its weight. `None` if all weigh 1.
     weights: Option<Vec<f64>>,
     first_cell: u32,
-    /// Number of places from the first used one to the last.
+    /// Number of cells from the first used cell to the last, inclusive.
     width: u32,
 }
 
-/// The spans, summed for each entry of a table that they refer to, such as the resources.
+/// Span counts for each entry of a table that the spans refer to, such as the resources.
 pub(super) struct ResourceOrScopeCounts {
-    /// The code of a count is its entry.
+    /// The counts, in which `code` is the table entry.
     counts: Vec<ValueCount>,
     starts: Vec<usize>,
 }
@@ -316,7 +317,8 @@ impl<'a> AttributeValueCounter<'a> {
         Ok(attribute)
     }
 
-    /// Counts pairs of a row and a code below `codes`. The result is sorted by code and place.
+    /// Counts (row, code) pairs whose codes are below `codes`. The result is sorted by code and
+    /// cell.
     fn count_codes(
         &self,
         rows: ColumnRowKind<'_>,
@@ -353,7 +355,7 @@ impl<'a> AttributeValueCounter<'a> {
         }
     }
 
-    /// Sums at most `len` items of a code, a place and a weight. Leaves out the sums that are zero.
+    /// Sums at most `len` (code, cell, weight) items by code and cell. Omits sums that are zero.
     fn sum_weights<W: Copy + Default + PartialEq + AddAssign + Into<f64>>(
         &self,
         items: impl Iterator<Item = (u32, u32, W)>,
