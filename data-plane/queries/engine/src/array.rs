@@ -1,4 +1,4 @@
-//! Attribute values that no typed column holds: arrays, key-value lists, bytes.
+//! Encodes and decodes arrays. Like key-value lists and bytes, they have no typed column.
 
 use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, any_value};
 use prost::Message as _;
@@ -6,14 +6,15 @@ use takt_trace::Value;
 
 use crate::value::FieldValue;
 
-/// The scalar elements of an encoded array; `None` for anything that is no array.
+/// Returns the scalar elements of an encoded array, or `None` if the value is not an array.
 ///
-/// Arrays within arrays have no place in TraceQL and are left out.
+/// Omits other elements, such as nested arrays, which TraceQL does not support.
 pub(crate) fn decode_scalars(encoded: &[u8]) -> Option<Vec<Value>> {
     Some(decode_elements(encoded)?.into_iter().flatten().collect())
 }
 
-/// The same with `None` in the place of what is left out.
+/// Returns the elements of an encoded array, with `None` for each element that is not a scalar.
+/// Returns `None` if the value is not an array.
 pub(crate) fn decode_elements(encoded: &[u8]) -> Option<Vec<Option<Value>>> {
     match AnyValue::decode(encoded).ok()?.value? {
         any_value::Value::ArrayValue(array) => {
@@ -33,7 +34,7 @@ fn to_scalar(value: AnyValue) -> Option<Value> {
     })
 }
 
-/// An encoded array of these elements.
+/// Encodes `elements` as an OTLP `AnyValue` array.
 pub(crate) fn encode_array(elements: Vec<Value>) -> Value {
     let values = elements
         .into_iter()
@@ -52,7 +53,7 @@ pub(crate) fn encode_array(elements: Vec<Value>) -> Value {
     Value::Other(message.encode_to_vec())
 }
 
-/// An element as a value to compare.
+/// Converts an array element to a value that can be compared.
 pub(crate) fn as_field_value(element: &Value) -> FieldValue<'_> {
     match element {
         Value::String(text) => FieldValue::Str(text),

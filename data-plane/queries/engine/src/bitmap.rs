@@ -104,18 +104,18 @@ impl Bitmap {
         }
     }
 
-    /// Row `i` is bit `i % 64` of word `i / 64`.
+    /// Returns the underlying words. Row `i` is bit `i % 64` of word `i / 64`.
     pub(crate) fn words(&self) -> &[u64] {
         &self.words
     }
 
-    /// The only row, if there is exactly one.
+    /// Returns the only row, or `None` unless there is exactly one.
     pub(crate) fn single_row(&self) -> Option<u32> {
         let mut rows = self.iter();
         rows.next().filter(|_| rows.next().is_none())
     }
 
-    /// The first row that is not below `from`.
+    /// Returns the first row at or after `from`.
     pub(crate) fn next_set_bit(&self, from: u32) -> Option<u32> {
         let at = from as usize / WORD;
         let first = *self.words.get(at)? & (u64::MAX << (from as usize % WORD));
@@ -127,7 +127,8 @@ impl Bitmap {
             .map(|(word, at)| row_number(at, word.trailing_zeros()))
     }
 
-    /// Enters those rows of `rows` within `range` (which starts at a multiple of 64) that `keep` wants.
+    /// Replaces the bits within `range` with those of `rows` for which `keep` returns true. `range`
+    /// must start at a multiple of 64.
     pub(crate) fn insert_matching_rows(
         &mut self,
         rows: &Self,
@@ -148,7 +149,9 @@ impl Bitmap {
         }
     }
 
-    /// The same by the rows' values. Whole words are decided without a branch.
+    /// Inserts those of `rows` within `range` whose entry in `values` satisfies `predicate`.
+    /// `range` must be empty in `self` and start at a multiple of 64. Whole words are tested
+    /// without branches.
     pub(crate) fn insert_rows_by_value<T: Copy>(
         &mut self,
         rows: &Self,
@@ -171,13 +174,15 @@ impl Bitmap {
         }
     }
 
-    /// The rows within `range` (which starts at a multiple of 64) as stretches without a gap, ascending.
+    /// Returns the runs of consecutive rows within `range`, in ascending order. `range` must start
+    /// at a multiple of 64.
     pub(crate) fn runs_of_ones(
         &self,
         range: Range<usize>,
     ) -> impl Iterator<Item = Range<usize>> + '_ {
         let (words, mut at) = (&self.words[..range.end.div_ceil(WORD)], range.start);
-        // From where on there are rows, or with all bits flipped, none.
+        // Finds the first set bit at or after `from`, or the first clear bit if `flipped` is all
+        // ones.
         let next = move |from: usize, flipped: u64| {
             let (mut at, mut mask) = (from / WORD, u64::MAX << (from % WORD));
             loop {
@@ -194,7 +199,7 @@ impl Bitmap {
         })
     }
 
-    /// The rows in ascending order.
+    /// Returns the rows in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         self.words
             .iter()
@@ -213,7 +218,7 @@ fn row_number(word: usize, bit: u32) -> u32 {
     (word * WORD) as u32 + bit
 }
 
-/// The numbers of the bits that are set, in ascending order.
+/// Returns the positions of the set bits, in ascending order.
 fn one_bit_positions(mut word: u64) -> impl Iterator<Item = u32> {
     std::iter::from_fn(move || {
         let bit = (word != 0).then(|| word.trailing_zeros())?;
@@ -222,8 +227,8 @@ fn one_bit_positions(mut word: u64) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Flag `i` as bit `i`. Eight bytes of 0 or 1 become eight bits by one multiplication: each byte meets
-/// the power of two that moves it to its place in the top byte, and no two products meet elsewhere.
+/// Packs flag `i` into bit `i`. One multiplication turns eight bytes of 0 or 1 into eight bits: it
+/// shifts each byte to its own bit of the top byte, and no two partial products overlap.
 fn pack_bits(flags: [bool; WORD]) -> u64 {
     const GATHER: u64 = 0x0102_0408_1020_4080;
     let (eights, _) = flags.as_chunks::<8>();
@@ -272,7 +277,7 @@ mod tests {
             full in 0u32..3,
             least in 0u32..8,
         ) {
-            // Whole words take another way than words with gaps.
+            // Full words and words with gaps use different code paths.
             let rows: BTreeSet<u32> = rows.into_iter().chain(0..full * 64).collect();
             let values: Vec<u32> = (0..200).map(|row| row % 8).collect();
             let expected: BTreeSet<u32> = rows.iter().copied().filter(|row| row % 8 >= least).collect();

@@ -23,8 +23,8 @@ pub fn span_conditions<'a>(pipelines: impl IntoIterator<Item = &'a Pipeline>) ->
     group_by_columns(&each.reduce(shared_conditions).unwrap_or_default())
 }
 
-/// Describes spans of which a trace must have one each to match `pipeline`, the most specific
-/// first. Each is a list of filters that the span passes, as in [`span_conditions`].
+/// Returns the spans that a trace must contain to match `pipeline`, the most specific first. Each
+/// span is described by a list of filters that it passes, as in [`span_conditions`].
 #[must_use]
 pub fn required_spans(pipeline: &Pipeline) -> Vec<Vec<Filter>> {
     let mut required = required_by_pipeline(pipeline);
@@ -151,7 +151,8 @@ fn can_test_alone(condition: &Expr) -> bool {
         );
     });
 
-    // Alone, an expression on events must hold for one of them. Next to `||`, it may mix several.
+    // An expression with several event fields may combine different events if the filter has `||`.
+    // Tested alone, it would have to be true for a single event.
     let mixes_children = has_events_or_links(condition)
         && matches!(compile_condition(condition), FilterNode::RowByRow(_));
 

@@ -1,4 +1,4 @@
-//! A planned filter to the rows that match it.
+//! Evaluates a compiled filter to find the matching rows.
 
 use takt_model::{TimeRange, UnixNano};
 use takt_trace::SpanColumns;
@@ -8,7 +8,7 @@ use crate::guard::{EvalAborted, EvalContext, ResourceGuard};
 use crate::plan::{EventOrLink, FilterNode};
 use crate::row::{RowReader, SpanCursor};
 
-/// One run over one set of columns.
+/// State of one evaluation over one set of columns.
 pub(crate) struct ColumnEvaluator<'a> {
     pub(crate) columns: &'a SpanColumns,
     pub(crate) reader: RowReader<'a>,
@@ -24,7 +24,7 @@ impl<'a> ColumnEvaluator<'a> {
         }
     }
 
-    /// The traces that overlap the window and are to be evaluated here.
+    /// Returns the traces that overlap `scope.window` and are not in `scope.skip`.
     pub(crate) fn traces_in_scope(&self, scope: &EvalContext<'_>) -> Result<Bitmap, EvalAborted> {
         self.guard.check_cancelled()?;
         let traces = &self.columns.traces;
@@ -41,7 +41,7 @@ impl<'a> ColumnEvaluator<'a> {
         Ok(inside)
     }
 
-    /// The rows of those traces.
+    /// Returns the rows of the traces that overlap `scope.window` and are not in `scope.skip`.
     pub(crate) fn rows_in_scope(&self, scope: &EvalContext<'_>) -> Result<Bitmap, EvalAborted> {
         let (traces, table) = (self.traces_in_scope(scope)?, &self.columns.traces);
         if !self.columns.clustered || traces.is_full() {
@@ -55,7 +55,7 @@ impl<'a> ColumnEvaluator<'a> {
         Ok(rows)
     }
 
-    /// The rows among `candidates` for which `node` holds.
+    /// Returns the rows among `candidates` that match `node`.
     pub(crate) fn eval_filter(
         &self,
         node: &FilterNode,
@@ -102,7 +102,8 @@ impl<'a> ColumnEvaluator<'a> {
         }
     }
 
-    /// The spans of which one event, or one link, satisfies all conditions.
+    /// Returns the `candidates` that have an event (or link) that satisfies all `conditions` by
+    /// itself.
     fn eval_same_event_or_link(
         &self,
         child: EventOrLink,
@@ -128,7 +129,7 @@ impl<'a> ColumnEvaluator<'a> {
         self.owning_span_rows(spans, &children)
     }
 
-    /// Whether `node` holds at one place, by looking at that place only.
+    /// Whether `node` matches at one cursor. Reads single values instead of whole columns.
     pub(crate) fn matches_at(&self, node: &FilterNode, at: SpanCursor) -> bool {
         match node {
             FilterNode::Const(flag) => *flag,
@@ -149,7 +150,7 @@ impl<'a> ColumnEvaluator<'a> {
     }
 }
 
-/// Conditions that one event, or one link, satisfies together.
+/// Conditions that the same event, or the same link, must all satisfy.
 #[derive(Debug, Clone)]
 pub(crate) struct EventOrLinkConditions {
     child: EventOrLink,
@@ -157,7 +158,7 @@ pub(crate) struct EventOrLinkConditions {
 }
 
 impl EventOrLinkConditions {
-    /// Those that a filter makes.
+    /// Extracts the event conditions and the link conditions from a filter's top-level `&&`.
     pub(crate) fn from_filter(node: &FilterNode) -> Vec<Self> {
         let FilterNode::And(nodes) = node else {
             return Vec::new();
@@ -174,7 +175,8 @@ impl EventOrLinkConditions {
 }
 
 impl ColumnEvaluator<'_> {
-    /// The span with the first event and the first link that satisfy the conditions on those.
+    /// Returns a cursor for `row` that points at its first event and first link that satisfy
+    /// `same`.
     pub(crate) fn first_matching_cursor(
         &self,
         same: &[EventOrLinkConditions],

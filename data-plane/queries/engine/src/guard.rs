@@ -1,4 +1,4 @@
-//! What an evaluation may use, and long loops that can be stopped.
+//! Cancellation and memory limits for an evaluation, and loops that check for cancellation.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -7,22 +7,22 @@ use takt_model::TimeRange;
 
 use crate::bitmap::Bitmap;
 
-/// What an evaluation is about and what it may use.
+/// The traces that an evaluation covers, and the callbacks that can abort it.
 #[derive(Clone, Copy, derive_more::Debug)]
 #[debug("EvalContext {{ window: {window:?}, skip: {skip:?}, .. }}")]
 pub struct EvalContext<'a> {
-    /// Traces must overlap it.
+    /// Time range that a trace must overlap to be evaluated.
     pub window: TimeRange,
-    /// Traces, by ordinal, that must not be evaluated here.
+    /// Ordinals of the traces to exclude from the evaluation.
     pub skip: Option<&'a Bitmap>,
-    /// Asked every so often; no stops the evaluation with [`EvalAborted::Cancelled`].
+    /// Called periodically. Returning `false` stops the evaluation with [`EvalAborted::Cancelled`].
     pub keep_going: &'a dyn Fn() -> bool,
-    /// Asked with all the bytes that the evaluation would hold, before it takes what grows with the
-    /// data; no stops it with [`EvalAborted::OverBudget`].
+    /// Called when the evaluation reserves memory that grows with the data, with the total bytes
+    /// that it would then use. Returning `false` stops it with [`EvalAborted::OverBudget`].
     pub try_reserve: &'a dyn Fn(usize) -> bool,
 }
 
-/// Why an evaluation ended before its end.
+/// The reason why an evaluation stopped early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EvalAborted {
     #[error("query evaluation was cancelled before it finished")]
@@ -32,7 +32,7 @@ pub enum EvalAborted {
 }
 
 impl<'a> EvalContext<'a> {
-    /// Every trace that overlaps `window`, with any amount of memory.
+    /// Creates a context that covers every trace that overlaps `window`, without a memory limit.
     #[must_use]
     pub fn new(window: TimeRange, keep_going: &'a dyn Fn() -> bool) -> Self {
         Self {
@@ -44,7 +44,8 @@ impl<'a> EvalContext<'a> {
     }
 }
 
-/// Asks the scope's questions, so that loops and allocations need not count themselves.
+/// Calls the cancellation and memory callbacks of an `EvalContext`. It counts iterations and
+/// reserved bytes, so that its callers do not have to.
 pub(crate) struct ResourceGuard<'a> {
     keep_going: &'a dyn Fn() -> bool,
     try_reserve: &'a dyn Fn(usize) -> bool,
@@ -53,7 +54,7 @@ pub(crate) struct ResourceGuard<'a> {
 }
 
 impl<'a> ResourceGuard<'a> {
-    /// Rounds of a loop between two questions.
+    /// Number of loop iterations between two cancellation checks.
     const CHECK_INTERVAL: usize = 1 << 16;
 
     pub(crate) fn new(scope: &EvalContext<'a>) -> Self {
@@ -73,7 +74,7 @@ impl<'a> ResourceGuard<'a> {
         }
     }
 
-    /// Says that `bytes` more are about to be held until the end of the evaluation.
+    /// Reserves `bytes` more until the end of the evaluation. Call it before allocating.
     pub(crate) fn reserve_bytes(&self, bytes: usize) -> Result<(), EvalAborted> {
         let reserved = self.reserved.get().saturating_add(bytes);
         self.request_memory(reserved, self.scratch.get())?;
@@ -81,7 +82,8 @@ impl<'a> ResourceGuard<'a> {
         Ok(())
     }
 
-    /// Says that `bytes` are about to be held until this is said again, besides what is held to the end.
+    /// Reserves `bytes` of temporary memory, in addition to the memory reserved until the end of
+    /// the evaluation. Each call replaces the previous temporary reservation.
     pub(crate) fn reserve_scratch(&self, bytes: usize) -> Result<(), EvalAborted> {
         self.request_memory(self.reserved.get(), bytes)?;
         self.scratch.set(bytes);
@@ -96,7 +98,7 @@ impl<'a> ResourceGuard<'a> {
         }
     }
 
-    /// Says that room for `len` of `T` is about to be held.
+    /// Reserves memory for `len` values of `T` until the end of the evaluation.
     pub(crate) fn reserve_items<T>(&self, len: usize) -> Result<(), EvalAborted> {
         self.reserve_bytes(len.saturating_mul(size_of::<T>()))
     }
@@ -118,7 +120,8 @@ impl<'a> ResourceGuard<'a> {
         mut visit: impl FnMut(T) -> Result<(), EvalAborted>,
     ) -> Result<(), EvalAborted> {
         let mut left = 0;
-        // Not `for`: the rows of a bitmap are a loop within a loop, which only this way stays one.
+        // A bitmap's iterator is a nested loop. `try_for_each` preserves that; a `for` loop does
+        // not.
         items.try_for_each(|item| {
             if left == 0 {
                 self.check_cancelled()?;
@@ -129,7 +132,8 @@ impl<'a> ResourceGuard<'a> {
         })
     }
 
-    /// Calls `visit` with `0..len` in pieces, so that the loop inside needs no check.
+    /// Calls `visit` with chunks of `0..len`, and checks for cancellation before each chunk, so
+    /// that the inner loop needs no check.
     pub(crate) fn for_each_chunk(
         &self,
         len: usize,
@@ -142,7 +146,7 @@ impl<'a> ResourceGuard<'a> {
         Ok(())
     }
 
-    /// Calls `visit` with stretches of rows, for loops over slices.
+    /// Calls `visit` with runs of consecutive rows, so that it can loop over slices.
     pub(crate) fn for_each_range(
         &self,
         rows: &Bitmap,
@@ -155,7 +159,7 @@ impl<'a> ResourceGuard<'a> {
         })
     }
 
-    /// The rows among `rows` that `keep` wants.
+    /// Returns the rows among `rows` for which `keep` returns true.
     pub(crate) fn filter(
         &self,
         rows: &Bitmap,
@@ -168,7 +172,8 @@ impl<'a> ResourceGuard<'a> {
         Ok(kept)
     }
 
-    /// The rows among `rows` whose value satisfies `predicate`; every row has one.
+    /// Returns those of `rows` whose value satisfies `predicate`. `values` has an entry for every
+    /// row.
     pub(crate) fn filter_by_value<T: Copy>(
         &self,
         rows: &Bitmap,

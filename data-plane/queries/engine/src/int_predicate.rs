@@ -1,10 +1,10 @@
-//! A test on integers as one comparison: the numbers that pass it are an interval, or all others.
+//! Reduces a predicate on integers to one comparison that tests membership in an interval.
 
 use takt_traceql::{BinaryOp, Static};
 
 use crate::value::{FieldValue, Predicate};
 
-/// Some integers: those from `low` to `low + width`, or with `outside` all others.
+/// Matches the integers from `low` to `low + width` inclusive, or all others if `outside` is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IntPredicate {
     low: i64,
@@ -19,7 +19,8 @@ impl IntPredicate {
         outside: false,
     };
 
-    /// The numbers that pass `test` when `of` makes them values, if they are of this form.
+    /// Converts `test` to an interval. `of` turns an integer into the value that `test` sees.
+    /// Returns `None` for a list of literals, which may not be an interval.
     pub(crate) fn from_predicate(
         test: &Predicate,
         of: fn(i64) -> FieldValue<'static>,
@@ -27,7 +28,7 @@ impl IntPredicate {
         match test {
             Predicate::Compare(op, literal) => Some(Self::from_comparison(*op, literal, of)),
             Predicate::Exists => Some(Self::ALL),
-            // Numbers are no texts and no bools.
+            // A number never matches a pattern or a boolean test.
             Predicate::Match { .. } | Predicate::Is(_) => Some(Self::ALL.complement()),
             Predicate::OneOf { .. } => None,
         }
@@ -41,7 +42,8 @@ impl IntPredicate {
                 Self::from_upper_bound(|number| !holds(op, number)).complement()
             }
             BinaryOp::Eq => Self::from_equality(literal, |number| holds(op, number)),
-            // One number at most is equal; at the ends it shows whether these differ or cannot be compared.
+            // At most one integer equals the literal. If `!=` is false at both ends of the range,
+            // integers cannot be compared with the literal, and none matches.
             BinaryOp::Ne if holds(op, i64::MIN) || holds(op, i64::MAX) => {
                 Self::from_equality(literal, |number| holds(BinaryOp::Eq, number)).complement()
             }
@@ -60,7 +62,8 @@ impl IntPredicate {
         }
     }
 
-    /// The numbers for which `holds`: all up to some number.
+    /// Finds by binary search the integers that satisfy `holds`, which must be true up to some
+    /// integer and false above it.
     fn from_upper_bound(holds: impl Fn(i64) -> bool) -> Self {
         if !holds(i64::MIN) {
             return Self::ALL.complement();
@@ -76,7 +79,7 @@ impl IntPredicate {
         Self { width, ..Self::ALL }
     }
 
-    /// The number that is equal to the literal, if there is one.
+    /// Returns a predicate that matches only the integer equal to `literal`, if there is one.
     fn from_equality(literal: &Static, holds: impl Fn(i64) -> bool) -> Self {
         #[expect(
             clippy::cast_possible_truncation,

@@ -1,4 +1,5 @@
-//! Leaves over whole columns: dictionaries and tables first, then codes.
+//! Evaluates leaf conditions on whole columns. Dictionary and table entries are tested first, and
+//! rows are then selected by their codes.
 
 use takt_trace::{AttrTable, Dict, KeyColumn, SparseColumn};
 use takt_traceql::{BinaryOp, Field, FieldKind, Intrinsic, Kind, Scope, Static, Status};
@@ -17,7 +18,7 @@ use crate::value::{FieldValue, Predicate};
 type RowsResult = Result<Bitmap, EvalAborted>;
 
 impl ColumnEvaluator<'_> {
-    /// The rows among `candidates` for which the leaf holds.
+    /// Returns the rows among `candidates` that match `leaf`.
     pub(crate) fn eval_leaf(&self, leaf: &LeafCondition, candidates: &Bitmap) -> RowsResult {
         if leaf.field.parent {
             return self.eval_parent_leaf(leaf, candidates);
@@ -32,7 +33,8 @@ impl ColumnEvaluator<'_> {
         Ok(rows)
     }
 
-    /// Decides the leaf on the parents, each once, then looks back from the children.
+    /// Evaluates a `parent.` condition once for each parent, then selects the candidates whose
+    /// parent matched.
     fn eval_parent_leaf(&self, leaf: &LeafCondition, candidates: &Bitmap) -> RowsResult {
         let family = &self.reader.parent_lookup;
         let mut parents = self.empty_bitmap();
@@ -56,7 +58,7 @@ impl ColumnEvaluator<'_> {
         })
     }
 
-    /// The rows where the attribute passes the test.
+    /// Returns the rows whose attribute passes `test`.
     fn match_attribute(&self, scope: Scope, key: &str, test: &Predicate) -> RowsResult {
         let columns = self.columns;
         let of = |table: &AttrTable, rows: usize| match table.column(key) {
@@ -92,7 +94,7 @@ impl ColumnEvaluator<'_> {
         }
     }
 
-    /// An attribute without a scope: each row asks the first scope that has it.
+    /// Matches an attribute without a scope. Each row uses the first scope in which it has the key.
     fn match_unscoped_attribute(&self, key: &str, test: &Predicate) -> RowsResult {
         let (mut rows, mut decided) = (self.empty_bitmap(), self.empty_bitmap());
         for scope in UNSCOPED_LOOKUP_ORDER {
@@ -231,7 +233,7 @@ impl ColumnEvaluator<'_> {
         }
     }
 
-    /// Spans without a message have an empty one.
+    /// Matches status messages. A span without a message is treated as having the empty string.
     fn match_status_message(&self, test: &Predicate, candidates: &Bitmap) -> RowsResult {
         let columns = self.columns;
         let messages = match_string_dict(&columns.messages, test, &self.guard)?;
@@ -254,7 +256,8 @@ impl ColumnEvaluator<'_> {
         Ok(rows)
     }
 
-    /// The rows of the event table, or of the link table, for which a leaf on those holds.
+    /// Returns the rows of the event or link table that match `leaf`, whose field must be in that
+    /// table.
     pub(crate) fn match_events_or_links(
         &self,
         child: EventOrLink,
@@ -295,12 +298,12 @@ impl ColumnEvaluator<'_> {
         Bitmap::zeros(self.columns.len())
     }
 
-    /// Those of `rows` that `keep` wants.
+    /// Returns the rows among `rows` for which `keep` returns true.
     pub(crate) fn filter(&self, rows: &Bitmap, keep: impl Fn(u32) -> bool) -> RowsResult {
         self.guard.filter(rows, keep)
     }
 
-    /// The rows whose reference into a table points at one of `entries`.
+    /// Returns the rows whose value in `references` is one of the table entries in `entries`.
     pub(crate) fn rows_referencing(&self, references: &[u32], entries: &Bitmap) -> RowsResult {
         let all = Bitmap::ones(references.len());
         if entries.is_full() {
@@ -309,7 +312,7 @@ impl ColumnEvaluator<'_> {
         filter_by_code(&all, references, entries, &self.guard)
     }
 
-    /// The spans that any of these events or links belongs to.
+    /// Returns the spans that own any of the events or links in `children`.
     pub(crate) fn owning_span_rows(&self, span: &[u32], children: &Bitmap) -> RowsResult {
         let mut rows = self.empty_bitmap();
         self.guard
@@ -322,7 +325,7 @@ pub(crate) fn index_range(len: usize) -> std::ops::Range<u32> {
     0..u32::try_from(len).expect("rows are u32 by construction")
 }
 
-/// The rows of one attribute whose value passes the test.
+/// Returns the rows of one attribute column whose value passes `test`.
 fn matching_rows(
     column: &KeyColumn,
     test: &Predicate,
@@ -362,7 +365,7 @@ fn add_matching_rows(
     add_rows_by_value(&column.float, floats, passing, guard)
 }
 
-/// The rows among `rows` whose code is one of `codes`; every row has a code.
+/// Returns the rows among `rows` whose code is in `codes`. `column` has a code for every row.
 fn filter_by_code(
     rows: &Bitmap,
     column: &[u32],
@@ -394,7 +397,7 @@ fn add_rows_by_code(
     }
 }
 
-/// Adds the rows whose value `holds`.
+/// Adds the rows whose value satisfies `holds` to `passing`.
 fn add_rows_by_value<T: Copy>(
     column: &SparseColumn<T>,
     holds: impl Fn(T) -> bool,
@@ -415,7 +418,7 @@ fn add_rows_by_value<T: Copy>(
     })
 }
 
-/// The codes of the texts that pass the test.
+/// Returns the codes of the dictionary's strings that pass `test`.
 fn match_string_dict(texts: &Dict, test: &Predicate, guard: &ResourceGuard<'_>) -> RowsResult {
     match test {
         Predicate::Compare(BinaryOp::Eq, Static::String(text)) => {
@@ -475,7 +478,8 @@ fn match_dict_entries(
     guard: &ResourceGuard<'_>,
     mut holds: impl FnMut(&[u8]) -> bool,
 ) -> RowsResult {
-    /// A regular expression can take long for each byte, so the caller is asked by bytes and not by entries.
+    /// Number of bytes between two cancellation checks. The loop counts bytes instead of entries,
+    /// because a regular expression can be slow on each byte.
     const EVERY_BYTES: usize = 32 << 10;
     let (mut codes, mut bytes) = (Bitmap::zeros(entries.len()), EVERY_BYTES);
     for (code, entry) in (0..).zip(entries.iter()) {
@@ -491,7 +495,7 @@ fn match_dict_entries(
     Ok(codes)
 }
 
-/// The verdict on every number that one byte can hold.
+/// Returns the result of `holds` for every byte value.
 fn byte_lookup_table(holds: impl Fn(u8) -> bool) -> [bool; 256] {
     let mut verdicts = [false; 256];
     for code in 0..=u8::MAX {

@@ -1,4 +1,4 @@
-//! Parents, children and nested-set numbers, found per trace and only where asked for.
+//! Computes parents, child counts and nested-set numbers on demand, one trace at a time.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -9,11 +9,12 @@ use takt_trace::{NO_ROW, SpanColumns};
 
 use crate::Bitmap;
 
-/// What a span's place in its trace's tree is.
+/// A span's position in its trace's tree, as nested-set numbers.
 ///
-/// The nested set counts once through all trees of a trace, from 1, roots and children by start, wherever they lie. A root
-/// has parent -1; a span that no root leads to has 0 everywhere, and so has every span of a trace
-/// where an id is used more than twice (but a root stays a root).
+/// One counter, starting at 1, numbers all trees of a trace. It visits roots and children in order
+/// of start time, regardless of their row order. A root has parent -1. All three numbers are 0 for
+/// a span that is not reachable from a root. They are also 0 for every span of a trace in which a
+/// span ID occurs more than twice, except that roots keep parent -1.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct NestedSetPosition {
     pub(crate) left: i64,
@@ -21,25 +22,25 @@ pub(crate) struct NestedSetPosition {
     pub(crate) parent: i64,
 }
 
-/// What stands for the parent of a root.
+/// The nested-set parent number of a root span.
 const ROOT: i64 = -1;
 
 pub(crate) struct ParentLookup<'a> {
     columns: &'a SpanColumns,
-    /// None before the first question.
+    /// The resolver is `None` until the first lookup needs it.
     parents: RefCell<PerTraceCache<Option<ParentResolver<'a>>>>,
     children: RefCell<PerTraceCache<Vec<u32>>>,
     positions: RefCell<PerTraceCache<Vec<NestedSetPosition>>>,
 }
 
-/// What is known about the rows of some traces.
+/// Per-row data that has been computed only for the traces in `computed`.
 struct PerTraceCache<T> {
     computed: Bitmap,
     data: T,
 }
 
 impl<T> PerTraceCache<T> {
-    /// Whether the trace is one that nothing is known of yet; from now on it is not.
+    /// Marks `trace` as computed. Returns `true` if it was not marked before.
     fn mark_computed(&mut self, trace: u32) -> bool {
         let new = !self.computed.contains(trace);
         self.computed.insert(trace);
@@ -67,14 +68,14 @@ impl<'a> ParentLookup<'a> {
         }
     }
 
-    /// The row of the parent, if it is in these columns.
+    /// Returns the row of the span's parent, if the parent is in these columns.
     pub(crate) fn parent(&self, row: u32) -> Option<u32> {
         let trace = self.columns.trace[row as usize];
         let parent = self.with_parent_rows([trace], |parents| parents[row as usize]);
         (parent != NO_ROW).then_some(parent)
     }
 
-    /// How many children a span has in these columns.
+    /// Returns the number of the span's children in these columns.
     pub(crate) fn child_count(&self, row: u32) -> i64 {
         let columns = self.columns;
         let children = &mut *self.children.borrow_mut();
@@ -102,7 +103,8 @@ impl<'a> ParentLookup<'a> {
         children
     }
 
-    /// Calls `run` with the parents of all rows of `traces`; those of other rows may not be known.
+    /// Calls `run` with the parent row of each row. Only the entries for `traces` are sure to be
+    /// valid.
     pub(crate) fn with_parent_rows<R>(
         &self,
         traces: impl IntoIterator<Item = u32>,
@@ -123,7 +125,7 @@ impl<'a> ParentLookup<'a> {
         run(found.data.as_ref().map_or(&[], ParentResolver::parent_rows))
     }
 
-    /// What finding parents would take.
+    /// Returns the additional memory needed to resolve parents, in bytes.
     pub(crate) fn parent_lookup_bytes(&self) -> usize {
         let known = !self.columns.parent.is_empty() || self.parents.borrow().data.is_some();
         if known {
@@ -159,10 +161,11 @@ fn compute_nested_sets(
         let at = *row as usize;
         (columns.start[at], columns.span_id[at], *row)
     });
-    // (parent, child), so that the children of one parent stand together, in the order of `rows`.
+    // Pairs of (parent, child), sorted by parent. Siblings keep their order in `rows`.
     let mut children: Vec<(u32, u32)> = rows
         .iter()
-        // A server half without a parent ID is a root here, as it is for `nestedSetParent < 0`.
+        // The server half of a shared span is a root here if it has no parent ID, as it is for
+        // `nestedSetParent < 0`.
         .filter(|row| !columns.parent_id[**row as usize].is_zero())
         .map(|row| (parents[*row as usize], *row))
         .filter(|(parent, _)| *parent != NO_ROW)
@@ -182,7 +185,7 @@ fn compute_nested_sets(
     }
 }
 
-/// Whether an id is used more than twice: then no tree can be told from them.
+/// Whether a span ID occurs more than twice in `rows`, which makes the tree ambiguous.
 fn has_ambiguous_ids(columns: &SpanColumns, rows: &[u32]) -> bool {
     let mut ids: Vec<SpanId> = rows
         .iter()

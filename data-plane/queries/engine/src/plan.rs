@@ -1,4 +1,4 @@
-//! The typed tree as steps for bitmaps: leaves first, what is dear last.
+//! Compiles a filter into a tree of bitmap operations, with cheap conditions before costly ones.
 
 use takt_trace::SpanColumns;
 use takt_traceql::{BinaryOp, Expr, Field, FieldKind, Filter, Intrinsic, Scope, Static, UnaryOp};
@@ -6,7 +6,7 @@ use takt_traceql::{BinaryOp, Expr, Field, FieldKind, Filter, Intrinsic, Scope, S
 use crate::row::{RowReader, SpanCursor};
 use crate::value::Predicate;
 
-/// One field against one literal.
+/// A test of one field's value, such as a comparison with a literal.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LeafCondition {
     pub(crate) field: Field,
@@ -17,17 +17,17 @@ pub(crate) struct LeafCondition {
 pub(crate) enum FilterNode {
     Const(bool),
     Leaf(LeafCondition),
-    /// All hold on one and the same event, or link.
+    /// Conditions that the same event, or the same link, must all satisfy.
     SameChild(EventOrLink, Vec<FilterNode>),
-    /// Cheapest first.
+    /// A conjunction, with the cheapest operand first.
     And(Vec<FilterNode>),
     Or(Vec<FilterNode>),
     Not(Box<FilterNode>),
-    /// To be decided row by row.
+    /// An expression that must be evaluated separately for each row.
     RowByRow(Expr),
 }
 
-/// What a span has several of.
+/// A kind of child record, of which a span can have several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EventOrLink {
     Event,
@@ -35,7 +35,8 @@ pub(crate) enum EventOrLink {
 }
 
 impl EventOrLink {
-    /// Whose field it is, if it is one of an event's or a link's.
+    /// Returns whether `field` belongs to the span's own events or to its links, or `None` if
+    /// neither.
     pub(crate) fn for_field(field: &Field) -> Option<Self> {
         if field.parent {
             return None;
@@ -66,7 +67,7 @@ pub(crate) fn compile_filter(filter: &Filter) -> FilterNode {
     }
 }
 
-/// Whether the node holds for no span, whatever the spans are.
+/// Whether `node` is known to match no span, regardless of the data.
 pub(crate) fn never_matches(node: &FilterNode) -> bool {
     match node {
         FilterNode::Const(flag) => !flag,
@@ -80,10 +81,10 @@ pub(crate) fn never_matches(node: &FilterNode) -> bool {
 }
 
 impl LeafCondition {
-    /// Whether it holds for root spans and no others, as `nestedSetParent < 0` does.
+    /// Whether the condition matches exactly the root spans, as `nestedSetParent < 0` does.
     pub(crate) fn matches_only_roots(&self) -> bool {
         let of_roots = self.field.kind == FieldKind::Intrinsic(Intrinsic::NestedSetParent);
-        // The number is -1 for roots and 0 or more for all others.
+        // `nestedSetParent` is -1 for roots, and 0 or more for all other spans.
         let below_zero = match &self.test {
             Predicate::Compare(op, literal) => matches!(
                 (op, literal),
@@ -98,7 +99,8 @@ impl LeafCondition {
     }
 }
 
-/// Whether no `||` and no `!` stands in it. Then all conditions on events speak of the same event.
+/// Whether `expr` contains no `||` and no `!`. In that case, all its event conditions apply to the
+/// same event, and all its link conditions to the same link.
 fn is_conjunction_only(expr: &Expr) -> bool {
     match expr {
         Expr::Static(_) | Expr::Field(_) => true,
@@ -111,7 +113,7 @@ fn is_conjunction_only(expr: &Expr) -> bool {
     }
 }
 
-/// The condition `expr` as a node.
+/// Compiles a boolean expression into a node.
 pub(crate) fn compile_condition(expr: &Expr) -> FilterNode {
     if let Some(flag) = eval_constant(expr) {
         return FilterNode::Const(flag);
@@ -167,7 +169,7 @@ pub(crate) fn compile_condition(expr: &Expr) -> FilterNode {
     }
 }
 
-/// What a condition without any field comes to.
+/// Evaluates a condition that refers to no field. Returns `None` if it refers to one.
 fn eval_constant(expr: &Expr) -> Option<bool> {
     let mut named = false;
     expr.for_each_field(&mut |_| named = true);
@@ -182,7 +184,8 @@ fn leaf_node(field: &Field, test: Predicate) -> FilterNode {
     })
 }
 
-/// Ids may be written without their leading zeros, as search results show them.
+/// Converts ID literals to full-length lower-case hex. A query may omit an ID's leading zeros, as
+/// search results do.
 fn pad_id_literals(field: &Field, test: Predicate) -> Predicate {
     let digits = match field.kind {
         FieldKind::Intrinsic(Intrinsic::TraceId | Intrinsic::LinkTraceId) => 32,
@@ -211,7 +214,8 @@ fn bool_leaf(field: &Field, flag: bool) -> FilterNode {
     leaf_node(field, Predicate::Is(flag))
 }
 
-/// `!operand`. A bare attribute that is missing is neither true nor false, so `!.a` asks for a false one.
+/// Compiles `!operand`. A missing attribute is neither true nor false, so `!.a` matches only if
+/// `.a` is false.
 fn compile_negation(operand: &Expr) -> FilterNode {
     match strip_negations(operand) {
         Some((field, negations)) => bool_leaf(field, negations % 2 == 1),
@@ -219,7 +223,7 @@ fn compile_negation(operand: &Expr) -> FilterNode {
     }
 }
 
-/// The field below any number of `!`, and their number.
+/// If `expr` is a field after zero or more `!` operators, returns the field and their number.
 pub(crate) fn strip_negations(expr: &Expr) -> Option<(&Field, usize)> {
     match expr {
         Expr::Field(field) => Some((field, 0)),
@@ -231,13 +235,14 @@ pub(crate) fn strip_negations(expr: &Expr) -> Option<(&Field, usize)> {
     }
 }
 
-/// The operands of a chain of one operator, cheapest first (their order has no meaning).
+/// Compiles a chain of `&&` or of `||` into its operands. Their order does not affect the result,
+/// so the cheapest comes first.
 fn flatten_chain(op: BinaryOp, left: &Expr, right: &Expr) -> Vec<FilterNode> {
     let mut nodes = Vec::new();
     let mut next = Some((left, right));
     while let Some((left, right)) = next.take() {
         match (op, compile_condition(right)) {
-            // Parentheses within the chain mean nothing.
+            // Parentheses around the same operator have no effect.
             (BinaryOp::And, FilterNode::And(inner)) | (BinaryOp::Or, FilterNode::Or(inner)) => {
                 nodes.extend(inner);
             }
@@ -257,7 +262,7 @@ fn flatten_chain(op: BinaryOp, left: &Expr, right: &Expr) -> Vec<FilterNode> {
     nodes
 }
 
-/// A comparison of a field with a literal as a leaf.
+/// Compiles a comparison of a field with a literal into a leaf. Returns `None` for other operands.
 fn compile_comparison(op: BinaryOp, left: &Expr, right: &Expr) -> Option<FilterNode> {
     match (left, right) {
         (Expr::Field(field), Expr::Static(literal)) => {
@@ -271,7 +276,7 @@ fn compile_comparison(op: BinaryOp, left: &Expr, right: &Expr) -> Option<FilterN
     }
 }
 
-/// Gathers the conditions on events, and those on links, so that one event or link satisfies all.
+/// Groups the event conditions so that one event must satisfy all of them, and likewise for links.
 fn group_event_link_conditions(node: FilterNode) -> FilterNode {
     let conditions = match node {
         FilterNode::And(conditions) => conditions,
@@ -294,7 +299,7 @@ fn group_event_link_conditions(node: FilterNode) -> FilterNode {
     FilterNode::And(others)
 }
 
-/// What the condition speaks of, if it is of events only or of links only.
+/// Returns `Event` or `Link` if the condition refers only to event fields or only to link fields.
 fn event_or_link_scope(node: &FilterNode) -> Option<EventOrLink> {
     match node {
         FilterNode::Leaf(leaf) => EventOrLink::for_field(&leaf.field),
@@ -308,7 +313,9 @@ fn event_or_link_scope(node: &FilterNode) -> Option<EventOrLink> {
     }
 }
 
-/// A rank, not a measure: tables before dictionaries before plain columns before parents before rows.
+/// Ranks a node by its cost; only the order of the numbers is meaningful. From cheap to costly:
+/// small tables such as the resources, span columns, events and links, parents, and row-by-row
+/// evaluation.
 pub(crate) fn cost(node: &FilterNode) -> u8 {
     match node {
         FilterNode::Const(_) => 0,

@@ -1,4 +1,4 @@
-//! Which columns a filter needs.
+//! Determines which columns a query needs to read.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::pipeline::{PipelineStep, SpansetOperand, aggregate_argument, for_each
 use crate::plan::{FilterNode, compile_filter};
 use crate::result_fields::ResultFields;
 
-/// What a filter alone reads, as in the tag functions.
+/// Returns the columns needed to evaluate a filter on its own, as the tag functions do.
 #[must_use]
 pub fn predicate_columns(filter: &Filter) -> Projection {
     let mut columns = BTreeSet::new();
@@ -17,7 +17,7 @@ pub fn predicate_columns(filter: &Filter) -> Projection {
     Projection::Only(columns)
 }
 
-/// What the steps of a pipeline read.
+/// Returns the columns that the steps of a pipeline read.
 pub(crate) fn step_columns(steps: &[PipelineStep]) -> Projection {
     let mut columns = BTreeSet::new();
     add_steps(steps, &mut columns);
@@ -36,7 +36,7 @@ pub(crate) fn hit_columns(result_fields: &ResultFields) -> Projection {
     Projection::Only(columns)
 }
 
-/// What [`crate::tag_values`] reads of one field, with a filter.
+/// Returns the columns that [`crate::tag_values`] reads for `field` and `filter`.
 #[must_use]
 pub fn tag_columns(field: &Field, filter: Option<&Filter>) -> Projection {
     let mut columns = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! One row at a time: the values of fields, and expressions that are no leaves.
+//! Reads fields and evaluates expressions one row at a time, for conditions that are not leaves.
 
 use takt_model::SpanId;
 use takt_trace::{NO_ROW, SpanColumns};
@@ -16,7 +16,8 @@ pub(crate) const UNSCOPED_LOOKUP_ORDER: [Scope; 5] = [
     Scope::Instrumentation,
 ];
 
-/// Where a value is looked for: a span, and one of its events or links if that one alone counts.
+/// The position from which fields are read: a span, optionally restricted to one of its events and
+/// one of its links.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanCursor {
     pub(crate) span: u32,
@@ -49,7 +50,8 @@ impl<'a> RowReader<'a> {
         }
     }
 
-    /// Calls `emit` with every value of `field`: none if it is missing, several if events or links have it.
+    /// Calls `emit` with every value of `field`. A missing field has no value, and a field of
+    /// events or links can have several.
     pub(crate) fn read_field(&self, field: &Field, at: SpanCursor, emit: ValueSink<'_>) {
         let at = match field.parent {
             false => at,
@@ -108,7 +110,7 @@ impl<'a> RowReader<'a> {
         }
     }
 
-    /// An attribute without a scope: of the first scope that has it.
+    /// Reads an attribute without a scope from the first scope that has it.
     fn read_unscoped_attribute(&self, key: &str, at: SpanCursor, emit: ValueSink<'_>) {
         for scope in UNSCOPED_LOOKUP_ORDER {
             let mut found = false;
@@ -226,7 +228,7 @@ impl<'a> RowReader<'a> {
         }
     }
 
-    /// Calls `emit` with every value that `expr` can have here.
+    /// Calls `emit` with every value of `expr` at the cursor.
     pub(crate) fn eval_expr(&self, expr: &Expr, at: SpanCursor, emit: ValueSink<'_>) {
         match expr {
             Expr::Static(literal) => {
@@ -301,7 +303,7 @@ impl<'a> RowReader<'a> {
         }
     }
 
-    /// Every combination of a value on the left with one on the right.
+    /// Calls `visit` with every combination of a value of `left` and a value of `right`.
     fn for_each_value_pair(
         &self,
         left: &Expr,
@@ -314,7 +316,7 @@ impl<'a> RowReader<'a> {
         });
     }
 
-    /// Whether `expr` is true here.
+    /// Whether any value of `expr` at the cursor is `true`.
     pub(crate) fn is_true(&self, expr: &Expr, at: SpanCursor) -> bool {
         let mut holds = false;
         self.eval_expr(expr, at, &mut |value| {
@@ -324,7 +326,7 @@ impl<'a> RowReader<'a> {
     }
 }
 
-/// An intrinsic of the trace as a whole.
+/// Calls `emit` with the value of a trace-level intrinsic.
 pub(crate) fn read_trace_intrinsic(
     columns: &SpanColumns,
     intrinsic: Intrinsic,
@@ -349,7 +351,7 @@ pub(crate) fn read_trace_intrinsic(
     }
 }
 
-/// The name or the version of an instrumentation scope.
+/// Returns the name or the version of an instrumentation scope.
 pub(crate) fn read_scope_intrinsic(
     columns: &SpanColumns,
     intrinsic: Intrinsic,
@@ -362,14 +364,14 @@ pub(crate) fn read_scope_intrinsic(
     })
 }
 
-/// How long after its span's start an event happened; negative if before.
+/// Returns the time from a span's start to its event, which is negative if the event is earlier.
 pub(crate) fn event_time_since_start(columns: &SpanColumns, event: u32) -> FieldValue<'static> {
     let span = columns.events.span[event as usize] as usize;
     let time = columns.events.time[event as usize];
     FieldValue::Duration(time.wrapping_sub(columns.start[span]).cast_signed())
 }
 
-/// The text of a span id; that of a missing one is empty.
+/// Formats a span ID as hex. A missing (zero) ID gives the empty string.
 pub(crate) fn span_id_hex(id: SpanId) -> String {
     if id.is_zero() {
         String::new()

@@ -1,4 +1,4 @@
-//! Values while a query runs: how they compare and what arithmetic does with them.
+//! Values during query evaluation, with their comparison and arithmetic rules.
 
 use std::cmp::Ordering;
 
@@ -17,7 +17,7 @@ pub(crate) enum FieldValue<'a> {
     Duration(i64),
     Status(Status),
     Kind(Kind),
-    /// An encoded OTLP `AnyValue`: an array, or what cannot be compared.
+    /// An encoded OTLP `AnyValue`: an array, or a value that cannot be compared, such as bytes.
     Other(&'a [u8]),
 }
 
@@ -33,7 +33,7 @@ impl<'a> From<ValueRef<'a>> for FieldValue<'a> {
     }
 }
 
-/// A literal as a value; nil is none.
+/// Converts a literal to a value. Returns `None` for `nil`.
 pub(crate) fn from_literal(literal: &Static) -> Option<FieldValue<'_>> {
     Some(match literal {
         Static::Nil => return None,
@@ -47,7 +47,7 @@ pub(crate) fn from_literal(literal: &Static) -> Option<FieldValue<'_>> {
     })
 }
 
-/// A value as answers show it: durations, status and kind as text.
+/// Converts a value to the form used in results. Durations, statuses and kinds become strings.
 pub(crate) fn to_result_value(value: FieldValue<'_>) -> Value {
     match value {
         FieldValue::Int(number) => Value::Int(number),
@@ -61,8 +61,8 @@ pub(crate) fn to_result_value(value: FieldValue<'_>) -> Value {
     }
 }
 
-/// A number of any type without what it borrows; nothing for what is none, the float called "not a number"
-/// included.
+/// Returns an integer, duration or float with a `'static` lifetime. Returns `None` for `NaN` and
+/// for other types.
 pub(crate) fn as_number(value: FieldValue<'_>) -> Option<FieldValue<'static>> {
     match value {
         FieldValue::Int(number) => Some(FieldValue::Int(number)),
@@ -76,7 +76,7 @@ pub(crate) fn as_number(value: FieldValue<'_>) -> Option<FieldValue<'static>> {
     }
 }
 
-/// What a leaf asks of its field's value.
+/// The test that a leaf condition applies to its field's value.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Predicate {
     Compare(BinaryOp, Static),
@@ -84,12 +84,12 @@ pub(crate) enum Predicate {
         negated: bool,
         pattern: Pattern,
     },
-    /// Equal to one of them, or when negated different from each.
+    /// Matches a value that equals one of `literals` or, if negated, differs from all of them.
     OneOf {
         negated: bool,
         literals: Vec<Static>,
     },
-    /// A bare attribute as a condition: it is this bool, and no array.
+    /// Matches exactly this boolean, and never an array. Used when a bare attribute is a condition.
     Is(bool),
     Exists,
 }
@@ -107,7 +107,7 @@ impl Predicate {
         }
     }
 
-    /// Whether an array must satisfy it with all its elements.
+    /// Whether the predicate applies to an array as a whole, instead of to any one element.
     pub(crate) fn requires_all_elements(&self) -> bool {
         match self {
             Self::Compare(op, _) => *op == BinaryOp::Ne,
@@ -118,7 +118,8 @@ impl Predicate {
     }
 }
 
-/// `value =~ pattern`, or `!~` when negated. Only strings can match or fail to.
+/// Evaluates `value =~ pattern`, or `!~` if negated. Both are false for anything other than a
+/// string or an array with strings.
 pub(crate) fn matches_pattern(value: FieldValue<'_>, pattern: &Pattern, negated: bool) -> bool {
     match value {
         FieldValue::Str(text) => pattern.is_match(text) != negated,
@@ -130,7 +131,7 @@ pub(crate) fn matches_pattern(value: FieldValue<'_>, pattern: &Pattern, negated:
     }
 }
 
-/// `value = literal || …`, or `value != literal && …` when negated.
+/// Evaluates `value = literal || …`, or `value != literal && …` if negated.
 pub(crate) fn is_one_of(value: FieldValue<'_>, literals: &[Static], negated: bool) -> bool {
     let mut literals = literals.iter().filter_map(from_literal);
     if negated {
@@ -140,7 +141,7 @@ pub(crate) fn is_one_of(value: FieldValue<'_>, literals: &[Static], negated: boo
     }
 }
 
-/// `left op right` for a comparison. Values of different types compare to false, even by `!=`.
+/// Evaluates the comparison `left op right`. Incompatible types give false, even for `!=`.
 pub(crate) fn compare(op: BinaryOp, left: FieldValue<'_>, right: FieldValue<'_>) -> bool {
     match (left, right) {
         (FieldValue::Other(_), FieldValue::Other(_)) => false,
@@ -168,14 +169,15 @@ pub(crate) fn compare(op: BinaryOp, left: FieldValue<'_>, right: FieldValue<'_>)
             (Some(left), Some(right)) if op != BinaryOp::Ne => {
                 apply_ordering(op, cmp_numbers(left, right))
             }
-            // Not a number differs from everything.
+            // `NaN` differs from every number, including itself.
             (Some(left), Some(right)) => cmp_numbers(left, right) != Some(Ordering::Equal),
             _ => false,
         },
     }
 }
 
-/// Whether any element passes, or with `all` every one of at least one. What is no scalar never does.
+/// Whether any element of an array passes. With `all`, the array must be non-empty and every
+/// element must pass. An element that is not a scalar never passes.
 fn test_array_elements(encoded: &[u8], all: bool, passes: impl Fn(FieldValue<'_>) -> bool) -> bool {
     let Some(members) = array::decode_elements(encoded) else {
         return false;
@@ -219,7 +221,7 @@ fn apply_ordering(op: BinaryOp, order: Option<Ordering>) -> bool {
     }
 }
 
-/// A number of any type; durations count in nanoseconds.
+/// An integer or a float. Durations are integers in nanoseconds.
 #[derive(Clone, Copy)]
 enum Number {
     Int(i64),
@@ -272,8 +274,8 @@ fn cmp_int_to_float(int: i64, float: f64) -> Option<Ordering> {
     }))
 }
 
-/// `left op right` for arithmetic; `None` where operands are no numbers or the result is none, as of an
-/// integer divided by zero.
+/// Evaluates the arithmetic `left op right`. Returns `None` if an operand is not a number or the
+/// result is undefined, as for an integer divided by zero.
 pub(crate) fn apply_arithmetic(
     op: BinaryOp,
     left: FieldValue<'_>,
