@@ -1,4 +1,4 @@
-//! Aggregates of spansets, all at once, and the comparisons that keep some of them.
+//! Computes aggregates such as `count()` for all spansets at once, and filters spansets by them.
 
 use std::rc::Rc;
 
@@ -14,10 +14,10 @@ use crate::metrics;
 use crate::spansets::{NumberPerSpanset, SpansetTable, ValuePerSpanset, count_to_value};
 use crate::value::{FieldValue, apply_arithmetic, as_number, compare, from_literal};
 
-/// Counts below this are compared once, not once for each spanset.
+/// Counts below this limit are compared with a constant in advance, instead of once per spanset.
 const PRECOMPUTED_COUNTS: u32 = 64;
 
-/// Keeps the spansets for which the comparison holds, and notes what was counted.
+/// Keeps the spansets that satisfy `filter`, and stores its aggregates as spanset attributes.
 pub(crate) fn retain_matching_spansets(
     search: &ColumnEvaluator<'_>,
     filter: &ScalarFilter,
@@ -118,7 +118,7 @@ fn eval_aggregate(
     aggregate: &Aggregate,
     sets: &SpansetTable<'_>,
 ) -> Result<NumberPerSpanset, EvalAborted> {
-    // Twice: they are made of counts or sums.
+    // Reserve two values per spanset, because the result is built from a list of counts or sums.
     search
         .guard
         .reserve_items::<[Option<FieldValue<'_>>; 2]>(sets.count)?;
@@ -150,7 +150,7 @@ fn eval_aggregate(
     }
 }
 
-/// The number of each spanset that is `more` than all others of it.
+/// Returns the maximum (if `more` is `Gt`) or the minimum (if `Lt`) of `expr` in each spanset.
 fn extremum_per_spanset(
     search: &ColumnEvaluator<'_>,
     expr: &Expr,
@@ -172,7 +172,8 @@ fn extremum_per_spanset(
     Ok(NumberPerSpanset::Any(best))
 }
 
-/// Of equal numbers of different types, the lowest stands; and 0 before -0.
+/// Breaks ties between equal numbers for `min` and `max`. The lowest rank wins: an integer, then a
+/// duration, then a float. A float 0 wins over -0.
 fn tie_break_rank(number: FieldValue<'_>) -> u8 {
     match number {
         FieldValue::Int(_) => 0,
@@ -182,7 +183,7 @@ fn tie_break_rank(number: FieldValue<'_>) -> u8 {
     }
 }
 
-/// Integers and floats are added apart, so that the order in which they come does not count.
+/// A sum that adds integers and floats separately, so that their order does not affect the result.
 #[derive(Clone, Default)]
 struct IntAndFloatSum {
     count: i64,
@@ -226,7 +227,8 @@ impl IntAndFloatSum {
         }
     }
 
-    /// Durations stay durations, in whole nanoseconds; of integers the average is a float.
+    /// Returns the average. Without floats, a sum that includes durations gives a duration in whole
+    /// nanoseconds. Any other average is a float, even that of integers.
     fn average(&self) -> Option<FieldValue<'static>> {
         let total = self.total()?;
         let count = match total {
@@ -254,8 +256,8 @@ fn sum_per_spanset(
     Ok(sums)
 }
 
-/// Calls `visit` with the spanset of each row and the number that `expr` has there: the first one, if it
-/// has several. Rows without a number are left out.
+/// Calls `visit` with each row's spanset and the first numeric value of `expr` in that row. Skips
+/// rows without a number.
 fn for_each_number(
     search: &ColumnEvaluator<'_>,
     expr: &Expr,

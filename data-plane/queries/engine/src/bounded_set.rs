@@ -1,19 +1,19 @@
-//! The first of some texts within bounds, whatever order they come in.
+//! A size-limited set that keeps the smallest values, regardless of insertion order.
 
 use std::collections::BTreeSet;
 
 use crate::tags::TagLimits;
 
-/// Keeps the smallest: what an answer has does not depend on how spans are stored, which may follow from spans that the
-/// caller must not see.
+/// A set that keeps the smallest values that fit its limits. The result therefore does not depend
+/// on the storage order of spans, which could reveal spans that the caller must not see.
 #[derive(Debug, Clone)]
 pub struct BoundedSet<T> {
     items: BTreeSet<T>,
-    /// Of all that is kept, and of what came before.
+    /// Size of `items`, plus the bytes that were already used when the set was created.
     bytes: usize,
     limits: TagLimits,
     size_of: fn(&T) -> usize,
-    /// The smallest that was left out. What is larger is left out, too.
+    /// The smallest value evicted so far. The set rejects it and all larger values.
     cutoff: Option<T>,
 }
 

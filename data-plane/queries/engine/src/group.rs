@@ -1,4 +1,4 @@
-//! `by(…)`: spansets split by the value of an expression, on codes.
+//! Implements `by(…)`, which splits spansets by the dictionary-encoded value of an expression.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -14,7 +14,7 @@ use crate::leaf::index_range;
 use crate::spansets::{SpansetAttribute, SpansetTable, ValuePerSpanset};
 use crate::value::{FieldValue, to_result_value};
 
-/// One spanset for every value that `expr` has in a spanset; no value is a value too.
+/// Splits each spanset into one spanset per value of `expr`. A missing value counts as a value.
 pub(crate) fn group_by<'a>(
     search: &ColumnEvaluator<'a>,
     expr: &Expr,
@@ -67,12 +67,12 @@ pub(crate) fn group_by<'a>(
     Ok(split)
 }
 
-/// New spansets, while rows come in the order of the old ones.
+/// Assigns rows to new spansets. The rows must arrive grouped by their old spanset.
 struct SpansetSplitter {
     set_of: Vec<u32>,
-    /// For each code, the last old spanset it was met in and the new one it stands for there.
+    /// For each code, the last old spanset that had the code, and the new spanset created for it.
     last_by_code: Vec<(u32, u32)>,
-    /// The old spanset and the code of each new one.
+    /// The old spanset and the code of each new spanset.
     new_sets: Vec<(u32, u32)>,
     count: u32,
 }
@@ -87,7 +87,8 @@ impl SpansetSplitter {
         let mut next = self.count;
         for row in rows {
             let (parent, code) = (parents[row], codes[row]);
-            // Each row writes the next spanset, which stays if the row has begun it: whether one does cannot be foreseen.
+            // Always write the next entry, and keep it only if this row starts a new spanset. This
+            // avoids a branch that the processor cannot predict.
             made[next as usize] = (parent, code);
             let met = &mut met[code as usize];
             let is_new = met.0 != parent;
@@ -99,7 +100,7 @@ impl SpansetSplitter {
     }
 }
 
-/// The rows spanset by spanset; none if they stand so already.
+/// Returns the rows sorted by spanset, or `None` if they are already grouped by spanset.
 fn sort_rows_by_spanset(
     search: &ColumnEvaluator<'_>,
     sets: &SpansetTable<'_>,
@@ -109,7 +110,7 @@ fn sort_rows_by_spanset(
     }
     let guard = &search.guard;
     guard.reserve_items::<u32>(sets.rows.count() + sets.count)?;
-    // Where the next row of each spanset goes.
+    // A counting sort: `next` has the position of each spanset's next row.
     let mut next = vec![0_u32; sets.count + 1];
     guard.for_each(sets.rows.iter(), |row| {
         next[sets.set_of[row as usize] as usize + 1] += 1;
@@ -126,7 +127,7 @@ fn sort_rows_by_spanset(
     Ok(Some(rows))
 }
 
-/// A code for each row that is asked for, and a value for each code.
+/// The dictionary-encoded values of an expression. Only the codes of rows in a spanset are valid.
 struct DictEncodedColumn<'a> {
     codes: Cow<'a, [u32]>,
     values: Vec<Value>,
@@ -176,7 +177,7 @@ fn dict_encode<'a>(
     }
 }
 
-/// A column of numbers of one byte.
+/// Encodes a column of one-byte enumeration numbers, which `of` converts to values.
 fn encode_byte_column<'a>(
     search: &ColumnEvaluator<'a>,
     column: &[u8],
@@ -193,7 +194,7 @@ fn encode_byte_column<'a>(
     })
 }
 
-/// An attribute in a table that rows refer to.
+/// Encodes an attribute of a table that the rows refer to, such as the resources.
 fn encode_referenced_attribute<'a>(
     search: &ColumnEvaluator<'a>,
     column: Option<&KeyColumn>,
@@ -209,7 +210,7 @@ fn encode_referenced_attribute<'a>(
     })
 }
 
-/// Any expression: the first of its values.
+/// Encodes any expression by evaluating it for each row and using its first value.
 fn encode_row_by_row<'a>(
     search: &ColumnEvaluator<'a>,
     expr: &Expr,
@@ -260,14 +261,15 @@ fn map_to_codes<'a, T: Copy>(
     })
 }
 
-/// Values as answers show them, each once.
+/// Assigns a code to each distinct value, and stores the value in the form used in results.
 #[derive(Default)]
 struct ValueInterner {
     known: HashMap<Option<InternKey>, u32>,
     values: Vec<Value>,
 }
 
-/// Values of different types are different, even if they would be equal as numbers or be shown alike.
+/// The identity of a value. Values of different types are distinct, even if they are numerically
+/// equal or look the same in a result.
 #[derive(PartialEq, Eq, Hash)]
 enum InternKey {
     Number(i64),
@@ -300,7 +302,7 @@ impl ValueInterner {
         })
     }
 
-    /// What the newest value takes, in the list and as a key.
+    /// Estimates the memory used by the most recently added value, both in `values` and as a key.
     fn last_value_bytes(&self) -> usize {
         let text = match self.values.last() {
             Some(Value::String(text)) => text.len(),

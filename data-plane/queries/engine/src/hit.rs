@@ -1,41 +1,41 @@
-//! What a search answers: traces with spansets, best first.
+//! Search results: traces with their matching spansets, and their sort order.
 
 use takt_model::{SpanId, TraceId};
 use takt_trace::Value;
 use takt_traceql::{Order, OrderKey};
 
-/// Which traces are the best, and how much of them is shown.
+/// The order and size limits of a search result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SearchOptions {
-    /// How many traces at most.
+    /// Maximum number of traces.
     pub limit: usize,
-    /// How many spans of each spanset at most; 0 for all.
+    /// Maximum number of spans returned for each spanset, or 0 for no limit.
     pub spans_per_set: usize,
     pub order: Order,
-    /// Only traces that come after this one: what the order looks at (start or duration, in nanoseconds),
-    /// and the trace.
+    /// Pagination cursor: only traces that sort after it are returned. It consists of the sort
+    /// value (start or duration, in nanoseconds) and the ID of a trace.
     pub after: Option<(u64, TraceId)>,
 }
 
-/// A trace with what matches.
+/// A matching trace with its spansets.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TraceHit {
     pub trace: TraceId,
-    /// Nanoseconds since the Unix epoch, of the whole trace as far as the columns know it.
+    /// Earliest start of the trace's spans in the columns, in nanoseconds since the Unix epoch.
     pub start: u64,
     pub end: u64,
-    /// In the order of their first spans.
+    /// The spansets. `search` orders them by their first spans.
     pub sets: Vec<SpansetHit>,
 }
 
-/// A spanset.
+/// A spanset in a search result.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SpansetHit {
-    /// How many spans it has; `spans` may be fewer.
+    /// Number of spans in the spanset. `spans` may list fewer.
     pub matched: u32,
-    /// In the order of their start.
+    /// The returned spans. `search` orders them by start time.
     pub spans: Vec<SpanHit>,
-    /// What it was split by and what was counted: `by(…)`, `count()` and so on.
+    /// The spanset's grouping values and aggregates, under keys such as `by(…)` and `count()`.
     pub attributes: Vec<(String, Value)>,
 }
 
@@ -44,21 +44,22 @@ pub struct SpanHit {
     pub span_id: SpanId,
     pub start: u64,
     pub duration: u64,
-    /// Only if the query touched it.
+    /// The span's name, if the query refers to it.
     pub name: Option<String>,
-    /// What else the query touched, in its order: by bare attribute name or name of the intrinsic.
+    /// The other fields that the query refers to, in query order. Each key is an attribute name
+    /// without its scope, or the name of an intrinsic.
     pub attributes: Vec<(String, Value)>,
 }
 
 impl SpanHit {
-    /// Bytes beside itself.
+    /// Returns the heap memory used, in bytes, excluding the struct itself.
     pub(crate) fn memory(&self) -> usize {
         self.name.as_ref().map_or(0, String::len) + attribute_bytes(&self.attributes)
     }
 }
 
 impl TraceHit {
-    /// Bytes held, itself included.
+    /// Returns the memory used, in bytes, including the struct itself.
     #[must_use]
     pub fn memory(&self) -> usize {
         let sets = self.sets.iter().map(|set| {
@@ -68,13 +69,13 @@ impl TraceHit {
         size_of::<Self>() + sets.sum::<usize>()
     }
 
-    /// What the order looks at: start or duration in nanoseconds.
+    /// Returns the value that `order` sorts by: the start or the duration, in nanoseconds.
     #[must_use]
     pub fn start_or_duration(&self, order: Order) -> u64 {
         start_or_duration(order, self.start, self.end)
     }
 
-    /// What answers are sorted by, in ascending order; ties are broken by id.
+    /// Returns a key whose ascending order is the order of results. The trace ID breaks ties.
     pub(crate) fn sort_key(&self, order: Order) -> (u64, TraceId) {
         sort_key(order, self.start, self.end, self.trace)
     }
@@ -92,7 +93,7 @@ fn attribute_bytes(attributes: &[(String, Value)]) -> usize {
     size_of_val(attributes) + texts.sum::<usize>()
 }
 
-/// Newest start first.
+/// The order that puts the trace with the latest start first.
 pub const NEWEST_FIRST: Order = Order {
     key: OrderKey::Start,
     ascending: false,
@@ -105,12 +106,12 @@ fn start_or_duration(order: Order, start: u64, end: u64) -> u64 {
     }
 }
 
-/// What traces are sorted by, in ascending order.
+/// Returns a key whose ascending order is the order of results. The trace ID breaks ties.
 pub(crate) fn sort_key(order: Order, start: u64, end: u64, trace: TraceId) -> (u64, TraceId) {
     sort_key_from_value(order, start_or_duration(order, start, end), trace)
 }
 
-/// The same for who has what the order looks at.
+/// Returns the sort key of a trace from `key`, the start or duration that `order` sorts by.
 pub(crate) fn sort_key_from_value(order: Order, key: u64, trace: TraceId) -> (u64, TraceId) {
     (if order.ascending { key } else { u64::MAX - key }, trace)
 }

@@ -58,6 +58,6 @@ pub use tag_search::tag_search_query;
 pub use tags::{
     TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues, tag_names, tag_values,
 };
-/// A value in an answer; arrays are encoded OTLP `AnyValue` messages.
+/// A value in a query result. Arrays are encoded OTLP `AnyValue` messages.
 pub use takt_trace::Value;
 pub use top_traces::TopTraces;

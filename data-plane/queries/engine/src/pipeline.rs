@@ -1,4 +1,4 @@
-//! Pipelines as steps over spansets.
+//! Compiles a pipeline into steps, and runs the steps on spansets.
 
 use takt_traceql::{
     Aggregate, Expr, Pipeline, ScalarExpr, ScalarFilter, SpanRelation, SpansetExpr as Tree,
@@ -17,20 +17,21 @@ use crate::{aggregate, group};
 pub(crate) enum PipelineStep {
     /// Keeps some spans of each spanset.
     Spans(SpansetOperand),
-    /// Keeps spansets of which the comparison holds.
+    /// Keeps the spansets that satisfy a comparison, such as `count() > 1`.
     Scalar(ScalarFilter),
     By(Expr),
     Coalesce,
 }
 
-/// What gives some of the spans it is given, spanset by spanset.
+/// An expression that selects a subset of the spans of each spanset.
 #[derive(Debug, Clone)]
 pub(crate) enum SpansetOperand {
     Filter(FilterNode),
-    /// All spans of the spansets in which none matches.
+    /// Selects all spans of the spansets in which no span matches the filter.
     Without(FilterNode),
     Steps(Vec<PipelineStep>),
-    /// Those of all operands, where none of these is empty and none of `without` matches.
+    /// Selects the spans of all operands, in the spansets where every operand selects a span and no
+    /// span matches a filter in `without`.
     And {
         operands: Vec<SpansetOperand>,
         without: Vec<FilterNode>,
@@ -52,7 +53,7 @@ pub(crate) fn compile_steps(pipeline: &Pipeline) -> Vec<PipelineStep> {
             Stage::Scalar(filter) => steps.push(PipelineStep::Scalar(filter.clone())),
             Stage::By(expr) => steps.push(PipelineStep::By(expr.clone())),
             Stage::Coalesce => steps.push(PipelineStep::Coalesce),
-            // Shows more, changes nothing.
+            // `select` adds fields to the result, but does not change which spans match.
             Stage::Select(_) => {}
         }
     }
@@ -79,7 +80,7 @@ fn compile_operand(tree: &Tree) -> SpansetOperand {
     }
 }
 
-/// One flat conjunction, cheapest first: what is empty early saves the rest.
+/// Flattens `&&` into one list, cheapest operand first, so that an empty result skips the rest.
 fn compile_and(left: SpansetOperand, right: SpansetOperand) -> SpansetOperand {
     let (mut operands, mut without) = (Vec::new(), Vec::new());
     for side in [left, right] {
@@ -121,7 +122,7 @@ fn cost(operand: &SpansetOperand) -> u8 {
     }
 }
 
-/// Whether the steps give nothing, whatever the spans are.
+/// Whether the steps are known to match nothing, regardless of the data.
 pub(crate) fn never_matches(steps: &[PipelineStep]) -> bool {
     steps.iter().any(|step| match step {
         PipelineStep::Spans(operand) => operand.never_matches(),
@@ -153,7 +154,8 @@ impl SpansetOperand {
         }
     }
 
-    /// Whether a side of a structural operator may have several spansets: then it is not defined.
+    /// Whether an operand of a structural operator may yield several spansets per trace. The
+    /// operator is not defined for that case.
     pub(crate) fn has_multi_spanset_operand(&self) -> bool {
         let splits =
             |side: &Self| matches!(side, Self::Steps(steps) if may_yield_multiple_spansets(steps));
@@ -177,7 +179,7 @@ pub(crate) fn has_multi_spanset_operand(steps: &[PipelineStep]) -> bool {
     })
 }
 
-/// Runs `steps` one after the other. Coalesced spansets are those that came in.
+/// Runs `steps` in order. `coalesce()` regroups the remaining rows into the spansets of `sets`.
 pub(crate) fn run_steps<'a>(
     search: &ColumnEvaluator<'a>,
     steps: &[PipelineStep],
@@ -211,7 +213,7 @@ pub(crate) fn run_steps<'a>(
 }
 
 impl<'a> ColumnEvaluator<'a> {
-    /// The spans that `operand` gives of those in `sets`.
+    /// Returns the spans of `sets` that `operand` selects.
     fn eval_operand(
         &self,
         operand: &SpansetOperand,
@@ -239,7 +241,7 @@ impl<'a> ColumnEvaluator<'a> {
         }
     }
 
-    /// All spans of the spansets in which no span matches any of `nodes`.
+    /// Returns all spans of the spansets in which no span matches any of `nodes`.
     fn eval_no_span_matches(
         &self,
         nodes: &[FilterNode],
@@ -287,7 +289,8 @@ impl<'a> ColumnEvaluator<'a> {
         sets: &SpansetTable<'a>,
     ) -> Result<Bitmap, EvalAborted> {
         let (left, right) = sides;
-        // Without the right side nothing is found; without the left side only those related to none.
+        // An empty right side always gives an empty result. So does an empty left side, unless the
+        // operator is negated.
         let left_first = mode != StructuralOpMode::Unrelated && cost(left) <= cost(right);
         let (left, right) = if left_first {
             let left = self.eval_operand(left, sets)?;
@@ -322,7 +325,7 @@ pub(crate) fn for_each_aggregate<'s>(
     }
 }
 
-/// What an aggregate is of; counting needs nothing.
+/// Returns the expression that an aggregate applies to, or `None` for `count()`.
 pub(crate) fn aggregate_argument(aggregate: &Aggregate) -> Option<&Expr> {
     match aggregate {
         Aggregate::Count => None,

@@ -1,4 +1,4 @@
-//! What of a found span an answer shows: the values that the query touched.
+//! Selects the fields that a search result shows for each span: those that the query refers to.
 
 use std::collections::BTreeMap;
 
@@ -16,20 +16,21 @@ use crate::plan::{FilterNode, LeafCondition, compile_condition, compile_filter, 
 use crate::row::SpanCursor;
 use crate::value::{FieldValue, Predicate, to_result_value};
 
-/// What the query touched, in its order.
+/// The fields that a query refers to, in query order.
 #[derive(Debug, Clone)]
 pub(crate) struct ResultFields {
     fields: Vec<ResultField>,
     same: Vec<EventOrLinkConditions>,
 }
 
-/// A field is shown with the first of its values that the query asked for.
+/// A field in the result. The result shows its first value that passes one of `tests`.
 #[derive(Debug, Clone)]
 struct ResultField {
     field: Field,
-    /// Any of these makes a value one that was asked for.
+    /// The query's predicates on the field. A value is shown if it passes any of them.
     tests: Vec<Predicate>,
-    /// The query asked for spans that lack it.
+    /// Whether to show `nil` if the field is missing, because the query tests for that or groups by
+    /// it.
     nil: bool,
 }
 
@@ -46,7 +47,7 @@ impl ResultFields {
         shown
     }
 
-    /// Calls `visit` with every field that is shown or decides what is.
+    /// Calls `visit` with every field that is read to build the result.
     pub(crate) fn for_each_field(&self, visit: &mut impl FnMut(&Field)) {
         self.fields.iter().for_each(|shown| visit(&shown.field));
     }
@@ -61,7 +62,7 @@ impl ResultFields {
                 }
                 Stage::By(expr) => {
                     self.add_expr_fields(expr);
-                    // Spans without the value are a group, and shown as what they are.
+                    // Spans without the field form their own group, and show it as `nil`.
                     if let Expr::Field(field) = expr {
                         self.entry(field).nil = true;
                     }
@@ -75,7 +76,7 @@ impl ResultFields {
     fn add_spansets(&mut self, spansets: &SpansetExpr) {
         match spansets {
             SpansetExpr::Filter(filter) => self.add_filter(filter),
-            // No span that matches it is ever shown.
+            // This operand never selects a span that matches its filter, so it adds no fields.
             SpansetExpr::Without(_) => {}
             SpansetExpr::Pipeline(pipeline) => self.add_pipeline(pipeline),
             SpansetExpr::Binary { left, right, .. } => {
@@ -101,7 +102,7 @@ impl ResultFields {
         });
     }
 
-    /// Adds what a condition touches.
+    /// Adds the fields that a condition refers to, with the predicates that it applies to them.
     fn add_condition(&mut self, expr: &Expr) {
         match expr {
             Expr::Binary { op, left, right } if op.is_logical() => {
@@ -134,12 +135,12 @@ impl ResultFields {
         }
     }
 
-    /// Adds every field with whatever value it has.
+    /// Adds every field of `expr`, to be shown regardless of its value.
     fn add_expr_fields(&mut self, expr: &Expr) {
         expr.for_each_field(&mut |field| self.add_field(field));
     }
 
-    /// Adds a field with whatever value it has.
+    /// Adds a field to be shown regardless of its value.
     fn add_field(&mut self, field: &Field) {
         // This would show every attribute of the span, as for `!(anyAttribute = 1)`.
         if field.is_any_attribute() {
@@ -235,7 +236,8 @@ impl ResultField {
         found
     }
 
-    /// The part of a value that the query asked for: of an array only the elements that passed.
+    /// Returns the part of `value` that passes the tests. An array is reduced to its matching
+    /// elements, unless it passes a test that applies to the whole array.
     fn matching_value(&self, value: FieldValue<'_>) -> Option<Value> {
         let whole = self
             .tests
@@ -261,7 +263,7 @@ impl ResultField {
     }
 }
 
-/// What stands elsewhere in the answer, for the span or for its trace.
+/// Whether the result already has a separate field for `field`, on the span or on its trace.
 fn has_dedicated_result_field(field: &Field) -> bool {
     match field.kind {
         FieldKind::Attribute(..) => false,

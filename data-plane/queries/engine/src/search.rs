@@ -1,4 +1,4 @@
-//! A pipeline over columns: which spansets it ends with, and the best of them as an answer.
+//! Runs a pipeline on span columns, and builds the search result from the top matching traces.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +16,11 @@ use crate::projection;
 use crate::result_fields::ResultFields;
 use crate::spansets::SpansetTable;
 
-/// Of a spanset whose trace was kept by chance; 0 if it was dropped and brought back.
+/// Key of the spanset attribute that has the probability with which sampling kept the trace. The
+/// value is 0 for a restored trace that is excluded from metrics.
 const PROBABILITY: &str = "sampling.probability";
 
-/// A pipeline, ready to run over any columns.
+/// A compiled pipeline that can run on any span columns.
 #[derive(Debug, Clone)]
 pub struct SearchPlan {
     steps: Vec<PipelineStep>,
@@ -30,7 +31,7 @@ pub struct SearchPlan {
     needs_trace_ids: bool,
 }
 
-/// Why a query that is TraceQL has no answer.
+/// The reason why a valid TraceQL query cannot be evaluated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SearchPlanError {
     #[error(
@@ -56,7 +57,8 @@ impl SearchPlan {
         }
     }
 
-    /// The same, and spansets tell how likely their trace was to be kept.
+    /// Makes spansets report the probability with which sampling kept their trace, if it is
+    /// below 1.
     #[must_use]
     pub fn with_sampling_probability(self) -> Self {
         Self {
@@ -66,7 +68,7 @@ impl SearchPlan {
         }
     }
 
-    /// What [`top_traces`] reads.
+    /// Returns the columns that [`top_traces`] reads.
     #[must_use]
     pub fn predicate_columns(&self) -> Projection {
         self.predicate_columns.clone()
@@ -91,13 +93,13 @@ impl SearchPlan {
         self.needs_trace_ids
     }
 
-    /// Whether nothing matches, whatever the spans are.
+    /// Whether the pipeline is known to match nothing, regardless of the data.
     #[must_use]
     pub fn never_matches(&self) -> bool {
         pipeline::never_matches(&self.steps)
     }
 
-    /// Why the plan must not be run, if so.
+    /// Returns the reason why the plan must not be run, or `None` if it is valid.
     #[must_use]
     pub fn validation_error(&self) -> Option<SearchPlanError> {
         has_multi_spanset_operand(&self.steps).then_some(SearchPlanError::SplitSides)
@@ -112,7 +114,7 @@ impl SearchPlan {
         pipeline::run_steps(search, &self.steps, sets)
     }
 
-    /// The spans of all spansets that the pipeline ends with, of those among `candidates`.
+    /// Runs the pipeline on `candidates`, and returns the spans of all resulting spansets.
     pub(crate) fn matching_rows(
         &self,
         search: &ColumnEvaluator<'_>,
@@ -122,10 +124,10 @@ impl SearchPlan {
     }
 }
 
-/// The traces that [`search`] would answer with, by their ordinals.
+/// Returns the ordinals of the traces that [`search`] would return.
 ///
 /// # Errors
-/// When the scope says no.
+/// When the caller cancels the evaluation or denies it memory.
 pub fn top_traces(
     columns: &SpanColumns,
     plan: &SearchPlan,
@@ -140,7 +142,7 @@ pub fn top_traces(
     )
 }
 
-/// Whether any span matches. With an unbounded time range, it needs no times of traces.
+/// Whether any span matches. If `scope.window` is unlimited, the traces' times are not read.
 ///
 /// # Errors
 /// When the caller cancels the evaluation or denies it memory.
@@ -160,7 +162,8 @@ fn traces_with_rows(search: &ColumnEvaluator<'_>, rows: &Bitmap) -> Result<Vec<u
     Ok(whole.sets_containing(rows, search)?.iter().collect())
 }
 
-/// Of the traces that have any of `rows`.
+/// Returns the first `options.limit` traces in result order that have any of `rows` and sort after
+/// `options.after`.
 fn select_top_traces(
     search: &ColumnEvaluator<'_>,
     rows: &Bitmap,
@@ -180,11 +183,11 @@ fn select_top_traces(
     Ok(traces)
 }
 
-/// The best traces that match, each with its spansets. A span that came twice (same id, kind and times
-/// in one trace) is shown once.
+/// Returns the first matching traces in result order, each with its spansets. A duplicated span
+/// (same ID, kind and times in one trace) appears once.
 ///
 /// # Errors
-/// When the scope says no.
+/// When the caller cancels the evaluation or denies it memory.
 pub fn search(
     columns: &SpanColumns,
     plan: &SearchPlan,
@@ -209,10 +212,10 @@ pub fn search(
         .collect()
 }
 
-/// The rows that match one filter, of traces in scope.
+/// Returns the rows that match `filter`, in the traces that `scope` covers.
 ///
 /// # Errors
-/// When the scope says no.
+/// When the caller cancels the evaluation or denies it memory.
 pub fn filter_spans(
     columns: &SpanColumns,
     filter: &Filter,
@@ -223,7 +226,8 @@ pub fn filter_spans(
         .matching_rows(&search, search.rows_in_scope(scope)?)
 }
 
-/// Traces that match as a whole, the best of them: no spans are shown.
+/// Returns the first `limit` of `traces` in `order`, without spans. Use it for traces that match as
+/// a whole.
 #[must_use]
 pub fn hits_without_spans(
     columns: &SpanColumns,
@@ -239,7 +243,7 @@ pub fn hits_without_spans(
         .collect()
 }
 
-/// The best `limit` in order. The others are put aside without being sorted.
+/// Keeps the first `limit` traces in `order`, and sorts them. Discards the others without sorting.
 fn sort_and_truncate(columns: &SpanColumns, traces: &mut Vec<u32>, limit: usize, order: Order) {
     let table = &columns.traces;
     let place = |trace: &u32| {
@@ -292,7 +296,8 @@ impl HitBuilder<'_, '_> {
         })
     }
 
-    /// A spanset from its rows in order, with the place of its first span.
+    /// Builds a spanset from its sorted (spanset, row) pairs. Also returns its first span's sort
+    /// key.
     fn build_spanset_hit(
         &self,
         rows: &[(u32, u32)],

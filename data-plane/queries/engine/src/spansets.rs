@@ -1,4 +1,4 @@
-//! The spansets of many traces at once: disjoint sets of rows.
+//! Represents the spansets of many traces at once, as disjoint sets of rows.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -10,24 +10,26 @@ use crate::evaluator::{ColumnEvaluator, EventOrLinkConditions};
 use crate::guard::EvalAborted;
 use crate::value::{FieldValue, to_result_value};
 
-/// Spansets by number. Until something splits them, each trace has one, and its number is the trace's ordinal.
+/// Numbered spansets. Until `by(…)` splits them, each trace has one spanset, whose number is the
+/// trace's ordinal.
 #[derive(Clone)]
 pub(crate) struct SpansetTable<'a> {
-    /// The rows of all spansets; one without rows is not there.
+    /// The rows of all spansets. A spanset without rows counts as removed.
     pub(crate) rows: Bitmap,
-    /// Which spanset each of those rows is in. Other rows say nothing.
+    /// The spanset number of each row. Only the entries for `rows` are meaningful.
     pub(crate) set_of: Cow<'a, [u32]>,
-    /// How many numbers there are.
+    /// Number of spansets, including those without rows.
     pub(crate) count: usize,
-    /// Whether they have been split: then number and trace differ.
+    /// Whether the spansets have been split, so that their numbers are no longer trace ordinals.
     pub(crate) split: bool,
-    /// Which events and links were spoken of: what is grouped and measured is theirs.
+    /// The event and link conditions of the pipeline's first filter. Grouping and aggregates read
+    /// the first event and link that satisfy them.
     pub(crate) child_filters: Rc<[EventOrLinkConditions]>,
-    /// In the order in which the query made them.
+    /// The spanset attributes, in the order in which the query computed them.
     pub(crate) attributes: Vec<SpansetAttribute>,
 }
 
-/// What the answer says of each spanset under one key, such as `count()`.
+/// A value that the result reports for each spanset under one key, such as `count()`.
 #[derive(Clone)]
 pub(crate) struct SpansetAttribute {
     pub(crate) key: String,
@@ -37,16 +39,16 @@ pub(crate) struct SpansetAttribute {
 #[derive(Clone)]
 pub(crate) enum ValuePerSpanset {
     Numbers(Rc<NumberPerSpanset>),
-    /// A code for each number of a spanset, and a value for each code.
+    /// Dictionary-encoded values: a code for each spanset, and a value for each code.
     Coded {
         codes: Vec<u32>,
         values: Vec<Value>,
     },
 }
 
-/// A number of each spanset, by the number of that.
+/// A numeric value for each spanset, indexed by spanset number.
 pub(crate) enum NumberPerSpanset {
-    /// 0 where there is none.
+    /// Span counts. A count of 0 means that the spanset has no value.
     Counts(Vec<u32>),
     Any(Vec<Option<FieldValue<'static>>>),
 }
@@ -65,7 +67,7 @@ pub(crate) fn count_to_value(count: u32) -> Option<FieldValue<'static>> {
 }
 
 impl<'a> SpansetTable<'a> {
-    /// One spanset for each trace that has any of `rows`.
+    /// Creates one spanset for each trace that has any of `rows`.
     pub(crate) fn one_per_trace(columns: &'a SpanColumns, rows: Bitmap) -> Self {
         Self {
             rows,
@@ -77,7 +79,7 @@ impl<'a> SpansetTable<'a> {
         }
     }
 
-    /// The same spansets with these rows only.
+    /// Returns a copy of the table that contains only `rows`.
     pub(crate) fn with_rows(&self, rows: Bitmap) -> Self {
         Self {
             rows,
@@ -89,7 +91,7 @@ impl<'a> SpansetTable<'a> {
         }
     }
 
-    /// Which spansets have any of `rows`.
+    /// Returns the spansets that contain any of `rows`.
     pub(crate) fn sets_containing(
         &self,
         rows: &Bitmap,
@@ -102,7 +104,7 @@ impl<'a> SpansetTable<'a> {
         Ok(sets)
     }
 
-    /// Those of `rows` that are in one of `sets`.
+    /// Returns the rows among `rows` that are in one of `sets`.
     pub(crate) fn rows_in_sets(
         &self,
         rows: &Bitmap,
@@ -118,7 +120,7 @@ impl<'a> SpansetTable<'a> {
         search.filter(rows, |row| sets.contains(self.set_of[row as usize]))
     }
 
-    /// Notes what is known of each spanset, in place of what was known under the same key.
+    /// Sets an attribute of all spansets, replacing any attribute with the same key.
     pub(crate) fn set_attribute(&mut self, key: &str, per_set: ValuePerSpanset) {
         self.attributes.retain(|attribute| attribute.key != key);
         self.attributes.push(SpansetAttribute {
@@ -129,7 +131,7 @@ impl<'a> SpansetTable<'a> {
 }
 
 impl SpansetAttribute {
-    /// What it says of one spanset.
+    /// Returns the attribute's value for one spanset.
     pub(crate) fn value_for(&self, set: u32) -> Option<Value> {
         match &self.per_set {
             ValuePerSpanset::Numbers(numbers) => numbers.get(set).map(to_result_value),
@@ -139,7 +141,8 @@ impl SpansetAttribute {
         }
     }
 
-    /// The same for new spansets, each of which was part of one of `parents`.
+    /// Copies the attribute to split spansets. New spanset `i` gets the value of spanset
+    /// `parents[i]`.
     pub(crate) fn inherit_from_parents(&self, parents: &[u32]) -> Self {
         let per_set = match &self.per_set {
             ValuePerSpanset::Numbers(numbers) => ValuePerSpanset::Numbers(Rc::new(

@@ -1,4 +1,4 @@
-//! Structural operators: how spans of one trace stand to each other.
+//! Evaluates structural operators, which test how the spans of one trace are related.
 
 mod order;
 mod walk;
@@ -12,8 +12,8 @@ use crate::guard::EvalAborted;
 use crate::spansets::SpansetTable;
 use order::TopologicalOrder;
 
-/// The rows that `left relation right` gives. Both are rows of `sets`, and only spans of the same
-/// spanset stand in a relation.
+/// Returns the rows that a structural operator selects. `left` and `right` are rows of `sets`. Only
+/// spans of the same spanset count as related.
 pub(crate) fn eval_relation(
     search: &ColumnEvaluator<'_>,
     sets: &SpansetTable<'_>,
@@ -58,7 +58,7 @@ pub(crate) fn eval_relation(
     Ok(related)
 }
 
-/// How the left side stands to the right side if the right stands so to the left.
+/// Returns the relation with its two sides swapped.
 fn inverse_relation(relation: SpanRelation) -> SpanRelation {
     match relation {
         SpanRelation::Child => SpanRelation::Parent,
@@ -73,7 +73,7 @@ fn traces_containing(search: &ColumnEvaluator<'_>, rows: &Bitmap) -> Result<Bitm
     let columns = search.columns;
     let mut traces = Bitmap::zeros(columns.traces.len());
     if columns.clustered {
-        // The other rows of the trace need not be looked at.
+        // A trace's rows are contiguous, so skip to the next trace after the first row found.
         let mut next = rows.next_set_bit(0);
         while let Some(row) = next {
             let trace = columns.trace[row as usize];
@@ -88,7 +88,7 @@ fn traces_containing(search: &ColumnEvaluator<'_>, rows: &Bitmap) -> Result<Bitm
     Ok(traces)
 }
 
-/// The parents of the spans of some traces.
+/// Evaluates relations between spans, using the parent rows of the traces involved.
 struct SpanRelationEvaluator<'t, 'a> {
     search: &'t ColumnEvaluator<'a>,
     parents: &'t [u32],
@@ -101,7 +101,7 @@ impl SpanRelationEvaluator<'_, '_> {
         Some(self.parents[row as usize]).filter(|parent| *parent != NO_ROW)
     }
 
-    /// The rows of `right` that stand in the relation to any row of `left`.
+    /// Returns the rows of `right` that have `relation` to any row of `left`.
     fn related_rows(
         &self,
         relation: SpanRelation,
@@ -133,7 +133,8 @@ impl SpanRelationEvaluator<'_, '_> {
         Ok(parents)
     }
 
-    /// Spans with the same parent; roots of one trace are siblings too.
+    /// Returns the rows of `right` that share their parent with another row in `left`. The roots of
+    /// one trace are also siblings.
     fn siblings(&self, left: &Bitmap, right: &Bitmap) -> Result<Bitmap, EvalAborted> {
         let columns = self.search.columns;
         let (mut below_parents, mut roots) = (
@@ -159,7 +160,7 @@ impl SpanRelationEvaluator<'_, '_> {
         })
     }
 
-    /// What a span shares with its siblings; one whose parent is missing has none.
+    /// Returns the group that a span shares with its siblings, or `None` if its parent is missing.
     fn sibling_group(&self, row: u32) -> Option<SiblingGroup> {
         let columns = self.search.columns;
         match self.parent(row) {
@@ -178,7 +179,7 @@ enum SiblingGroup {
     Roots(u32),
 }
 
-/// Counts to two.
+/// Counters that distinguish only zero, one, and more than one.
 struct ZeroOneManyCounts {
     once: Bitmap,
     twice: Bitmap,
@@ -199,7 +200,8 @@ impl ZeroOneManyCounts {
         self.once.insert(at);
     }
 
-    /// Whether there is one more than the asking span itself, if that `is_counted`.
+    /// Whether counter `at` includes a span other than the one being tested. `is_counted` says
+    /// whether that span was itself counted.
     fn has_other_span(&self, at: u32, is_counted: bool) -> bool {
         if is_counted {
             self.twice.contains(at)

@@ -16,7 +16,7 @@ use crate::row::{SpanCursor, read_scope_intrinsic, read_trace_intrinsic};
 use crate::value::FieldValue;
 
 named! {
-    /// Where a tag is. The order is that of the answer.
+    /// The scope of a tag. Results list scopes in the order of these variants.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum TagScope {
         Resource => "resource",
@@ -28,7 +28,7 @@ named! {
 }
 
 impl TagScope {
-    /// The one of this name.
+    /// Returns the scope with the given name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|scope| scope.name() == name)
@@ -47,12 +47,12 @@ impl TagScope {
     }
 }
 
-/// How large an answer may become.
+/// Size limits for a result of tag names or values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TagLimits {
-    /// Distinct names of each scope, or distinct values; 0 for no bound.
+    /// Maximum number of distinct names per scope, or of distinct values. 0 means no limit.
     pub entries: usize,
-    /// Bytes of all names or values together; 0 for no bound.
+    /// Maximum total size of all names or values, in bytes. 0 means no limit.
     pub bytes: usize,
 }
 
@@ -65,9 +65,9 @@ impl TagLimits {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TagNames {
-    /// Scopes without names are left out.
+    /// The names in each scope. Scopes without names are omitted.
     pub scopes: BTreeMap<TagScope, BTreeSet<String>>,
-    /// Whether a bound left some names out.
+    /// Whether names were omitted because of a limit.
     pub truncated: bool,
 }
 
@@ -78,13 +78,13 @@ named! {
         Int => "int",
         Float => "float",
         Bool => "bool",
-        /// A word of TraceQL, written without quotes.
+        /// A TraceQL keyword, such as `error`, which is written without quotes.
         Keyword => "keyword",
     }
 }
 
 impl TagValueType {
-    /// The one of this name.
+    /// Returns the type with the given name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
@@ -100,11 +100,12 @@ pub struct TagValue {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TagValues {
     pub values: BTreeSet<TagValue>,
-    /// Whether a bound left some values out.
+    /// Whether values were omitted because of a limit.
     pub truncated: bool,
 }
 
-/// The names of the attributes that spans have: of those that match `filter`, in the traces that `evaluation` covers.
+/// Returns the attribute names of the spans that match `filter`, in the traces that `evaluation`
+/// covers.
 ///
 /// # Errors
 /// When the evaluation is cancelled.
@@ -145,9 +146,11 @@ pub fn tag_names(
     Ok(names)
 }
 
-/// The values that `field` has: on spans that match `filter`, in the traces that `evaluation` covers.
+/// Returns the values of `field` on the spans that match `filter`, in the traces that `evaluation`
+/// covers.
 ///
-/// Durations and what is told by numbers alone (ids, places in the tree) have no list of values.
+/// Lists no values for durations. Unless the field has `parent.`, it also lists none for IDs, child
+/// counts and nested-set numbers.
 ///
 /// # Errors
 /// When the evaluation is cancelled.
@@ -192,7 +195,7 @@ pub fn tag_values(
     Ok(TagValues { values, truncated })
 }
 
-/// The values so far.
+/// Collects distinct tag values within the limits.
 struct TagValueCollector(BoundedSet<TagValue>);
 
 impl TagValueCollector {
@@ -243,7 +246,7 @@ impl ColumnEvaluator<'_> {
         }
     }
 
-    /// The entries of a table that `rows` point at.
+    /// Returns the entries of a table that `rows` refer to.
     fn referenced_entries(
         &self,
         rows: &Bitmap,
@@ -419,7 +422,7 @@ impl ColumnEvaluator<'_> {
     }
 }
 
-/// Whether any of `rows` has a value of this key.
+/// Whether any of `rows` has a value in `column`.
 fn has_any_value(
     column: &KeyColumn,
     rows: &Bitmap,

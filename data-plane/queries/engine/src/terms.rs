@@ -154,7 +154,7 @@ impl AnyOfHashes {
     }
 }
 
-/// Steps only remove spans, so every step must find some.
+/// Returns the clauses of all steps. Steps only remove spans, so every step must find some.
 fn step_clauses(steps: &[PipelineStep]) -> Vec<AnyOfHashes> {
     and_clauses(steps, |step| match step {
         PipelineStep::Spans(operand) => operand_clauses(operand),
@@ -265,7 +265,8 @@ fn distribute_or(left: &[AnyOfHashes], right: &[AnyOfHashes]) -> Vec<AnyOfHashes
     most_selective(clauses)
 }
 
-/// Applies the limits. Dropping a clause only admits more traces, but dropping a hash would lose some.
+/// Applies the limits by dropping whole clauses. That only admits more traces, whereas dropping a
+/// hash from a clause would lose matches.
 fn most_selective(mut clauses: Vec<AnyOfHashes>) -> Vec<AnyOfHashes> {
     clauses.retain(|clause| clause.hashes.len() <= MAX_HASHES_PER_CLAUSE);
     clauses.sort_by_key(|clause| (clause.rank, clause.hashes.len()));

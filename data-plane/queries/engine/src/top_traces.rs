@@ -1,4 +1,4 @@
-//! The best traces found so far, in the order of the query; fragments of one trace become one.
+//! Collects the top traces of a search in result order, and merges the parts of split traces.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,22 +8,23 @@ use takt_traceql::Order;
 
 use crate::hit::{NEWEST_FIRST, SearchOptions, SpanHit, SpansetHit, TraceHit};
 
-/// Keeps the `limit` best traces.
+/// Keeps the first `limit` traces in result order.
 #[derive(Debug)]
 pub struct TopTraces {
     limit: usize,
     spans_per_set: usize,
     order: Order,
     traces: BTreeMap<TraceId, TraceHit>,
-    /// Bytes of `traces`, or more.
+    /// Upper bound on the memory used by the hits in `traces`, in bytes.
     bytes: usize,
     truncated: bool,
-    /// Traces that are new or other than when [`TopTraces::take_final_hits`] gave them.
+    /// Traces that were added or changed since [`TopTraces::take_final_hits`] last returned them.
     changed: BTreeSet<TraceId>,
 }
 
 impl TopTraces {
-    /// `options.limit` is one more than wanted: it tells that there are more.
+    /// Creates an empty collection. `options.limit` must be one more than the number of traces to
+    /// return; the extra trace shows that there are more results.
     #[must_use]
     pub fn new(options: &SearchOptions) -> Self {
         Self {
@@ -46,19 +47,19 @@ impl TopTraces {
                 Entry::Occupied(mut known) => merge_hits(known.get_mut(), hit, self.spans_per_set),
             }
         }
-        // A trace may yet turn out to start earlier, so a few more than asked for are kept on the way.
+        // A later part can move a trace's start earlier, so keep up to twice the limit meanwhile.
         if self.traces.len() > self.limit.saturating_mul(2) {
             self.truncate(self.limit);
         }
     }
 
-    /// Bytes held, or more.
+    /// Returns an upper bound on the memory used by the stored hits, in bytes.
     #[must_use]
     pub fn memory(&self) -> usize {
         self.bytes
     }
 
-    /// Whether sources may be left unread at all.
+    /// Whether the order allows the search to finish without reading every source.
     #[must_use]
     pub fn can_stop_early(&self) -> bool {
         self.order == NEWEST_FIRST
@@ -74,7 +75,8 @@ impl TopTraces {
             .then(|| (self.limit - found).saturating_mul(sources).div_ceil(found))
     }
 
-    /// Whether no source that ends at `end` can change which traces are the best.
+    /// Whether sources that end at or before `end` can be skipped, because enough newer traces have
+    /// been found.
     #[must_use]
     pub fn can_skip_sources_before(&self, end: UnixNano) -> bool {
         if self.order != NEWEST_FIRST || self.traces.len() < self.limit {
@@ -86,7 +88,8 @@ impl TopTraces {
         *oldest_wanted > end.0
     }
 
-    /// Whether a matching trace that starts at `start` or earlier is not among the best; it counts as dropped then.
+    /// Returns whether a matching trace that starts at or before `start` is too old for the result.
+    /// If so, marks the result as truncated.
     pub fn reject_if_too_old(&mut self, start: UnixNano) -> bool {
         let leaves_out = self.can_skip_sources_before(start);
         self.truncated |= leaves_out;
@@ -99,7 +102,7 @@ impl TopTraces {
         self.truncated || self.traces.len() > self.limit
     }
 
-    /// At most `limit`, best first.
+    /// Returns at most `limit` traces in result order, and drops the others.
     pub fn hits(&mut self) -> Vec<TraceHit> {
         self.truncate(self.limit);
         let mut hits: Vec<TraceHit> = self.traces.values().cloned().collect();
@@ -107,8 +110,9 @@ impl TopTraces {
         hits
     }
 
-    /// Those of [`TopTraces::hits`] that came or changed since this was asked last and that stay among the
-    /// best whatever comes: they start after `newest_left`, the newest moment that is not read yet.
+    /// Returns the traces of [`TopTraces::hits`] that are new or changed since this method last
+    /// returned them, and that unread data cannot displace. Those start after `newest_left`, the
+    /// latest time that has not been read. Returns nothing unless the order is newest first.
     pub fn take_final_hits(&mut self, newest_left: UnixNano) -> Vec<TraceHit> {
         if self.order != NEWEST_FIRST {
             return Vec::new();
@@ -133,8 +137,8 @@ impl TopTraces {
     }
 }
 
-/// Two fragments of one trace. A span that is in both (a client's retry) is counted once, as far as
-/// the spans shown can tell.
+/// Merges two parts of one trace. A span that is in both, such as after a client's retry, is
+/// counted once if both parts list it.
 fn merge_hits(known: &mut TraceHit, other: TraceHit, spans_per_set: usize) {
     known.start = known.start.min(other.start);
     known.end = known.end.max(other.end);
@@ -166,7 +170,7 @@ fn merge_spansets(known: &mut SpansetHit, other: SpansetHit, spans_per_set: usiz
     }
 }
 
-/// Client and server may share an id, but not also their times.
+/// Identifies a span. A client span and a server span may share an ID, but not their times as well.
 fn span_identity(span: &SpanHit) -> (SpanId, u64, u64) {
     (span.span_id, span.start, span.duration)
 }

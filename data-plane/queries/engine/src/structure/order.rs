@@ -1,4 +1,4 @@
-//! Passes along the trees of traces, from parents to children and back.
+//! Finds descendants and ancestors in a single pass over the rows in topological order.
 
 use std::ops::Range;
 
@@ -8,11 +8,11 @@ use super::SpanRelationEvaluator;
 use crate::bitmap::Bitmap;
 use crate::guard::{EvalAborted, ResourceGuard};
 
-/// Rows of some traces such that a parent comes before its children.
+/// The rows of some traces, ordered so that each parent comes before its children.
 pub(super) enum TopologicalOrder {
-    /// Nobody will ask.
+    /// Not computed, because the relation does not need an order.
     Unknown,
-    /// In clustered columns the rows of each trace stand so.
+    /// Row ranges of clustered columns, which already store each trace in this order.
     Stored(Vec<Range<u32>>),
     Computed(Vec<u32>),
 }
@@ -40,7 +40,7 @@ impl TopologicalOrder {
         Ok(Self::Stored(ranges))
     }
 
-    /// The rows below any of `rows`.
+    /// Returns the descendants of `rows`.
     pub(super) fn descendants(
         &self,
         tree: &SpanRelationEvaluator<'_, '_>,
@@ -68,7 +68,7 @@ impl TopologicalOrder {
         Ok(below)
     }
 
-    /// The rows above any of `rows`.
+    /// Returns the ancestors of `rows`.
     pub(super) fn ancestors(
         &self,
         tree: &SpanRelationEvaluator<'_, '_>,
@@ -95,7 +95,8 @@ impl TopologicalOrder {
     }
 }
 
-/// Follows the parents of each row up to one that is in the order, then enters the way back down.
+/// Sorts the rows of `traces` so that parents come first. From each row, it walks up until it
+/// reaches a root or a visited row, then appends that path from the top down.
 fn topological_sort(
     columns: &SpanColumns,
     traces: &Bitmap,

@@ -1,5 +1,5 @@
-//! Structural operators among spansets that have been split: each span walks up by itself, as the same
-//! parent may be in the way of several spansets.
+//! Evaluates structural operators on split spansets. Each span walks up its own ancestors, because
+//! the paths of several spansets may pass through the same parent.
 
 use takt_traceql::{SpanRelation, StructuralOpMode};
 
@@ -56,7 +56,8 @@ fn related_right_rows(
     Ok(holding)
 }
 
-/// The spans above `row` that are in its spanset: all, or only the next one.
+/// Returns the ancestors of `row` that are in its spanset. With `only_next`, only the direct parent
+/// is considered.
 fn ancestors_in_spanset(
     tree: &SpanRelationEvaluator<'_, '_>,
     row: u32,
