@@ -132,6 +132,7 @@ impl TopTraces {
         places.sort_unstable();
         for (_, trace) in &places[limit..] {
             self.traces.remove(trace);
+            self.changed.remove(trace);
         }
         self.bytes = self.traces.values().map(TraceHit::memory).sum();
     }
@@ -213,6 +214,21 @@ mod tests {
 
     fn ids(hits: &[TraceHit]) -> Vec<u8> {
         hits.iter().map(|hit| hit.trace.0[0]).collect()
+    }
+
+    #[test]
+    fn dropped_traces_leave_nothing_behind() {
+        let mut best = TopTraces::new(&SearchOptions {
+            limit: 3,
+            spans_per_set: 1,
+            order: NEWEST_FIRST,
+            after: None,
+        });
+        for trace in 0..100 {
+            best.add_hits(vec![hit(trace, trace.into(), &[1])]);
+        }
+
+        assert!(best.changed.iter().eq(best.traces.keys()));
     }
 
     #[test]
