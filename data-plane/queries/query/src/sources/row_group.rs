@@ -246,7 +246,7 @@ impl<'a> RowGroupScan<'a> {
 
     pub(crate) fn visible_span_count(&self) -> u64 {
         let visible = self.visible.as_ref();
-        visible.map_or(self.group.span_count(), |it| it.count() as u64)
+        visible.map_or_else(|| self.group.span_count(), |it| it.count() as u64)
     }
 
     /// Returns the rows that the caller may see, or `None` without a label policy.

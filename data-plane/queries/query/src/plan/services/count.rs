@@ -267,13 +267,15 @@ impl ServiceSpanCounter {
             .into_iter()
             .map(|(subject, cells)| (subject.to_group_key(), cells))
             .collect();
-        PartialMetrics {
+        let mut partial = PartialMetrics {
             groups: sorted
                 .into_iter()
-                .map(|(key, cells)| to_metrics_group(key, Vec::from_iter(cells)))
+                .map(|(key, cells)| to_metrics_group(key, cells))
                 .collect(),
             ..PartialMetrics::default()
-        }
+        };
+        partial.normalize();
+        partial
     }
 
     /// Returns the time slot (0 for the previous period, else the step) of `minute`, or `None` if it is outside both periods.
@@ -338,8 +340,7 @@ fn replace_ids_in_texts(texts: &Dict) -> Vec<Cow<'_, str>> {
         .collect()
 }
 
-fn to_metrics_group(key: Vec<&str>, mut cells: Vec<(u32, f64)>) -> MetricsGroup {
-    cells.sort_unstable_by_key(|(index, _)| *index);
+fn to_metrics_group(key: Vec<&str>, cells: Vec<(u32, f64)>) -> MetricsGroup {
     let key = key
         .into_iter()
         .map(|text| Some(Value::String(text.to_owned())));
@@ -357,7 +358,8 @@ struct CountsByReportKey<'a> {
     counter: &'a ServiceSpanCounter,
     /// Whether a resource group of the rollup is counted.
     is_selected: &'a dyn Fn(u32) -> bool,
-    cells: HashMap<ServiceReportKey<'a>, HashMap<u32, f64>>,
+    /// The amounts of each key, with their cell indexes. An index can occur more than once.
+    cells: HashMap<ServiceReportKey<'a>, Vec<(u32, f64)>>,
 }
 
 impl<'a> CountsByReportKey<'a> {
@@ -385,9 +387,8 @@ impl<'a> CountsByReportKey<'a> {
         let mut amounts = amounts.filter(|(_, amount)| *amount > 0.0).peekable();
         if amounts.peek().is_some() {
             let cells = self.cells.entry(subject).or_default();
-            for (offset, amount) in amounts {
-                *cells.entry(slot * CELLS_PER_SLOT + offset).or_default() += amount;
-            }
+            let first = slot * CELLS_PER_SLOT;
+            cells.extend(amounts.map(|(offset, amount)| (first + offset, amount)));
         }
     }
 }
