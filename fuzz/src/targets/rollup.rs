@@ -2,15 +2,20 @@
 //!
 //! An input has the payloads of the head and of one chunk, each after its length, and the detail's payload without its first field. The target adds
 //! the frames and checksums of `docs/developers/rollup-format.md`, so that mutations reach the parser.
+//!
+//! Each input is also read as the payload of a service summary.
 
 use std::path::Path;
 
 use anyhow::Context as _;
-use takt_block::rollup::{RollupReader, chunk_within, encode_with_detail};
+use takt_block::rollup::{
+    RollupReader, ServiceSummaryWriter, chunk_within, decode_service_summary, encode_with_detail,
+};
 use takt_testkit::{Corpus, ReplayOptions};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::rollup::{Rollup, RollupLayout, RollupMerger, STANDARD_ATTRIBUTES};
+use takt_trace::services::ServiceModel;
 
 use super::otlp::first_spans;
 use super::{Effect, FuzzTarget, hash_effect};
@@ -31,6 +36,7 @@ pub(super) fn target(golden: &Path) -> anyhow::Result<FuzzTarget> {
         decoder.append(&mut columns, &request, &limits)?;
         seeds.push(build_seed(&columns)?);
     }
+    seeds.push(build_summary_seed(&columns)?);
     let sampled = columns.trace_states.intern(b"ot=th:5");
     columns.trace_state.rows = vec![0];
     columns.trace_state.values = vec![sampled];
@@ -50,7 +56,6 @@ pub(super) fn target(golden: &Path) -> anyhow::Result<FuzzTarget> {
 fn build_seed(columns: &SpanColumns) -> anyhow::Result<Vec<u8>> {
     let rollup = Rollup::from_spans(columns, &STANDARD_ATTRIBUTES.map(str::to_owned), usize::MAX)
         .context("the corpus has no rollup")?;
-    let payload = |frame: &[u8]| zstd::decode_all(&frame[HEADER..frame.len() - CHECKSUM]);
     let (counts, detail) = encode_with_detail(&rollup);
     let [chunk] = RollupReader::open(&counts)?.chunks_with(|_| true)[..] else {
         anyhow::bail!("the rollup does not have exactly one chunk");
@@ -66,12 +71,37 @@ fn build_seed(columns: &SpanColumns) -> anyhow::Result<Vec<u8>> {
     Ok(seed)
 }
 
+fn build_summary_seed(columns: &SpanColumns) -> anyhow::Result<Vec<u8>> {
+    let summary = Rollup::summarize_services(columns, &ServiceModel::new(columns), |_| true);
+    let mut writer = ServiceSummaryWriter::default();
+    writer.add(&summary.context("the corpus has no service summary")?);
+    Ok(payload(&writer.finish())?)
+}
+
+fn payload(frame: &[u8]) -> std::io::Result<Vec<u8>> {
+    zstd::decode_all(&frame[HEADER..frame.len() - CHECKSUM])
+}
+
 fn split_payload(input: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = input.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_le_bytes(*length) as usize)
 }
 
 fn run(input: &[u8]) -> Effect {
+    read_rollup(input) ^ read_summary(input).rotate_left(1)
+}
+
+fn read_summary(input: &[u8]) -> Effect {
+    let stored = encode_frame(b"TAKTRUS\n", 2, input);
+    let by_hour = |_, minute: u32| Some(minute / 60);
+
+    match decode_service_summary(&stored, |_| true, by_hour) {
+        Ok(summary) => hash_effect(&summary.activity.entries.len().to_string()),
+        Err(error) => hash_effect(&error.to_string()),
+    }
+}
+
+fn read_rollup(input: &[u8]) -> Effect {
     let parts = split_payload(input).and_then(|(head, rest)| Some((head, split_payload(rest)?)));
     let Some((head, (chunk, rest))) = parts else {
         return 0;
