@@ -12,6 +12,9 @@ The exit status is 1 if:
   - a first query takes both 10 ms and 15% longer than in ClickHouse; or
   - by geometric mean, Takt is less than 3 times as fast for first queries, or 5 times for
     repeated ones.
+
+With --allow, ClickHouse only checks the results, on the visible spans. A first query may then take
+twice the CPU time of an unrestricted one that uses no rollups, plus 50 ms.
 """
 
 import argparse
@@ -23,10 +26,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import geometric_mean, median
 
-from company_clickhouse import CompanyClickHouse
+from company_clickhouse import CompanyClickHouse, visibility_settings
 from company_corpus import Corpus
 from company_cost import QueryCosts, median_costs
-from company_takt import CompanyStore
+from company_takt import CompanyStore, Reply
 from company_twins import Query, Row
 from report import MB, Report, mebibytes, milliseconds, ratio
 from takt import BenchmarkError, Binary, executable, interrupt_on_signals, url
@@ -34,6 +37,7 @@ from takt import BenchmarkError, Binary, executable, interrupt_on_signals, url
 MIN_MEAN_FIRST_SPEEDUP, MIN_MEAN_REPEATED_SPEEDUP = 3, 5
 # A first query counts as slower than ClickHouse's only if its time exceeds each of these margins.
 NOISE_RATIO, NOISE_SECONDS = 1.15, 0.01
+MAX_RESTRICTED_CPU_RATIO, MAX_RESTRICTED_EXTRA_SECONDS = 2, 0.05
 NAME_WIDTH, CELL_WIDTH, MAX_NOTE_LENGTH = 32, 15, 250
 
 
@@ -67,6 +71,8 @@ class Measurement:
     """Describes an error, a partial result or a difference. Empty if there is none."""
     note: str
     clickhouse: QueryCosts | None = None
+    unrestricted: QueryCosts | None = None
+    """Under a label policy, the costs without that policy and without rollups."""
 
 
 @dataclass(frozen=True)
@@ -111,7 +117,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--runs", type=int, default=3, metavar="N", help="new processes for each query (default: 3)")
     add("--keep-times", action="store_true", help="reuses ClickHouse's times from the last run")
     add("--no-clickhouse", action="store_true", help="measures only Takt")
-    add("--allow", metavar="SELECTOR", help="queries as a reader with this label policy; skips ClickHouse")
+    add("--allow", metavar="SELECTOR", help='queries as a reader with this label policy: {resource.KEY="VALUE"}')
     return parser.parse_args()
 
 
@@ -144,7 +150,8 @@ def print_line(name: str, cells: list[str], memory: str, note: str = "") -> None
 
 
 def print_measurement(measurement: Measurement) -> None:
-    engines = [costs for costs in (measurement.takt, measurement.clickhouse) if costs is not None]
+    reference = measurement.clickhouse or measurement.unrestricted
+    engines = [costs for costs in (measurement.takt, reference) if costs is not None]
     cells = [" /".join(f"{column.value(costs):6.{column.decimals}f}" for costs in engines) for column in COLUMNS]
     note = f"{measurement.problem} {measurement.note}".strip()
     print_line(measurement.query.name, cells, f"{measurement.peak_memory / (1 << 20):.0f}", note)
@@ -169,6 +176,15 @@ def check_speed(comparisons: list[Comparison], report: Report) -> None:
         report.at_most(f"{comparison.name}: first query", comparison.takt.first.seconds, limit, milliseconds)
 
 
+def check_restricted_cpu(measurements: list[Measurement], report: Report) -> None:
+    for measurement in measurements:
+        if measurement.unrestricted is not None:
+            reference = measurement.unrestricted.first.cpu_seconds
+            limit = MAX_RESTRICTED_CPU_RATIO * reference + MAX_RESTRICTED_EXTRA_SECONDS
+            used = measurement.takt.first.cpu_seconds
+            report.at_most(f"{measurement.query.name}: CPU time", used, limit, milliseconds)
+
+
 def check_results(measurements: list[Measurement], report: Report) -> None:
     # The table shows a problem of the incidents query, but other benchmarks check that query.
     failed = [it for it in measurements if it.problem and it.query.path != "incidents"]
@@ -186,6 +202,10 @@ def find_difference(rows: Iterable[Row], expected: list[tuple[str, ...]]) -> str
     return f"DIFFERS: {len(actual)} rows for {len(expected)}, such as {examples}"
 
 
+def costs_of(runs: list[tuple[Reply, Reply]]) -> QueryCosts:
+    return median_costs([QueryCosts(first.cost, repeated.cost) for first, repeated in runs])
+
+
 class Benchmark:
     def __init__(self, arguments: argparse.Namespace) -> None:
         """Generates the corpus and fills the stores, if they are missing."""
@@ -199,7 +219,9 @@ class Benchmark:
         self.token = self.store.create_token(arguments.allow) if arguments.allow else None
 
         self.clickhouse: CompanyClickHouse | None = None
-        if not (arguments.no_clickhouse or arguments.sampling or arguments.allow):
+        self.visibility = ""
+        if not (arguments.no_clickhouse or arguments.sampling):
+            self.visibility = f" {visibility_settings(arguments.allow)}" if arguments.allow else ""
             self.clickhouse = CompanyClickHouse(self.corpus)
             print_clickhouse_fill(self.clickhouse)
 
@@ -208,21 +230,28 @@ class Benchmark:
         parameters = {key: self.corpus.substitute(str(value)) for key, value in templates.items()}
         return url(f"/api/{self.corpus.substitute(query.path)}", **parameters)
 
+    def run_in_takt(self, query: Query, token: str | None) -> list[tuple[Reply, Reply]]:
+        return [self.store.run_twice(self.request_path(query), token) for _ in range(self.arguments.runs)]
+
     def measure(self, query: Query) -> Measurement:
-        runs = [self.store.run_twice(self.request_path(query), self.token) for _ in range(self.arguments.runs)]
+        runs = self.run_in_takt(query, self.token)
         measurement = Measurement(
             query=query,
-            takt=median_costs([QueryCosts(first.cost, repeated.cost) for first, repeated in runs]),
+            takt=costs_of(runs),
             peak_memory=median(first.peak_memory for first, _ in runs),
             problem=max(reply.problem for run in runs for reply in run),
             note=runs[0][0].warning,
         )
+        # The console's pages have no way to avoid rollups.
+        if self.token and query.sql:
+            measurement.unrestricted = costs_of(self.run_in_takt(query.without_rollups(), None))
         if self.clickhouse is None or not query.sql or query.rows is None:
             return measurement
 
-        sql, check = self.corpus.substitute(query.sql), self.corpus.substitute(query.check)
-        measurement.clickhouse = self.clickhouse.measure(sql, self.arguments.runs, self.arguments.keep_times)
-        expected = self.clickhouse.rows(check)
+        if not self.token:
+            sql = self.corpus.substitute(query.sql)
+            measurement.clickhouse = self.clickhouse.measure(sql, self.arguments.runs, self.arguments.keep_times)
+        expected = self.clickhouse.rows(self.corpus.substitute(query.check) + self.visibility)
 
         for reply in runs[0]:
             if reply.body and (difference := find_difference(query.rows(reply.body, self.corpus.facts), expected)):
@@ -235,7 +264,8 @@ class Benchmark:
     def run(self, report: Report) -> None:
         queries: list[Query] = runpy.run_path(str(self.arguments.queries))["QUERIES"]
         report.section("Queries")
-        print_line("Takt / ClickHouse", [column.title for column in COLUMNS], "peak MiB")
+        title = "Restricted / unrestricted" if self.token else "Takt / ClickHouse"
+        print_line(title, [column.title for column in COLUMNS], "peak MiB")
         measurements = []
         for query in queries:
             if re.search(self.arguments.only, query.name):
@@ -250,6 +280,7 @@ class Benchmark:
         if comparisons:
             print_speedups(comparisons)
         check_results(measurements, report)
+        check_restricted_cpu(measurements, report)
         # A fresh store has no target against ClickHouse. Compare it with the merged store.
         if comparisons and not self.arguments.fresh:
             check_speed(comparisons, report)

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 import shutil
 from dataclasses import asdict
 from pathlib import Path
@@ -9,7 +10,7 @@ from pathlib import Path
 from clickhouse import Execution, run_statements
 from company_corpus import PODS_FILE, ROWS_FILE, Corpus, cached
 from company_cost import Cost, QueryCosts, median_costs
-from takt import Json
+from takt import BenchmarkError, Json
 
 THREADS = 2
 TEXT, MAP = "LowCardinality(String)", "Map(LowCardinality(String), String)"
@@ -76,6 +77,17 @@ def insert_statement(corpus: Corpus) -> str:
         FROM file('{directory}/{ROWS_FILE}', JSONCompactEachRow, '{structure}') s
         JOIN file('{directory}/{PODS_FILE}', JSONCompactEachRow, 'pod UInt32, resource {MAP}') p USING pod
         SETTINGS query_plan_join_swap_table = false"""
+
+
+def visibility_settings(selector: str) -> str:
+    """Returns the clause that limits a statement to the spans that a label policy shows."""
+    match = re.fullmatch(r'\{\s*resource\.([\w.]+)\s*=\s*"([\w.-]+)"\s*\}', selector)
+    if match is None:
+        raise BenchmarkError(f'{selector} has no twin in SQL; use {{resource.KEY="VALUE"}}, or add --no-clickhouse')
+
+    key, value = match.groups()
+    condition = f"resource['{key}'] = '{value}'"
+    return f"SETTINGS additional_table_filters = {{'spans': $${condition}$$}}"
 
 
 class CompanyClickHouse:

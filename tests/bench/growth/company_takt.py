@@ -149,7 +149,8 @@ class CompanyStore:
         """Returns the token of a reader who may see only the spans that match `selector`."""
         name, realm = f"reader-{time.time_ns()}", json.dumps({"tenant": TENANT, "allow": [selector]})
         with self.serving({"auth": "required"}) as takt:
-            takt.ctl("access-policy", "create", name, "--scopes", "traces:read", "--realms", realm)
+            policy = ["--scopes", "traces:read", "--realms", realm, "--mode", "SPANS"]
+            takt.ctl("access-policy", "create", name, *policy)
             return str(takt.ctl("token", "create", name, "--policy", name)["secret"])
 
     def run_twice(self, path: str, token: str | None) -> tuple[Reply, Reply]:

@@ -29,6 +29,13 @@ class Query(NamedTuple):
     rows: Callable[[Json, Json], Iterable[Row]] | None = None
     """Converts Takt's response and the corpus's facts to the rows of `check`, in any order."""
 
+    def without_rollups(self) -> "Query":
+        """Adds a condition to a metrics query that every span passes, but no rollup can test."""
+        if not self.path.startswith("metrics/"):
+            return self
+        traceql = str(self.params["q"]).replace("}", " && span.absent = nil }", 1)
+        return self._replace(params={**self.params, "q": traceql})
+
 
 def text(any_value: Json) -> str:
     """Formats an OTLP `AnyValue` as ClickHouse stores it."""
@@ -84,9 +91,9 @@ def search(name: str, traceql: str, where: str, having: str = "1", show: str = "
 
     matches = f"SELECT trace, count() n, max(ts) t, any(({show})) FROM spans WHERE {where} GROUP BY trace"
     matches += f" HAVING {having}"
-    roots = f"SELECT trace, ts FROM spans WHERE {ROOT}"
+    starts = "SELECT trace, min(ts) start FROM spans GROUP BY trace"
     sql = f"{matches} ORDER BY t DESC LIMIT {limit}"
-    check = f"SELECT trace, n FROM ({roots}) r JOIN ({matches}) m USING trace ORDER BY r.ts DESC LIMIT {limit}"
+    check = f"SELECT trace, n FROM ({starts}) s JOIN ({matches}) m USING trace ORDER BY s.start DESC LIMIT {limit}"
     return Query(name, "search", {"q": traceql, "limit": limit}, sql, check, rows)
 
 
