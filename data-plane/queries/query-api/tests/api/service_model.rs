@@ -545,6 +545,22 @@ async fn an_outer_span_does_not_hide_a_failure() {
 }
 
 #[tokio::test]
+async fn the_last_answer_to_an_inner_client_span_gets_the_outer_failure() {
+    let mut spans = vec![
+        step(0, 1, 0, "app", CLIENT).failed("failed"),
+        step(0, 2, 1, "app", CLIENT),
+        step(0, 3, 2, "stock", SERVER).at(NOW, 10),
+        step(0, 4, 2, "cart", SERVER).at(NOW, 50),
+    ];
+
+    for _ in 0..2 {
+        let report = report(&spans).await;
+        assert_eq!(edges(&report), ["app > cart 1 1", "app > stock 1 0"]);
+        spans.reverse();
+    }
+}
+
+#[tokio::test]
 async fn many_or_long_host_names_do_not_inflate_the_report() {
     let mut spans =
         Vec::from_iter((0..300).map(|n| failed_if(call(n, 2, &format!("h{n}.example")), n == 299)));

@@ -228,7 +228,11 @@ impl<'a> CallFinder<'_, 'a> {
             (has_failed && attributes.database(call.row).is_none()).then_some((outer, call))
         });
         let mut inner_calls = Vec::from_iter(inner_calls);
-        inner_calls.sort_unstable_by_key(|(outer, call)| (*outer, tree.time_sort_key(call.row)));
+        // One client span is several calls if several services answer it.
+        inner_calls.sort_unstable_by_key(|(outer, call)| {
+            let answer = call.answer.map(|row| tree.time_sort_key(row));
+            (*outer, tree.time_sort_key(call.row), answer)
+        });
         for group in inner_calls.chunk_by_mut(|a, b| a.0 == b.0) {
             if group
                 .iter()
