@@ -114,6 +114,8 @@ pub enum MetricsPlanError {
     GroupBy(usize),
     #[error("the time range must end after it starts and contain between 1 and 2^24 steps")]
     Interval,
+    #[error("the time range is too far in the future")]
+    FarFuture,
     #[error(
         "the `bound` hint works only with `rate`, `count_over_time`, `histogram_over_time` and `quantile_over_time`, and cannot be combined with the `sample` hint"
     )]
@@ -192,6 +194,9 @@ impl MetricsPlan {
         }
         if !interval.is_valid() {
             return Err(MetricsPlanError::Interval);
+        }
+        if !interval.has_last_timestamp() {
+            return Err(MetricsPlanError::FarFuture);
         }
         let plan = Self {
             query: query.clone(),

@@ -52,6 +52,12 @@ impl SteppedTimeRange {
             && (self.end - self.start).div_ceil(self.step) <= MAX_STEPS
     }
 
+    /// Whether the timestamp of the last step fits in 64 bits. The interval must be valid.
+    pub(super) fn has_last_timestamp(&self) -> bool {
+        let length = (self.steps() as u64).checked_mul(self.step);
+        length.is_some_and(|length| self.start.checked_add(length).is_some())
+    }
+
     pub(super) fn step_mapper(&self) -> TimeToStepMapper {
         let steps = u32::try_from(self.steps()).expect("a plan has at most 2^24 steps");
         if self.is_instant() {
@@ -153,6 +159,17 @@ mod tests {
             (interval.steps(), steps),
             (3, [Some(1), Some(2), Some(2), None])
         );
+    }
+
+    #[test]
+    fn a_cut_step_must_not_end_after_the_largest_time() {
+        let ending_at = |end: u64| SteppedTimeRange {
+            start: end - 50,
+            end,
+            step: 20,
+        };
+        assert!(ending_at(u64::MAX - 10).has_last_timestamp());
+        assert!(!ending_at(u64::MAX - 9).has_last_timestamp());
     }
 
     proptest! {
