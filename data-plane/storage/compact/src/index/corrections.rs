@@ -1,5 +1,6 @@
 //! Writes the corrections of a new partition, with which a service report counts split traces without reading their spans (ADR 111).
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -14,8 +15,9 @@ use takt_trace::{SpanColumns, reorder, services};
 use crate::TenantCompactor;
 use crate::split_traces::read_parts_within;
 
-/// A block whose split traces form more groups gets no corrections, which limits the size of the catalogue.
-const MAX_GROUPS_PER_BLOCK: usize = 8;
+/// Limits the size of the catalogue. A block of a busy tenant covers only minutes, so its long
+/// traces have parts in many combinations of its neighbours.
+const MAX_GROUPS_PER_BLOCK: usize = 32;
 /// A group may have one in this many of its blocks' traces, which limits the CPU time of counting them twice more.
 const TRACES_PER_SPLIT_TRACE: u64 = 32;
 /// A group may always have this many traces.
@@ -87,20 +89,37 @@ fn choose_groups(
     for trace in traces.values() {
         groups.entry(blocks_of(trace)).or_default().push(trace);
     }
-    let mut group_counts = HashMap::<BlockId, usize>::new();
-    for block in groups.keys().flatten() {
-        *group_counts.entry(*block).or_default() += 1;
-    }
+
     groups.retain(|group, traces| {
         let all: u64 = group.iter().map(|it| blocks[it].traces).sum();
         let max = (all / TRACES_PER_SPLIT_TRACE).clamp(SMALL_GROUP_TRACES, MAX_GROUP_TRACES);
-        let has_few_groups = |block: &BlockId| group_counts[block] <= MAX_GROUPS_PER_BLOCK;
-        max >= traces.len() as u64 && group.iter().all(has_few_groups)
+        max >= traces.len() as u64
     });
+    keep_largest_groups(&mut groups);
+
     let groups = groups.into_iter();
     groups
         .map(|(group, traces)| (group, Vec::from_iter(traces.into_iter().cloned())))
         .collect()
+}
+
+/// Removes the smallest groups of the blocks that are in too many. A query reads their traces.
+fn keep_largest_groups<T>(groups: &mut BTreeMap<Vec<BlockId>, Vec<T>>) {
+    let mut largest_first = Vec::from_iter(std::mem::take(groups));
+    largest_first.sort_by_key(|(_, traces)| Reverse(traces.len()));
+
+    let mut counts = HashMap::<BlockId, usize>::new();
+    for (group, traces) in largest_first {
+        let is_full = |block: &BlockId| counts.get(block) == Some(&MAX_GROUPS_PER_BLOCK);
+        if group.iter().any(is_full) {
+            continue;
+        }
+
+        for block in &group {
+            *counts.entry(*block).or_default() += 1;
+        }
+        groups.insert(group, traces);
+    }
 }
 
 fn blocks_of(trace: &SplitTrace) -> Vec<BlockId> {
@@ -125,4 +144,25 @@ fn encode_correction(
     }
     let whole = count(&reorder::dedup_spans(reorder::join(parts)))?;
     SplitTraceCorrection::encode(traces, separate.sum(), &whole)
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_block_in_too_many_groups_keeps_the_largest() {
+        let block = |number: usize| BlockId(Uuid::from_u128(number as u128));
+        let with_first = |other: usize| (vec![block(0), block(other)], vec![(); other]);
+        let mut groups = BTreeMap::from_iter((1..=MAX_GROUPS_PER_BLOCK + 2).map(with_first));
+        groups.insert(vec![block(1), block(2)], vec![()]);
+
+        let mut expected = groups.clone();
+        expected.remove(&with_first(1).0);
+        expected.remove(&with_first(2).0);
+        keep_largest_groups(&mut groups);
+        assert_eq!(groups, expected);
+    }
 }
