@@ -123,22 +123,25 @@ pub(super) fn resource_nodes(spans: &SpanColumns, nodes: &mut NodeTable) -> Vec<
     let resources = &spans.resources;
     let [namespace, environment, version] =
         [&[NAMESPACE], ENVIRONMENT, VERSION].map(|keys| Attribute::new(&resources.attrs, keys));
+
+    // Most resources repeat a node, and looking one up in `nodes` allocates its texts.
+    let mut known = HashMap::new();
     let node = |(resource, service): (u32, &u32)| {
-        let text = |attribute: &Attribute<'_>| {
-            attribute
-                .text(resource)
-                .map_or("", truncate_name)
-                .to_owned()
-        };
-        let name = match resources.services.text(*service) {
-            "" => UNKNOWN_SERVICE,
-            name => name,
-        };
-        nodes.intern(&Node {
-            namespace: text(&namespace),
-            environment: text(&environment),
-            version: text(&version),
-            ..Node::new(NodeKind::Service, name)
+        let texts = [&namespace, &environment, &version].map(|it| it.text(resource));
+
+        *known.entry((*service, texts)).or_insert_with(|| {
+            let [namespace, environment, version] =
+                texts.map(|text| text.map_or("", truncate_name).to_owned());
+            let name = match resources.services.text(*service) {
+                "" => UNKNOWN_SERVICE,
+                name => name,
+            };
+            nodes.intern(&Node {
+                namespace,
+                environment,
+                version,
+                ..Node::new(NodeKind::Service, name)
+            })
         })
     };
     (0..).zip(&resources.service).map(node).collect()
