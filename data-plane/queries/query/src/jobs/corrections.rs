@@ -42,7 +42,10 @@ pub(super) async fn read_corrections(
             && let Some(of_tenant) = partitions.0.get(&meta.tenant)
         {
             for (partition, lists) in of_tenant.split_trace_lists(meta.block) {
-                if !lists.corrections.is_empty() && (is_rolled_up || lists.copied.is_some()) {
+                let is_useful = is_rolled_up
+                    || (lists.copied.is_some()
+                        && are_cheaper_than_marks(&lists.corrections, meta.takt.spans));
+                if is_useful && !lists.corrections.is_empty() {
                     let reader = store.partition_reader(&meta.tenant, partition);
                     let (_, all) = requests.entry(partition.id).or_insert((reader, Vec::new()));
                     all.push(lists);
@@ -67,6 +70,17 @@ pub(super) async fn read_corrections(
         }
     }
     corrections
+}
+
+/// Whether the corrections of a block with this many spans cost less than subtracting its marked
+/// rows, which reads a few pages of each stripe. Corrections also count the split traces without
+/// duplicates, so those of a busy tenant with many series are large.
+fn are_cheaper_than_marks(corrections: &[Extent], spans: u64) -> bool {
+    const SPANS_PER_BYTE: u64 = 8;
+    const SMALL_BYTES: u64 = 64 << 10;
+
+    let bytes: u64 = corrections.iter().map(|extent| extent.length).sum();
+    bytes <= SMALL_BYTES.max(spans / SPANS_PER_BYTE)
 }
 
 /// Whether the query is on single spans, and can count them from the rollup of a block.
@@ -281,5 +295,24 @@ fn count_rollup(
             Ok(Some(PartialResult::Metrics(vec![counts])))
         }
         _ => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_corrections_are_worth_reading_only_for_a_large_block() {
+        let corrections = |length: u64| {
+            [Extent {
+                offset: 0,
+                length,
+                crc: 0,
+            }; 4]
+        };
+        assert!(are_cheaper_than_marks(&corrections(10_000), 100));
+        assert!(!are_cheaper_than_marks(&corrections(100_000), 1_000_000));
+        assert!(are_cheaper_than_marks(&corrections(100_000), 4_000_000));
     }
 }
