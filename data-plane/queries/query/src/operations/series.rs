@@ -37,8 +37,11 @@ const SALTED_WARNING: &str = "a sampling policy sets `hash_salt`, so Takt cannot
 const NO_BASE_RATE_WARNING: &str = "no sampling policy keeps a fraction of all traces, so Takt cannot estimate how many traces match no policy; those traces are missing from the counts and the confidence intervals";
 const GAPS_WARNING: &str = "some steps have no value, because they have too few kept traces to compute a confidence interval for the quantile: use a longer step";
 const TWO_CELLS_WARNING: &str = "these values include the cell in `routing.read_also`; spans that were mirrored between the two cells are counted twice";
-/// Memory reserved per byte of series data. An 8-byte sample also takes 16 bytes in the message and about 50 as text.
-const RESPONSE_EXPANSION: usize = 10;
+/// Memory reserved per byte of samples. An 8-byte sample also takes 16 bytes in the message and
+/// about 50 as text.
+const SAMPLE_EXPANSION: usize = 10;
+/// The same for labels and exemplars, which are about as large in the message and as text.
+const LABEL_EXPANSION: usize = 4;
 
 /// A running metrics query.
 #[derive(Debug)]
@@ -383,8 +386,7 @@ impl MetricsRun {
                 series.truncate(max);
             }
             let mut lease = handle.new_memory_lease();
-            let bytes: usize = series.iter().map(Series::memory).sum();
-            lease.resize(bytes.saturating_mul(RESPONSE_EXPANSION))?;
+            lease.resize(series.iter().map(response_memory).sum())?;
             let series = series.into_iter();
             let shown = series.map(|series| to_time_series(series, metrics.interval, &within));
             Ok((partials, (shown.collect(), cut), lease))
@@ -395,6 +397,13 @@ impl MetricsRun {
         self.response_lease = Some(lease);
         Ok(made)
     }
+}
+
+/// Estimates the memory that a series needs until its response has been sent.
+fn response_memory(series: &Series) -> usize {
+    let samples = size_of_val(&series.samples[..]);
+    let rest = series.memory().saturating_sub(samples);
+    samples * SAMPLE_EXPANSION + rest * LABEL_EXPANSION
 }
 
 fn require_metrics(plan: &QueryPlan) -> Result<&CompiledMetrics, QueryError> {

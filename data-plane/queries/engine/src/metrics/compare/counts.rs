@@ -120,15 +120,15 @@ impl ComparisonCounts {
         );
     }
 
-    /// Drops values from attributes that are far over their limit. Returns whether any attribute
-    /// had more values than `max_values` allows, which never happens for ranking.
+    /// Drops values from attributes that are a quarter over their limit. Returns whether any
+    /// attribute had more values than `max_values` allows, which never happens for ranking.
     pub(in crate::metrics) fn enforce_limits(&mut self, bounds: PartialMetricsLimits) -> bool {
         let (max, mut is_exceeded) = (bounds.max_values(), false);
         for attribute in &mut self.attributes {
             is_exceeded |= attribute.keys.len() > max;
             if bounds.drops_rare_values {
                 attribute.drop_rare_values(MAX_MERGED_VALUES);
-            } else if attribute.keys.len() / 2 > max {
+            } else if attribute.keys.len() > max.saturating_add(max / 4) {
                 attribute.keep_smallest_values(max);
             }
         }
