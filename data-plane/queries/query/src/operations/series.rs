@@ -40,7 +40,7 @@ const TWO_CELLS_WARNING: &str = "these values include the cell in `routing.read_
 /// Memory reserved per byte of samples. An 8-byte sample also takes 16 bytes in the message and
 /// about 50 as text.
 const SAMPLE_EXPANSION: usize = 10;
-/// The same for labels and exemplars, which are about as large in the message and as text.
+/// Memory reserved per byte of labels and exemplars. The message and its text each have a copy.
 const LABEL_EXPANSION: usize = 4;
 
 /// A running metrics query.
