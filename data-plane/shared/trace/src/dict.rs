@@ -56,6 +56,12 @@ impl Dict {
         }
     }
 
+    /// Reserves capacity to [`push`](Self::push) `values` more entries of `bytes` bytes in all.
+    pub fn reserve(&mut self, values: usize, bytes: usize) {
+        self.ends.reserve_exact(values);
+        self.bytes.reserve_exact(bytes);
+    }
+
     /// Returns the code of `value`, and assigns the next code if the value is new.
     ///
     /// # Panics

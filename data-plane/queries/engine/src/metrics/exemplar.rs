@@ -146,9 +146,10 @@ impl ExemplarCollector {
         run: &MetricsScan<'_>,
         partial: &mut PartialMetrics,
     ) -> Result<(), EvalAborted> {
+        let labels = label_fields(run);
         for (slot, places) in (0..).zip(self.slots) {
             for chosen in places.chosen {
-                let candidate = build_candidate(slot, &chosen, run);
+                let candidate = build_candidate(slot, &chosen, &labels, run);
                 run.evaluator.guard.reserve_bytes(candidate.memory())?;
                 partial.exemplars.push(candidate);
             }
@@ -261,7 +262,8 @@ impl ExemplarTimeSlot {
         match place {
             Ok(at) => {
                 let known = &mut self.chosen[at];
-                let of = |chosen: &ExemplarSpan| build_candidate(0, chosen, run);
+                let of =
+                    |chosen: &ExemplarSpan| build_candidate(0, chosen, &label_fields(run), run);
                 let sooner = new.span_rank < known.span_rank
                     || new.span_rank == known.span_rank
                         && cmp_candidates(&of(&new), &of(known)).is_lt();
@@ -300,14 +302,26 @@ fn measured_value(run: &MetricsScan<'_>, row: u32) -> Option<f64> {
     (!found.is_nan()).then_some(found)
 }
 
-fn build_candidate(slot: u32, chosen: &ExemplarSpan, run: &MetricsScan<'_>) -> ExemplarCandidate {
+/// Returns the name and the field of each label that an exemplar can have.
+fn label_fields<'a>(run: &MetricsScan<'a>) -> Vec<(String, &'a Field)> {
+    let fields = run.plan.exemplar_fields().into_iter();
+    fields.map(|field| (field.to_string(), field)).collect()
+}
+
+fn build_candidate(
+    slot: u32,
+    chosen: &ExemplarSpan,
+    label_fields: &[(String, &Field)],
+    run: &MetricsScan<'_>,
+) -> ExemplarCandidate {
     let columns = run.evaluator.columns;
     let trace: TraceId = columns.traces.id[chosen.trace as usize];
     let row = chosen.row;
-    let mut labels = vec![(TRACE_ID.to_owned(), Value::String(trace.to_string()))];
-    for field in run.plan.exemplar_fields() {
+    let mut labels = Vec::with_capacity(1 + label_fields.len());
+    labels.push((TRACE_ID.to_owned(), Value::String(trace.to_string())));
+    for (name, field) in label_fields {
         if let Some(value) = grouping_value(run, field, row) {
-            labels.push((field.to_string(), value));
+            labels.push((name.clone(), value));
         }
     }
     let by = run.plan.query.by.iter();

@@ -205,6 +205,8 @@ fn used_strings(codes: Vec<u32>, dictionary: &[u8]) -> Option<(Vec<u32>, Dict)> 
 
     // Codes that count up from zero need no renaming. A filter reads a whole dictionary that way.
     if codes.iter().zip(0..).all(|(code, at)| *code == at) {
+        let bytes = dictionary_strings(dictionary).take(codes.len());
+        dict.reserve(codes.len(), bytes.map(<[u8]>::len).sum());
         for text in texts.take(codes.len()) {
             dict.push(text);
         }

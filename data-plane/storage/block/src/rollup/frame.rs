@@ -3,6 +3,7 @@
 use super::VERSION;
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
+use crate::zstd_pool::with_decompressor;
 
 /// The CRC-32 of any frame, because a frame ends with the CRC-32 of its other bytes.
 pub(super) const FRAME_CRC: u32 = 0x2144_df1c;
@@ -80,7 +81,8 @@ impl RollupFrameFormat {
         if size > max_payload_bytes(body.len()) {
             return Err(damaged("the declared uncompressed size is too large"));
         }
-        zstd::bulk::decompress(input.read_raw(compressed)?, size)
+        let compressed = input.read_raw(compressed)?;
+        with_decompressor(|zstd| zstd.decompress(compressed, size))
             .ok()
             .filter(|payload| payload.len() == size)
             .map(|payload| DecodedFrame { version, payload })
