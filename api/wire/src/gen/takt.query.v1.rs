@@ -276,13 +276,25 @@ pub struct MetricsFound {
 pub struct Accumulated {
     #[prost(message, repeated, tag = "1")]
     pub groups: ::prost::alloc::vec::Vec<Group>,
-    /// There were more groups than allowed.
+    /// There were more groups than allowed. Also set if there are `undercounts`, which then describe all that is missing.
     #[prost(bool, tag = "2")]
     pub groups_cut: bool,
     #[prost(message, repeated, tag = "3")]
     pub exemplars: ::prost::alloc::vec::Vec<Candidate>,
     #[prost(message, optional, tag = "4")]
     pub sampling: ::core::option::Option<Sampling>,
+    #[prost(message, repeated, tag = "5")]
+    pub undercounts: ::prost::alloc::vec::Vec<Undercount>,
+}
+/// The most weight that a value of an attribute has lost, because `compare()` dropped rare values.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Undercount {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(double, tag = "2")]
+    pub baseline: f64,
+    #[prost(double, tag = "3")]
+    pub selection: f64,
 }
 /// The numbers of the spans that agree in the values they are grouped by.
 #[derive(Clone, PartialEq, ::prost::Message)]

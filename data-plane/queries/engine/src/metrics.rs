@@ -42,12 +42,11 @@ mod sum;
 pub(crate) mod weight;
 
 pub use accumulate::{
-    compute_partial_metrics, compute_partial_with_cutoffs, compute_partial_without_exemplars,
-    select_exemplars,
+    compute_partial_metrics, compute_partial_without_exemplars, select_exemplars,
 };
 pub use compare::{
-    AttributeCounts, ComparisonCounts, LargestKeptValues, ROOT_ATTRIBUTE_PREFIX, SortableValueKey,
-    TRACE_BUCKETS, ValueCount,
+    AttributeCounts, ComparisonCounts, ROOT_ATTRIBUTE_PREFIX, SortableValueKey, TRACE_BUCKETS,
+    ValueCount,
 };
 pub use confidence::ConfidenceBound;
 pub use divided_cells::DividedCells;
@@ -90,8 +89,8 @@ pub struct MetricsPlan {
 pub struct MetricsOptions {
     /// Maximum number of exemplars across all series.
     pub exemplars: usize,
-    /// Maximum number of groups or, for `compare()`, of values per attribute. Those with the
-    /// smallest keys are kept.
+    /// Maximum number of groups, of which those with the smallest keys are kept. For `compare()`,
+    /// the number of values of an attribute above which rare ones are dropped.
     pub max_groups: usize,
     /// Whether a span counts as `1 / p` spans if its trace state has the sampling probability `p`.
     pub extrapolate: bool,
@@ -396,10 +395,10 @@ impl MetricsPlan {
         let max = self.options.max_groups.max(1);
         let (groups, groups_per_attribute) = match &self.query.function {
             // Each attribute has one group for its totals, in addition to one for each value.
-            MetricsFunction::Compare(compare) => (
-                usize::MAX,
-                Some(max.max(compare.top as usize).saturating_add(1)),
-            ),
+            MetricsFunction::Compare(compare) => {
+                let values = max.max(compare.top as usize * compare::LIMIT_PER_KEPT_VALUE);
+                (usize::MAX, Some(values.saturating_add(1)))
+            }
             _ => (max, None),
         };
         PartialMetricsLimits {

@@ -384,13 +384,6 @@ impl QueryExecution {
             }
             (MergedResult::Merged(sum), partial_result) => {
                 sum.merge(partial_result);
-                if let PartialResult::Metrics(partials) = sum
-                    && let [partial] = &partials[..]
-                {
-                    self.input
-                        .handle
-                        .set_largest_kept_values(partial.comparison.largest_kept_values());
-                }
                 let bytes = sum.memory();
                 self.result_lease.resize_waiting(bytes).await
             }

@@ -9,7 +9,7 @@ use takt_traceql::MetricsFunction;
 use super::MetricsPlan;
 use super::aggregate_rows::aggregate_rows;
 use super::batch::{MatchedRowBatch, for_each_batch};
-use super::compare::{self, LargestKeptValues};
+use super::compare;
 use super::confidence;
 use super::exemplar::ExemplarCollector;
 use super::first_value::FirstValueReader;
@@ -38,20 +38,7 @@ pub fn compute_partial_metrics(
     plan: &MetricsPlan,
     scope: &EvalContext<'_>,
 ) -> Result<PartialMetrics, EvalAborted> {
-    compute_partial_with_cutoffs(columns, plan, scope, &LargestKeptValues::default())
-}
-
-/// Like [`compute_partial_metrics`], but `compare()` may skip values. The result is valid only as an addition to the partial that has `cutoffs`.
-///
-/// # Errors
-/// As [`compute_partial_metrics`].
-pub fn compute_partial_with_cutoffs(
-    columns: &SpanColumns,
-    plan: &MetricsPlan,
-    scope: &EvalContext<'_>,
-    cutoffs: &LargestKeptValues,
-) -> Result<PartialMetrics, EvalAborted> {
-    Ok(scan(columns, plan, scope, cutoffs, ScanOutput::All)?.0)
+    Ok(scan(columns, plan, scope, ScanOutput::All)?.0)
 }
 
 /// Like [`compute_partial_metrics`], but without exemplars. Also returns the counted rows, from which the caller can choose where to
@@ -64,13 +51,7 @@ pub fn compute_partial_without_exemplars(
     plan: &MetricsPlan,
     scope: &EvalContext<'_>,
 ) -> Result<(PartialMetrics, Bitmap), EvalAborted> {
-    scan(
-        columns,
-        plan,
-        scope,
-        &LargestKeptValues::default(),
-        ScanOutput::Groups,
-    )
+    scan(columns, plan, scope, ScanOutput::Groups)
 }
 
 /// Returns only the exemplars of [`compute_partial_metrics`].
@@ -82,15 +63,9 @@ pub fn select_exemplars(
     plan: &MetricsPlan,
     scope: &EvalContext<'_>,
 ) -> Result<Vec<ExemplarCandidate>, EvalAborted> {
-    Ok(scan(
-        columns,
-        plan,
-        scope,
-        &LargestKeptValues::default(),
-        ScanOutput::Exemplars,
-    )?
-    .0
-    .exemplars)
+    Ok(scan(columns, plan, scope, ScanOutput::Exemplars)?
+        .0
+        .exemplars)
 }
 
 /// The parts of a partial result that a scan computes.
@@ -106,7 +81,6 @@ fn scan(
     columns: &SpanColumns,
     plan: &MetricsPlan,
     scope: &EvalContext<'_>,
-    cutoffs: &LargestKeptValues,
     output: ScanOutput,
 ) -> Result<(PartialMetrics, Bitmap), EvalAborted> {
     let mut partial = plan.empty_partial();
@@ -127,7 +101,6 @@ fn scan(
     let mut run = MetricsScan {
         evaluator: &search,
         plan,
-        cutoffs,
         field_reader: FirstValueReader::new(&plan.query.pipeline),
         rows,
         weights: plan
@@ -181,7 +154,6 @@ fn scan(
 pub(super) struct MetricsScan<'a> {
     pub(super) evaluator: &'a ColumnEvaluator<'a>,
     pub(super) plan: &'a MetricsPlan,
-    pub(super) cutoffs: &'a LargestKeptValues,
     pub(super) field_reader: FirstValueReader,
     /// The spans that match.
     pub(super) rows: Bitmap,

@@ -23,7 +23,8 @@ use crate::guard::ResourceGuard;
 use crate::plan::compile_filter;
 use spans::{AttributeValueCounter, ColumnRowKind, ResourceOrScopeCounts};
 
-pub use counts::{AttributeCounts, ComparisonCounts, LargestKeptValues, ValueCount};
+pub(super) use counts::LIMIT_PER_KEPT_VALUE;
+pub use counts::{AttributeCounts, ComparisonCounts, ValueCount};
 pub use key::SortableValueKey;
 
 /// Number of buckets into which a plan [for ranking](MetricsPlan::for_attribute_ranking) hashes the traces.
@@ -221,7 +222,8 @@ pub(super) fn build_series(
     let top = compare.top as usize;
     let mut series = Vec::new();
     for attribute in partial.comparison.attributes() {
-        let (name, mut crowded) = (attribute.name(), false);
+        let name = attribute.name();
+        let mut crowded = attribute.max_relative_undercount() > 0.0;
         for (side, (values, total)) in SIDES_AS_TYPES.into_iter().enumerate() {
             let totals = step_counts_for_side(attribute.totals(), side);
             if !totals.is_empty() {

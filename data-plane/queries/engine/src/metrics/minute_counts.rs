@@ -103,7 +103,6 @@ pub(super) fn fill_groups_from_counts(
     );
     weights.counts = counts;
     let run = MetricsScan {
-        cutoffs: &super::LargestKeptValues::default(),
         evaluator: &search,
         plan,
         field_reader: FirstValueReader::new(&plan.query.pipeline),

@@ -14,8 +14,9 @@ use super::sum::CompensatedSum;
 /// [`crate::compute_partial_metrics`] produces.
 ///
 /// Merging is associative and commutative, so any split of the spans gives the same result. For
-/// sums of floats, this applies within the precision of [`CompensatedSum`]. Groups and exemplars
-/// are sorted.
+/// sums of floats, this applies within the precision of [`CompensatedSum`]. For an attribute that
+/// exceeds the limit of values of `compare()`, it applies within the recorded undercount. Groups and
+/// exemplars are sorted.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartialMetrics {
     /// The groups, sorted by key.
@@ -102,13 +103,14 @@ impl PartialMetrics {
         self.groups
             .iter_mut()
             .for_each(|group| group.cells.normalize());
-        self.comparison.normalize(self.limits);
+        self.comparison.normalize();
     }
 
     /// Moves the counts of `compare()` into `groups`, which is the form that processes exchange.
+    /// Their undercounts are lost.
     #[must_use]
     pub fn into_wire_form(mut self) -> Self {
-        self.comparison.normalize(self.limits);
+        self.comparison.normalize();
         let comparison = std::mem::take(&mut self.comparison);
         self.groups.extend(comparison.to_groups());
         self
@@ -144,9 +146,9 @@ impl PartialMetrics {
         self.sampling.add(other.sampling);
     }
 
-    /// Drops the groups beyond the limit, and the `compare()` values that are far beyond theirs.
+    /// Drops the groups and the `compare()` values that are beyond their limits.
     pub(super) fn enforce_limits(&mut self) {
-        self.groups_truncated |= self.comparison.enforce_limits(self.limits);
+        self.comparison.enforce_limits(self.limits);
         if self.groups.len() > self.limits.groups {
             self.groups.truncate(self.limits.groups);
             self.groups_truncated = true;
@@ -163,12 +165,12 @@ impl PartialMetrics {
 }
 
 impl PartialMetricsLimits {
-    /// Returns the number of values that `compare()` keeps for each attribute. One of its groups is for the totals.
-    pub(super) fn max_values(self) -> usize {
-        let groups = self
-            .groups_per_attribute
-            .filter(|_| !self.drops_rare_values);
-        groups.map_or(usize::MAX, |groups| groups - 1)
+    /// Returns the number of values of an attribute that `compare()` counts exactly. One of its
+    /// groups is for the totals.
+    #[must_use]
+    pub fn max_values(self) -> usize {
+        self.groups_per_attribute
+            .map_or(usize::MAX, |groups| groups - 1)
     }
 
     /// Returns `other` if these limits are unset, as they are in a partial created by `default()`.

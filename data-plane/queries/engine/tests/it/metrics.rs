@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use takt_engine::metrics::{MetricsOptions, MetricsPlan, MetricsPlanError, PartialMetrics};
+use takt_engine::metrics::{
+    MetricsOptions, MetricsPlan, MetricsPlanError, PartialMetrics, ValueCount,
+};
 use takt_engine::{EvalContext, Series, SteppedTimeRange, compute_partial_metrics, evaluate};
 use takt_model::TimeRange;
 use takt_reference::random::{QueryGenerator, Rng, TIME, TraceSize, random_requests};
@@ -328,11 +330,46 @@ fn any_split_gives_the_same_partial() {
                     round_sums(partial);
                 }
                 let what = format!("{} in {} parts", case.text, parts.len());
+                if has_dropped_values(&whole) || has_dropped_values(&split) {
+                    // `compare()` allows no arithmetic, so its query has one plan.
+                    let (_, exact) = self::whole(case, OPTIONS).remove(0);
+                    assert_within_undercount(&whole, &exact, &what);
+                    assert_within_undercount(&split, &exact, &what);
+                    continue;
+                }
                 let (whole, split) = (whole.into_wire_form(), split.into_wire_form());
                 // Not a number is not equal to itself, but prints the same.
                 assert_eq!(format!("{whole:?}"), format!("{split:?}"), "{what}");
             }
         });
+    }
+}
+
+fn has_dropped_values(partial: &PartialMetrics) -> bool {
+    let mut attributes = partial.comparison.attributes().iter();
+    attributes.any(|it| it.max_relative_undercount() > 0.0)
+}
+
+/// Checks that the totals of `compare()` are exact, and that no value lacks more than is stated.
+fn assert_within_undercount(limited: &PartialMetrics, exact: &PartialMetrics, what: &str) {
+    assert!(!has_dropped_values(exact), "{what}");
+    let weight = |counts: &[ValueCount], side: usize| -> f64 {
+        let counts = counts.iter().filter(|it| it.comparison_side() == side);
+        counts.map(|it| it.weight).sum()
+    };
+
+    for exact in exact.comparison.attributes() {
+        let limited = limited.comparison.attribute(exact.name()).unwrap();
+        assert_eq!(limited.totals(), exact.totals(), "{what}");
+
+        let kept = BTreeMap::from_iter(limited.values());
+        for (key, counts) in exact.values() {
+            for (side, max) in limited.max_undercount().into_iter().enumerate() {
+                let found = kept.get(&key).map_or(0.0, |counts| weight(counts, side));
+                let lost = weight(counts, side) - found;
+                assert!((0.0..=max).contains(&lost), "{what}: {lost} of {max}");
+            }
+        }
     }
 }
 

@@ -329,42 +329,6 @@ async fn a_frequent_value_is_found_among_more_ids_than_compare_keeps() {
     fixture.close().await;
 }
 
-#[tokio::test]
-async fn compare_skips_only_the_values_that_its_result_cannot_keep() {
-    let settings = || Settings {
-        metrics: MetricsSettings {
-            max_groups: 10,
-            ..MetricsSettings::default()
-        },
-        ..Settings::default()
-    };
-    let (split, whole) = (Fixture::open(settings()), Fixture::open(settings()));
-    // Every block has the smallest value. Its other values are larger than those of the newer blocks, which are read first.
-    let span = |trace: usize| {
-        let span = single(trace).at(150 + 100 * (trace / 30) as u64, 5);
-        match trace % 30 {
-            0 => span.failed("").with("id", "0"),
-            1 => span.with("id", true),
-            _ => span.with("id", (9000 - trace).to_string().as_str()),
-        }
-    };
-    let spans = Vec::from_iter((0..1800).map(span));
-    whole.store_spans(TenantId::SINGLE, &spans).await;
-    for block in spans.chunks(30) {
-        split.store_spans(TenantId::SINGLE, block).await;
-    }
-    // The second query must not get the first one's incomplete jobs from the cache.
-    for end in [6100, 300] {
-        let query = "%7B%7D%7Ccompare(%7Bstatus%3Derror%7D)";
-        let path = format!("/api/metrics/query_range?q={query}&start=100&end={end}&step=100s");
-        let expected = whole.get(&path).await.json()["series"].take();
-        assert!(expected.to_string().contains("span.id"), "{expected}");
-        assert_eq!(split.get(&path).await.json()["series"], expected, "{end}");
-    }
-    split.close().await;
-    whole.close().await;
-}
-
 /// Stores 48 blocks of 100 traces, 100 seconds apart. Half of the traces fail. Each of 20 flags is set on a fraction of the failed
 /// ones that differs from block to block. The block at second 1000 has its own version.
 async fn store_uneven_blocks(fixture: &Fixture) {

@@ -8,6 +8,7 @@
 mod access_filter;
 mod broken_block;
 mod clients;
+mod compare;
 mod damage;
 mod differences;
 mod differential;

@@ -18,7 +18,6 @@ use std::vec::IntoIter;
 use futures::future::BoxFuture;
 use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
-use takt_engine::metrics::LargestKeptValues;
 use takt_engine::{Bitmap, EvalAborted, EvalContext};
 use takt_kit::clock::thread_cpu_time;
 use takt_model::TimeRange;
@@ -152,7 +151,6 @@ struct QueryState {
     usage: Option<UsageRecorder>,
     /// Every job holds this lock for reading. A job that ran out of memory holds it for writing, so that its retry runs alone.
     turns: RwLock<()>,
-    cutoffs: Mutex<Arc<LargestKeptValues>>,
 }
 
 /// Bills the CPU time when the last job has ended, even if the query was cancelled.
@@ -229,15 +227,6 @@ impl QueryHandle {
     pub fn retain_lease(&self, lease: MemoryLease) {
         self.query.leases.lock().push(lease);
     }
-
-    /// Returns each attribute's cutoff: the largest value that the `compare()` result can still keep. Cutoffs stay set, and only fall.
-    pub(crate) fn largest_kept_values(&self) -> Arc<LargestKeptValues> {
-        Arc::clone(&self.query.cutoffs.lock())
-    }
-
-    pub(crate) fn set_largest_kept_values(&self, cutoffs: LargestKeptValues) {
-        *self.query.cutoffs.lock() = Arc::new(cutoffs);
-    }
 }
 
 /// Calls `work` with an `EvalContext` for this query, and converts an abort into a memory or cancellation error.
@@ -280,7 +269,6 @@ impl RunningQuery {
             is_active: AtomicBool::new(true),
             partial_reasons: Mutex::default(),
             leases: Mutex::default(),
-            cutoffs: Mutex::default(),
             turns: RwLock::default(),
         };
         Self(QueryHandle {

@@ -57,10 +57,7 @@ async fn run_cached(
         return Ok(cached);
     }
     let output = run_with_retries(context, &job, handle).await?;
-    // With `compare()` cutoffs, the job may have skipped values that another query needs.
-    if handle.largest_kept_values().is_empty() {
-        entry.insert(context, &output).await;
-    }
+    entry.insert(context, &output).await;
     Ok(output)
 }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use takt_block::BlockMeta;
 use takt_block::partition::SpanRow;
-use takt_engine::metrics::compute_partial_with_cutoffs;
 use takt_engine::{self as engine, Bitmap, PartialMetrics, SearchOptions, SearchPlan, TraceHit};
 use takt_model::{BlockFormat, TimeRange};
 use takt_trace::SpanColumns;
@@ -113,8 +112,7 @@ pub(crate) fn evaluate_columns(
                 ..
             }) => PartialResult::Metrics(vec![counter.count_spans(columns, scope)?]),
             QueryPlan::Metrics(metrics) => {
-                let cutoffs = handle.largest_kept_values();
-                let each = |plan| compute_partial_with_cutoffs(columns, plan, scope, &cutoffs);
+                let each = |plan| engine::compute_partial_metrics(columns, plan, scope);
                 PartialResult::Metrics(metrics.plans.iter().map(each).collect::<Result<_, _>>()?)
             }
             QueryPlan::List(list) => PartialResult::List(list.scan_columns(columns, scope)?),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use takt_block::BlockMeta;
 use takt_block::partition::SpanRow;
+use takt_engine::metrics::AttributeCounts;
 use takt_engine::{
     CompensatedSum, ExemplarCandidate, GroupStepValues, MetricsGroup, MetricsOptions, NEWEST_FIRST,
     PartialMetrics, SamplingStats, SearchOptions, SpanHit, SpansetHit, SteppedTimeRange, TagLimits,
@@ -442,10 +443,15 @@ fn decode_group_key(key: Vec<proto::OptionalValue>) -> Vec<Option<Value>> {
 }
 
 fn encode_partial(partial: PartialMetrics) -> proto::Accumulated {
+    let attributes = partial.comparison.attributes().iter();
+    let undercounts = Vec::from_iter(attributes.filter_map(encode_undercount));
+
     let partial = partial.into_wire_form();
     proto::Accumulated {
         groups: partial.groups.into_iter().map(encode_group).collect(),
-        groups_cut: partial.groups_truncated,
+        // A frontend that does not know undercounts must mark its result as partial.
+        groups_cut: partial.groups_truncated || !undercounts.is_empty(),
+        undercounts,
         exemplars: partial.exemplars.into_iter().map(encode_exemplar).collect(),
         sampling: Some(proto::Sampling {
             sampled: partial.sampling.sampled,
@@ -457,6 +463,15 @@ fn encode_partial(partial: PartialMetrics) -> proto::Accumulated {
             heaviest: partial.sampling.max_weight,
         }),
     }
+}
+
+fn encode_undercount(attribute: &AttributeCounts) -> Option<proto::Undercount> {
+    let [baseline, selection] = attribute.max_undercount();
+    (baseline > 0.0 || selection > 0.0).then(|| proto::Undercount {
+        attribute: attribute.name().to_owned(),
+        baseline,
+        selection,
+    })
 }
 
 /// Decodes partial metrics. `empty` supplies the plan's limits, which the message does not contain.
@@ -471,7 +486,7 @@ fn decode_partial(
             .into_iter()
             .map(decode_group)
             .collect::<Result<_, _>>()?,
-        groups_truncated: accumulated.groups_cut,
+        groups_truncated: accumulated.groups_cut && accumulated.undercounts.is_empty(),
         exemplars: accumulated
             .exemplars
             .into_iter()
@@ -488,7 +503,15 @@ fn decode_partial(
         },
         ..empty
     };
-    Ok(partial.into_in_memory_form())
+
+    let mut partial = partial.into_in_memory_form();
+    for undercount in accumulated.undercounts {
+        let weights = [undercount.baseline, undercount.selection];
+        partial
+            .comparison
+            .add_undercount(&undercount.attribute, weights);
+    }
+    Ok(partial)
 }
 
 fn encode_group(group: MetricsGroup) -> proto::Group {

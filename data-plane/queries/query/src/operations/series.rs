@@ -3,6 +3,8 @@
 //! If one tenant of a query uses sampling, the spans of all of its tenants count with their
 //! weights.
 
+mod undercount;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -29,6 +31,7 @@ use crate::merge::{MergedResult, QueryExecution};
 use crate::plan::hints::{self, EXTRAPOLATE};
 use crate::plan::partial_result::PartialResult;
 use crate::plan::{self, CompiledMetrics, QueryPlan};
+use undercount::Undercount;
 
 /// The hint that selects the lower or upper bound of the confidence interval.
 const BOUND: &str = "bound";
@@ -311,6 +314,13 @@ impl MetricsRun {
                 sample_notices.extend(partials.iter().map(sampling_notice));
             }
             self.warnings.extend(extrapolation_error_warning(partials));
+
+            for undercount in partials.iter().filter_map(Undercount::of) {
+                match undercount.is_negligible() {
+                    true => self.warnings.push(undercount.to_string()),
+                    false => missing.push(undercount.to_string()),
+                }
+            }
         }
         let max = self.request.max_series as usize;
         let (series, cut) = self.build_series(max, 0..u64::MAX).await?;
@@ -492,10 +502,10 @@ fn extrapolation_error_warning(partials: &[PartialMetrics]) -> Option<String> {
 /// Returns the reason for a partial result if a limit on the number of groups was exceeded.
 fn group_limit_notice(partial: &PartialMetrics) -> Option<String> {
     partial.groups_truncated.then(|| match partial.limits.groups_per_attribute {
-        // One group holds the totals, and the others hold one value each.
-        Some(max) => format!(
+        // Only queriers of earlier releases truncate the values of `compare()`.
+        Some(_) => format!(
             "an attribute exceeds the limit of {} distinct values, so its most frequent values may be missing: compare fewer spans",
-            max - 1
+            partial.limits.max_values()
         ),
         None => format!(
             "the query exceeds the limit of {} groups, so some groups are missing: group by an attribute with fewer values",

@@ -1,9 +1,8 @@
 //! The counts of `compare()`, stored as columns.
 //!
-//! An attribute can have a new value on every span, so nothing here allocates or sorts per value. Once an attribute has reached its
-//! limit of values, merging rejects most new ones with a single comparison.
-
-use std::collections::BTreeMap;
+//! An attribute can have a new value on every span, so nothing here allocates per value. An
+//! attribute that exceeds its limit of values keeps the frequent ones, and records how much a count
+//! can have lost. Its totals stay exact.
 
 use takt_trace::{Dict, NO_ROW, Value};
 
@@ -12,9 +11,17 @@ use super::key::{SortableValueKey, ValueTypeTag, encode};
 use crate::metrics::partial::{GroupStepValues, MetricsGroup, PartialMetricsLimits, merge_sorted};
 
 /// For ranking: the number of values of an attribute above which one row group drops the rare ones.
-const MAX_COUNTED_VALUES: u32 = 4096;
+const MAX_COUNTED_VALUES: usize = 256;
+/// For ranking: the fraction of a row group's spans below which a value is rare.
+const RARE_IN_ROW_GROUP: f64 = 1.0 / 1024.0;
 /// For ranking: the number of values of an attribute above which merged counts drop the rare ones.
-const MAX_MERGED_VALUES: u32 = 16_384;
+const MAX_MERGED_VALUES: usize = 16_384;
+/// For ranking: the fraction of the merged spans below which a value is rare.
+const RARE_WHEN_MERGED: f64 = 1.0 / 4096.0;
+
+/// An attribute that exceeds its limit of values keeps one in so many for each side. That leaves
+/// half of the limit for new values.
+pub(in crate::metrics) const LIMIT_PER_KEPT_VALUE: usize = 4;
 
 /// How often each value of each attribute occurs in the selection and in the baseline.
 #[derive(Debug, Clone, Default)]
@@ -34,25 +41,8 @@ pub struct AttributeCounts {
     /// The counts of the values. After normalization, they are sorted by code and cell, and each
     /// such pair occurs once.
     counts: Vec<ValueCount>,
-    /// The largest key that was kept when the limit was last applied. Larger keys can no longer be among the smallest.
-    cutoff: Option<Vec<u8>>,
-}
-
-/// For each attribute that has reached its limit of values, the largest value that a merged result can still keep.
-///
-/// Counting can skip all larger values, which are nearly all values of an ID.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LargestKeptValues(BTreeMap<String, Vec<u8>>);
-
-impl LargestKeptValues {
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(super) fn get(&self, attribute: &str) -> Option<&[u8]> {
-        self.0.get(attribute).map(Vec::as_slice)
-    }
+    /// For each side, the most weight that a value can have lost by being dropped.
+    max_undercount: [f64; 2],
 }
 
 /// The weight of the spans that have one value and belong to one side of one step.
@@ -85,7 +75,7 @@ impl ComparisonCounts {
         attributes.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         if bounds.drops_rare_values {
             for attribute in &mut attributes {
-                attribute.drop_rare_values(MAX_COUNTED_VALUES);
+                attribute.drop_rare_values(MAX_COUNTED_VALUES, RARE_IN_ROW_GROUP);
             }
         }
         Self { attributes }
@@ -103,10 +93,12 @@ impl ComparisonCounts {
         at.ok().map(|at| &self.attributes[at])
     }
 
-    #[must_use]
-    pub fn largest_kept_values(&self) -> LargestKeptValues {
-        let cutoff = |it: &AttributeCounts| it.cutoff.clone().map(|key| (it.name.clone(), key));
-        LargestKeptValues(self.attributes.iter().filter_map(cutoff).collect())
+    /// Restores an attribute's [maximum undercount](AttributeCounts::max_undercount), which groups
+    /// do not contain.
+    pub fn add_undercount(&mut self, name: &str, weights: [f64; 2]) {
+        if let Ok(at) = self.attributes.binary_search_by_key(&name, |it| it.name()) {
+            self.attributes[at].add_undercount(weights);
+        }
     }
 
     /// Adds the counts of other spans. Call [`normalize`](Self::normalize) before reading the
@@ -120,25 +112,20 @@ impl ComparisonCounts {
         );
     }
 
-    /// Drops values from attributes that are a quarter over their limit. Returns whether any
-    /// attribute had more values than `max_values` allows, which never happens for ranking.
-    pub(in crate::metrics) fn enforce_limits(&mut self, bounds: PartialMetricsLimits) -> bool {
-        let (max, mut is_exceeded) = (bounds.max_values(), false);
+    /// Drops the rarer values of the attributes that exceed their limit.
+    pub(in crate::metrics) fn enforce_limits(&mut self, bounds: PartialMetricsLimits) {
         for attribute in &mut self.attributes {
-            is_exceeded |= attribute.keys.len() > max;
             if bounds.drops_rare_values {
-                attribute.drop_rare_values(MAX_MERGED_VALUES);
-            } else if attribute.keys.len() > max.saturating_add(max / 4) {
-                attribute.keep_smallest_values(max);
+                attribute.drop_rare_values(MAX_MERGED_VALUES, RARE_WHEN_MERGED);
+            } else if attribute.keys.len() > bounds.max_values() {
+                attribute.keep_most_frequent(bounds.max_values() / LIMIT_PER_KEPT_VALUE);
             }
         }
-        is_exceeded
     }
 
-    /// Applies the limit of values exactly, and sorts the counts.
-    pub(in crate::metrics) fn normalize(&mut self, bounds: PartialMetricsLimits) {
+    /// Sorts the counts, and combines those of the same value and cell.
+    pub(in crate::metrics) fn normalize(&mut self) {
         for attribute in &mut self.attributes {
-            attribute.keep_smallest_values(bounds.max_values());
             sum_duplicates(&mut attribute.counts, attribute.keys.len());
             sum_duplicates(&mut attribute.totals, 1);
         }
@@ -229,6 +216,23 @@ impl AttributeCounts {
         &self.totals
     }
 
+    /// Returns, for the baseline and the selection, how much too low the count of a value can be.
+    /// Both are zero unless the attribute has exceeded the limit of values of `compare()`.
+    #[must_use]
+    pub fn max_undercount(&self) -> [f64; 2] {
+        self.max_undercount
+    }
+
+    /// Returns the larger of the two [undercounts](Self::max_undercount), each as a fraction of its
+    /// side's total.
+    #[must_use]
+    pub fn max_relative_undercount(&self) -> f64 {
+        let sides = self.max_undercount.into_iter().zip(self.side_totals());
+        let undercounted = sides.filter(|(lost, _)| *lost > 0.0);
+        let fractions = undercounted.map(|(lost, total)| lost / total);
+        fractions.fold(0.0, f64::max)
+    }
+
     /// Returns each value with its counts, in no particular order.
     pub fn values(&self) -> impl Iterator<Item = (SortableValueKey<'_>, &[ValueCount])> {
         let values = self.counts.chunk_by(|a, b| a.code == b.code);
@@ -256,12 +260,6 @@ impl AttributeCounts {
         } else {
             self.counts.append(&mut counts);
         }
-    }
-
-    /// Adds counts to the totals only.
-    pub(super) fn add_to_totals_only(&mut self, counts: impl Iterator<Item = ValueCount>) {
-        self.totals
-            .extend(counts.map(|count| ValueCount { code: 0, ..count }));
     }
 
     /// Computes the totals of the added values, whose cell indexes must be below `places`.
@@ -296,45 +294,81 @@ impl AttributeCounts {
     }
 
     fn append(&mut self, mut other: Self) {
-        let code_here = |key: &[u8]| match &self.cutoff {
-            Some(cutoff) if key > cutoff.as_slice() => NO_ROW,
-            _ => self.keys.intern(key),
-        };
-        let codes = Vec::from_iter(other.keys.iter().map(code_here));
+        let codes = Vec::from_iter(other.keys.iter().map(|key| self.keys.intern(key)));
         remap_codes(&mut other.counts, &codes);
         append_counts(&mut self.counts, &other.counts, self.keys.len());
         append_counts(&mut self.totals, &other.totals, 1);
+        self.add_undercount(other.max_undercount);
     }
 
-    /// Keeps the `max` smallest values. Their counts are complete however the spans were split.
-    fn keep_smallest_values(&mut self, max: usize) {
-        if self.keys.len() <= max {
-            return;
+    fn add_undercount(&mut self, weights: [f64; 2]) {
+        for (sum, weight) in self.max_undercount.iter_mut().zip(weights) {
+            *sum += weight;
         }
-        let mut keys = Vec::from_iter(self.keys.iter());
-        let cutoff = keys.select_nth_unstable(max - 1).1.to_vec();
-        self.retain(|_, key| key <= cutoff.as_slice());
-        self.cutoff = Some(cutoff);
     }
 
-    /// If there are more than `max` values, drops those that make up less than `4 / max` of both sides. At most half of `max` remain.
-    fn drop_rare_values(&mut self, max: u32) {
-        if self.keys.len() <= max as usize {
-            return;
-        }
-        let (mut min, mut sums) = ([0.0; 2], vec![[0.0; 2]; self.keys.len()]);
+    /// Returns the total weight of the baseline and of the selection.
+    fn side_totals(&self) -> [f64; 2] {
+        let mut sums = [0.0; 2];
         for total in &self.totals {
-            min[total.comparison_side()] += total.weight * 4.0 / f64::from(max);
+            sums[total.comparison_side()] += total.weight;
         }
+        sums
+    }
+
+    /// Returns, for each code, the weight of its value in the baseline and in the selection.
+    fn value_weights(&self) -> Vec<[f64; 2]> {
+        let mut sums = vec![[0.0; 2]; self.keys.len()];
         for count in &self.counts {
             sums[count.code as usize][count.comparison_side()] += count.weight;
         }
-        self.retain(|code, _| (0..2).any(|side| sums[code][side] > min[side]));
+        sums
     }
 
-    fn retain(&mut self, keep: impl Fn(usize, &[u8]) -> bool) {
+    /// Keeps the `max` most frequent values of each side. Among equally frequent values it keeps
+    /// the smallest, because the result lists those first.
+    fn keep_most_frequent(&mut self, max: usize) {
+        let weights = self.value_weights();
+        let mut is_kept = vec![false; weights.len()];
+        let mut ranked = Vec::new();
+        for side in 0..2 {
+            let values = weights.iter().zip(self.keys.iter()).enumerate();
+            let values = values.map(|(code, (weights, key))| (weights[side], key, code));
+            ranked.clear();
+            ranked.extend(values.filter(|(weight, ..)| *weight > 0.0));
+
+            if ranked.len() > max {
+                ranked.select_nth_unstable_by(max, |a, b| {
+                    b.0.total_cmp(&a.0).then_with(|| a.1.cmp(b.1))
+                });
+            }
+            for (.., code) in ranked.iter().take(max) {
+                is_kept[*code] = true;
+            }
+        }
+
+        let mut lost = [0.0_f64; 2];
+        for (weights, _) in weights.iter().zip(&is_kept).filter(|(_, kept)| !**kept) {
+            lost = [0, 1].map(|side| lost[side].max(weights[side]));
+        }
+        self.add_undercount(lost);
+        self.retain(|code| is_kept[code]);
+    }
+
+    /// If there are more than `max` values, drops those that make up at most the fraction `rare` of
+    /// both sides.
+    fn drop_rare_values(&mut self, max: usize, rare: f64) {
+        if self.keys.len() <= max {
+            return;
+        }
+        let min = self.side_totals().map(|total| total * rare);
+        let weights = self.value_weights();
+        self.retain(|code| (0..2).any(|side| weights[code][side] > min[side]));
+    }
+
+    fn retain(&mut self, keep: impl Fn(usize) -> bool) {
         let mut kept = Dict::default();
-        let new_code = |(code, key): (usize, &[u8])| match keep(code, key) {
+        let new_code = |(code, key): (usize, &[u8])| match keep(code) {
             true => kept.push(key),
             false => NO_ROW,
         };
@@ -415,9 +449,9 @@ mod tests {
         attribute.add_values(ValueTypeTag::String, counts, |code| code.to_string());
         attribute.compute_totals(2);
 
-        attribute.drop_rare_values(102);
+        attribute.drop_rare_values(102, 0.04);
         assert_eq!(attribute.values().count(), 102);
-        attribute.drop_rare_values(101);
+        attribute.drop_rare_values(101, 0.04);
         let kept = Vec::from_iter(attribute.values().map(|(key, _)| key.decode()));
         assert_eq!(kept, ["0", "1"].map(|it| Value::String(it.to_owned())));
         assert_eq!(attribute.totals(), [count(0, 0, 200.0), count(0, 1, 1.0)]);

@@ -11,7 +11,7 @@ use takt_trace::span_groups::exemplar_trace_rank;
 use takt_trace::{Dict, KeyColumn, SpanColumns, SparseColumn};
 use takt_traceql::Field;
 
-use super::counts::{AttributeCounts, LargestKeptValues, ValueCount, code_offsets, sum_duplicates};
+use super::counts::{AttributeCounts, ValueCount, code_offsets, sum_duplicates};
 use super::key::{ValueTypeTag, sortable_float_bits, sortable_int_bits};
 use super::{SIDES, TRACE_BUCKETS};
 use crate::guard::ResourceGuard;
@@ -22,7 +22,6 @@ use crate::{Bitmap, EvalAborted};
 /// Counts attribute values over the matching spans within the interval.
 pub(super) struct AttributeValueCounter<'a> {
     guard: &'a ResourceGuard<'a>,
-    cutoffs: &'a LargestKeptValues,
     /// For each row, its cell index minus `first_cell`. Rows that do not count have `width`, so
     /// that the loops need no branch.
     cells: Vec<u32>,
@@ -93,7 +92,6 @@ impl<'a> AttributeValueCounter<'a> {
         }
         Ok(Some(Self {
             guard,
-            cutoffs: run.cutoffs,
             cells,
             weights,
             first_cell: first,
@@ -199,7 +197,8 @@ impl<'a> AttributeValueCounter<'a> {
             (ValueTypeTag::Other, &column.other, &column.others),
         ] {
             if !codes.is_empty() {
-                self.add_dict_values(&mut attribute, tag, rows, codes, values)?;
+                let counts = self.count_codes(rows, codes.iter(), values.len())?;
+                attribute.add_values(tag, counts, |code| values.get(code));
             }
         }
         self.add_numeric_values(
@@ -241,40 +240,6 @@ impl<'a> AttributeValueCounter<'a> {
             attribute.set_totals(totals);
         }
         Ok(attribute)
-    }
-
-    /// Adds the values of a column with a dictionary. The values above the attribute's cutoff count only in its totals.
-    fn add_dict_values(
-        &self,
-        attribute: &mut AttributeCounts,
-        tag: ValueTypeTag,
-        rows: ColumnRowKind<'_>,
-        codes: &SparseColumn<u32>,
-        values: &Dict,
-    ) -> Result<(), EvalAborted> {
-        let cutoff = self.cutoffs.get(attribute.name());
-        let Some((&max_tag, max_value)) = cutoff.and_then(<[u8]>::split_first) else {
-            let counts = self.count_codes(rows, codes.iter(), values.len())?;
-            attribute.add_values(tag, counts, |code| values.get(code));
-            return Ok(());
-        };
-        // The skipped values share the new code 0.
-        self.guard.reserve_items::<[u32; 2]>(values.len())?;
-        let (mut new_codes, mut old_codes) = (vec![0; values.len()], vec![0]);
-        let kept = (0..).zip(values.iter());
-        let kept = kept.filter(|(_, value)| (tag as u8, *value) <= (max_tag, max_value));
-        for (new, (old, _)) in (1..).zip(kept) {
-            new_codes[old as usize] = new;
-            old_codes.push(old);
-        }
-        let recoded = codes
-            .iter()
-            .map(|(row, code)| (row, new_codes[code as usize]));
-        let mut counts = self.count_codes(rows, recoded, old_codes.len())?;
-        let skipped = counts.partition_point(|count| count.code == 0);
-        attribute.add_to_totals_only(counts.drain(..skipped));
-        attribute.add_values(tag, counts, |code| values.get(old_codes[code as usize]));
-        Ok(())
     }
 
     /// Adds the values of a column without a dictionary. If the numbers are close together, their offsets serve as codes.
