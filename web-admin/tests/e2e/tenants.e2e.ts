@@ -1,7 +1,10 @@
 import { createClient } from "@connectrpc/connect";
+import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { forEachConcurrently } from "../../src/api/concurrency";
+import { lastMonths } from "../../src/format/period";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
 import { expect, test } from "./server";
@@ -103,6 +106,44 @@ test("a limit goes back to what it was, and its past is seen on the page itself"
   await expect(row.getByText("80 MB/s (in effect)")).toBeAttached();
 });
 
+test("limits are typed and read in their usual units, and survive being opened", async ({ page, start }) => {
+  const takt = await start();
+  const tenant = "frugal";
+  const admin = adminTransport(takt.url, takt.token);
+  const [from = ""] = lastMonths(1);
+  await createClient(TenantService, admin).createTenant({ tenant });
+  await createClient(BillingService, admin).updateRateCard({ card: "plain", currency: "EUR", from, list: {} });
+  await createClient(BillingService, admin).setTerms({ tenant, from, terms: { card: "plain" } });
+  const overrides = createClient(OverridesService, admin);
+  const form = page.getByRole("dialog");
+
+  await page.goto(`${takt.console}tenants/${tenant}/limits`);
+  for (const [name, typed, shown, stored] of [
+    ["budget.amount", "200", "EUR 200.00/month", "200000000"],
+    ["compaction.block_retention", "4 weeks", "28 days", "672h"],
+    ["ingestion.rate_limit_bytes", "90 MB/min", "1.5 MB/s", "1500000"],
+    ["routing.mirror_share", "7%", "7 %", "0.07"],
+  ] as const) {
+    const row = page.getByRole("row").filter({ has: page.getByText(name, { exact: true }) });
+    await row.getByRole("button", { name: "Change" }).click();
+    await form.getByRole("textbox").fill(typed);
+    await expect(form.getByText(`= ${shown}`)).toBeVisible();
+    await form.getByRole("button", { name: "Set limit" }).click();
+    await expect(form).toBeHidden();
+    await expect(row.getByText(`${shown} (in effect)`)).toBeAttached();
+    const saved = await overrides.getOverrides({ scope: { scope: { case: "tenant", value: tenant } } });
+    expect(saved.overrides?.fields[name]).toBe(stored);
+
+    await row.getByRole("button", { name: "Change" }).click();
+    await expect(form.getByRole("textbox")).toHaveValue(shown);
+    await expect(form.getByText("No changes.")).toBeVisible();
+    await form.getByRole("button", { name: "Cancel" }).click();
+  }
+
+  await page.goto(`${takt.console}history?from=1&tenant=${tenant}`);
+  await expect(page.getByRole("table", { name: "Differences" })).toContainText("budget.amount: 200.00/month");
+});
+
 test("the preview of a shorter retention warns about the data that it deletes", async ({ page, start }) => {
   const takt = await start(`control: { auth: { anonymous: admin } }
 ingest: { max_block_age: 100ms, trace_idle: 50ms }`);
@@ -146,7 +187,7 @@ test("a change in one window appears in another without a reload", async ({ page
   await form.getByRole("textbox").fill("96h");
   await form.getByRole("button", { name: "Set limit" }).click();
   await expect(form).toBeHidden();
-  await expect(other.getByText("96h (in effect)")).toBeAttached();
+  await expect(other.getByText("4 days (in effect)", { exact: true })).toBeAttached();
 });
 
 test("more tenants than one answer holds are found as one types, and walked from the keyboard", async ({

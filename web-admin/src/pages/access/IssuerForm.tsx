@@ -1,8 +1,11 @@
 import { useState } from "react";
 import { type OidcIssuer, OidcIssuerService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { parseOptional, SECONDS } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { Button, IconButton } from "../../ui/controls";
 import { TextField } from "../../ui/Dialog";
+import { keepUnedited } from "../../ui/keepUnedited";
+import { QuantityField } from "../../ui/QuantityField";
 import { useInitialValue } from "../../ui/useInitialValue";
 import css from "./Form.module.css";
 import { ALGORITHMS, emptyMapping, fromIssuerDraft, type IssuerDraft, toIssuerDraft } from "./issuerDraft";
@@ -24,7 +27,9 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
       onValueChange={(text) => put({ [key]: text })}
     />
   );
-  const request = name ? { name, spec: fromIssuerDraft(draft) } : undefined;
+  const stored = useInitialValue(issuer?.spec);
+  const spec = keepUnedited(stored, fromIssuerDraft(toIssuerDraft(stored)), fromIssuerDraft(draft));
+  const request = name && parseOptional(SECONDS, draft.maxAge) !== undefined ? { name, spec } : undefined;
   const fields = (
     <>
       {!issuer && (
@@ -64,12 +69,12 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
       </fieldset>
       <ClaimMappingFields draft={draft} put={put} />
       {text("required", "Required claims", "Claims that must match exactly, such as email_verified=true.")}
-      <TextField
-        label="Maximum token age (seconds)"
+      <QuantityField
+        label="Maximum token age"
         help="Older tokens are rejected. The default is one day."
-        inputMode="numeric"
-        value={draft.maxAgeSeconds}
-        onValueChange={(text) => put({ maxAgeSeconds: text })}
+        unit={SECONDS}
+        value={draft.maxAge}
+        onValueChange={(text) => put({ maxAge: text })}
       />
       <label className={css.scope}>
         <input type="checkbox" checked={draft.inactive} onChange={({ target }) => put({ inactive: target.checked })} />

@@ -9,6 +9,7 @@ import {
 import { ChangeForm } from "../../ui/ChangeForm";
 import { Button, IconButton } from "../../ui/controls";
 import { FormField, TextField } from "../../ui/Dialog";
+import { keepUnedited } from "../../ui/keepUnedited";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { useInitialValue } from "../../ui/useInitialValue";
 import css from "./Form.module.css";
@@ -23,7 +24,9 @@ export function AccessPolicyForm({ policy, onClose }: { policy?: AccessPolicy; o
   const [draft, setDraft] = useState(() => toPolicyDraft(policy?.spec));
   const scopes = useQuery(listScopes, {}).data?.scopes ?? [];
   const put = (part: Partial<PolicyDraft>) => setDraft({ ...draft, ...part });
-  const request = name ? { name, spec: fromPolicyDraft(draft) } : undefined;
+  const stored = useInitialValue(policy?.spec);
+  const spec = keepUnedited(stored, fromPolicyDraft(toPolicyDraft(stored)), fromPolicyDraft(draft));
+  const request = name ? { name, spec } : undefined;
   const fields = (
     <>
       {!policy && (

@@ -1,4 +1,5 @@
 import type { OidcIssuerSpec } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { parseOptional, SECONDS } from "../../format/units";
 import { formatLabels, parseLabels } from "../tenants/labels";
 import { splitList } from "./policyDraft";
 
@@ -10,7 +11,7 @@ export type IssuerDraft = {
   algorithms: readonly string[];
   required: string;
   mappings: { claim: string; pattern: string; policy: string }[];
-  maxAgeSeconds: string;
+  maxAge: string;
   inactive: boolean;
 };
 
@@ -25,7 +26,7 @@ export const toIssuerDraft = (spec?: OidcIssuerSpec): IssuerDraft => ({
   algorithms: spec?.algorithms ?? ["RS256"],
   required: formatLabels(spec?.required ?? {}),
   mappings: spec?.mappings.map(({ claim, pattern, policy }) => ({ claim, pattern, policy })) ?? [emptyMapping],
-  maxAgeSeconds: spec?.maxAgeSeconds ? String(spec.maxAgeSeconds) : "",
+  maxAge: spec?.maxAgeSeconds ? SECONDS.format(BigInt(spec.maxAgeSeconds)) : "",
   inactive: spec?.inactive ?? false,
 });
 
@@ -37,6 +38,6 @@ export const fromIssuerDraft = (draft: IssuerDraft) => ({
   algorithms: [...draft.algorithms],
   required: parseLabels(draft.required).labels,
   mappings: draft.mappings.filter(({ pattern }) => pattern),
-  maxAgeSeconds: Number(draft.maxAgeSeconds) || 0,
+  maxAgeSeconds: Number(parseOptional(SECONDS, draft.maxAge) ?? 0),
   inactive: draft.inactive,
 });

@@ -1,11 +1,13 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, BillingService, type Commitment } from "takt-admin/gen/takt/admin/v1/ledger_pb";
-import { formatMoney, formatMonth, INVALID_NUMBER_MESSAGE, parseAmount } from "../../format/money";
+import { formatMoney, formatMonth } from "../../format/money";
 import { addMonths, lastMonths } from "../../format/period";
+import { money } from "../../format/units";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { FormField, TextField } from "../../ui/Dialog";
+import { QuantityField } from "../../ui/QuantityField";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
@@ -65,7 +67,7 @@ function AddCommitmentForm({ account, onClose }: { account: Account; onClose: ()
   const [reason, setReason] = useState("");
   const [from, setFrom] = useState(first);
   const [through, setThrough] = useState(addMonths(first, 11));
-  const parsedAmount = parseAmount(amount);
+  const parsedAmount = money(currency).parse(amount);
   const months = Array.from({ length: 36 }, (_, ahead) => addMonths(first, ahead));
   const choice = (label: string, value: string, set: (value: string) => void) => (
     <FormField label={label}>
@@ -91,9 +93,9 @@ function AddCommitmentForm({ account, onClose }: { account: Account; onClose: ()
       action="Add commitment"
       onClose={onClose}
     >
-      <TextField
+      <QuantityField
         label={`Amount (${currency})`}
-        errorMessage={amount && parsedAmount === undefined ? INVALID_NUMBER_MESSAGE : undefined}
+        unit={money(currency)}
         autoFocus
         inputMode="decimal"
         value={amount}

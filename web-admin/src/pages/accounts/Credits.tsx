@@ -2,11 +2,13 @@ import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, BillingService, type Credit } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { CreditStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
-import { formatMoney, INVALID_NUMBER_MESSAGE, parseAmount } from "../../format/money";
+import { formatMoney } from "../../format/money";
 import { formatDate } from "../../format/time";
+import { money } from "../../format/units";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { TextField } from "../../ui/Dialog";
+import { QuantityField } from "../../ui/QuantityField";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
@@ -79,7 +81,7 @@ function GrantCreditForm({ account, onClose }: { account: Account; onClose: () =
   const [reason, setReason] = useState("");
   const [end, setEnd] = useState("");
   const [prepaid, setPrepaid] = useState(false);
-  const parsedAmount = parseAmount(amount);
+  const parsedAmount = money(currency).parse(amount);
   const expires = end && BigInt(Date.parse(end)) * 1_000_000n;
   return (
     <ChangeForm
@@ -96,9 +98,9 @@ function GrantCreditForm({ account, onClose }: { account: Account; onClose: () =
       action="Grant credit"
       onClose={onClose}
     >
-      <TextField
+      <QuantityField
         label={`Amount (${currency})`}
-        errorMessage={amount && parsedAmount === undefined ? INVALID_NUMBER_MESSAGE : undefined}
+        unit={money(currency)}
         autoFocus
         inputMode="decimal"
         value={amount}

@@ -1,9 +1,10 @@
 import { useState } from "react";
 import { type Account, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import type { LedgerAccount, Posting } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
-import { INVALID_NUMBER_MESSAGE } from "../../format/money";
+import { signedMoney } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { FormField, TextField } from "../../ui/Dialog";
+import { QuantityField } from "../../ui/QuantityField";
 import { useCurrency } from "./currency";
 import { defaultEntry, type EntryDraft, manualEntryAccounts, toEntryLines } from "./entryDraft";
 import { accountLabels } from "./labels";
@@ -64,7 +65,6 @@ type EntryFieldsProps = {
 };
 
 function EntryFields({ entry, currency, help, onValueChange }: EntryFieldsProps) {
-  const amountError = entry.amount && !toEntryLines(entry, currency) ? INVALID_NUMBER_MESSAGE : undefined;
   const side = (label: string, which: "debit" | "credit") => (
     <FormField label={label}>
       <select
@@ -81,10 +81,10 @@ function EntryFields({ entry, currency, help, onValueChange }: EntryFieldsProps)
   );
   return (
     <>
-      <TextField
+      <QuantityField
         label={`Amount (${currency})`}
         help={help}
-        errorMessage={amountError}
+        unit={signedMoney(currency)}
         autoFocus
         inputMode="decimal"
         value={entry.amount}

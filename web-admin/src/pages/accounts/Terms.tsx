@@ -2,19 +2,13 @@ import { equals } from "@bufbuild/protobuf";
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, AccountSchema, BillingService, type DatedTerms } from "takt-admin/gen/takt/admin/v1/ledger_pb";
-import {
-  formatMoney,
-  formatMonth,
-  formatPlainAmount,
-  formatTaxRate,
-  INVALID_NUMBER_MESSAGE,
-  parseAmount,
-  parseScaledDecimal,
-} from "../../format/money";
+import { formatMoney, formatMonth, formatPlainAmount, formatTaxRate } from "../../format/money";
 import { effectiveAt, lastMonths, monthsAround } from "../../format/period";
+import { MILLIONTHS, money, parseOptional } from "../../format/units";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
-import { FormField, TextField } from "../../ui/Dialog";
+import { FormField } from "../../ui/Dialog";
+import { QuantityField } from "../../ui/QuantityField";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
@@ -84,8 +78,8 @@ export function BillingTermsForm({ account, period = lastMonths(1)[0] ?? "", onC
   const [touched, setTouched] = useState<Partial<ReturnType<typeof toTermsDraft>>>({});
   const { card = cards[0]?.card ?? "", minimum, tax, prices } = { ...toTermsDraft(now), ...touched };
   const currency = cards.find((one) => one.card === card)?.currency ?? "";
-  const parsedMinimum = minimum.trim() ? parseAmount(minimum) : null;
-  const ppm = parseScaledDecimal(tax, 10_000n);
+  const parsedMinimum = parseOptional(money(currency), minimum);
+  const ppm = MILLIONTHS.parse(tax);
   const own = fromPriceDrafts(prices, 0n);
   // The service start applies only to its first month, and an end date before the new terms is dropped.
   const since = last?.from === from ? now?.since : undefined;
@@ -140,17 +134,17 @@ export function BillingTermsForm({ account, period = lastMonths(1)[0] ?? "", onC
           ))}
         </select>
       </FormField>
-      <TextField
+      <QuantityField
         label={`Monthly minimum (${currency})`}
         help="Leave empty to use the rate card's minimum charge."
-        errorMessage={parsedMinimum === undefined ? INVALID_NUMBER_MESSAGE : undefined}
+        unit={money(currency)}
         inputMode="decimal"
         value={minimum}
         onValueChange={(minimum) => setTouched({ ...touched, minimum })}
       />
-      <TextField
+      <QuantityField
         label="Tax (%)"
-        errorMessage={ppm === undefined ? INVALID_NUMBER_MESSAGE : undefined}
+        unit={MILLIONTHS}
         inputMode="decimal"
         value={tax}
         onValueChange={(tax) => setTouched({ ...touched, tax })}

@@ -1,5 +1,5 @@
 import { LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
-import { parseAmount } from "../../format/money";
+import { signedMoney } from "../../format/units";
 
 /** The form state of a ledger entry, which moves an amount between two accounts. */
 export type EntryDraft = { amount: string; debit: LedgerAccount; credit: LedgerAccount };
@@ -13,7 +13,7 @@ export const defaultEntry: EntryDraft = {
 
 /** Returns the debit and credit lines of an entry, or undefined if the amount is invalid. */
 export function toEntryLines({ amount, debit, credit }: EntryDraft, currency: string) {
-  const moved = parseAmount(amount);
+  const moved = signedMoney(currency).parse(amount);
   if (moved === undefined) return undefined;
   return [
     { account: debit, currency, amount: moved },

@@ -2,8 +2,9 @@ import { PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { INVALID_NUMBER_MESSAGE } from "../../format/money";
 import { dimensionLabel, formatBilledQuantity } from "../../format/quantity";
 import { Button, IconButton } from "../../ui/controls";
+import { describePrice } from "../rate-cards/describeTiers";
 import css from "./PriceEditor.module.css";
-import { emptyPriceDraft, hasInvalidNumber, inputUnit, type PriceDraft } from "./prices";
+import { emptyPriceDraft, fromPriceDrafts, hasInvalidNumber, isPowerOfTen, type PriceDraft } from "./prices";
 
 const billableDimensions = [
   "received_bytes",
@@ -49,7 +50,9 @@ function PriceFields({ currency, price, onValueChange, onRemove }: PriceFields) 
   const name = sku || "new price";
   const put = (part: Partial<PriceDraft>) => onValueChange({ ...price, ...part });
   const shown = (of: bigint) => formatBilledQuantity(of, of, price.dimension);
-  const quantity = inputUnit(unit) === 1n ? "" : shown(unit).replace(/^1 /, "");
+  // A quantity that has its own unit, such as `2 TB`, gets no suffix.
+  const suffix = (text: string) => (isPowerOfTen(unit) && !/[a-z]/i.test(text) ? shown(unit).replace(/^1 ?/, "") : "");
+  const parsed = fromPriceDrafts([{ ...price, sku: name }], 0n)?.prices[name];
   const tier = (at: number, part: Partial<PriceDraft["tiers"][number]>) =>
     put({ tiers: tiers.with(at, { ...(tiers[at] ?? { upTo: "", price: "" }), ...part }) });
   return (
@@ -103,12 +106,11 @@ function PriceFields({ currency, price, onValueChange, onRemove }: PriceFields) 
           <span>free</span>
           <input
             aria-label={`Free allowance of ${name}`}
-            inputMode="decimal"
             placeholder="0"
             value={included}
             onChange={(event) => put({ included: event.target.value })}
           />
-          <span>{quantity}</span>
+          <span>{suffix(included)}</span>
         </li>
         {tiers.map(({ upTo, price: amount }, at) => {
           const last = at === tiers.length - 1;
@@ -120,12 +122,11 @@ function PriceFields({ currency, price, onValueChange, onRemove }: PriceFields) 
               ) : (
                 <input
                   aria-label={`Upper limit of tier ${at + 1} of ${name}`}
-                  inputMode="decimal"
                   value={upTo}
                   onChange={(event) => tier(at, { upTo: event.target.value })}
                 />
               )}
-              <span>{!last && quantity}</span>
+              <span>{!last && suffix(upTo)}</span>
               <input
                 aria-label={`Price of tier ${at + 1} of ${name}`}
                 inputMode="decimal"
@@ -150,6 +151,7 @@ function PriceFields({ currency, price, onValueChange, onRemove }: PriceFields) 
           );
         })}
       </ol>
+      {parsed && <small aria-live="polite">= {describePrice(parsed, currency)}</small>}
       {hasInvalidNumber(price) && (
         <small role="alert" className={css.wrong}>
           {INVALID_NUMBER_MESSAGE}

@@ -40,3 +40,12 @@ test("what is not typed yet is not mistyped", () => {
   const drafts = ["", "0.40", "0,40"].map((price) => ({ ...emptyPriceDraft(), tiers: [{ upTo: "", price }] }));
   expect(drafts.map(hasInvalidNumber)).toEqual([false, false, true]);
 });
+
+test("a quantity can have its own unit, and keeps it if the pricing unit is binary", () => {
+  const draft = { ...emptyPriceDraft(), sku: "ingest", included: "2 TB", tiers: [{ upTo: "", price: "0.40" }] };
+  expect(fromPriceDrafts([draft], 0n)?.prices.ingest?.included).toBe(2_000_000_000_000n);
+
+  const binary = fromPriceDrafts([{ ...draft, unit: 1n << 30n, included: "10GiB" }], 0n);
+  expect(binary?.prices.ingest?.included).toBe(10n << 30n);
+  expect(toPriceDrafts(binary?.prices ?? {})[0]?.included).toBe("10 GiB");
+});

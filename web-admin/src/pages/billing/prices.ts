@@ -1,8 +1,9 @@
 import { create } from "@bufbuild/protobuf";
 import { type Price, type PriceList, PriceListSchema, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { formatPlainAmount, parseAmount, parseScaledDecimal } from "../../format/money";
+import { formatDecimal, usageUnit } from "../../format/units";
 
-/** The form state of a price. Quantities are multiples of `inputUnit(unit)`, and amounts are in currency units. */
+/** The form state of a price. `parseQuantity` reads its quantities, and its amounts are in currency units. */
 export type PriceDraft = {
   sku: string;
   dimension: string;
@@ -13,8 +14,17 @@ export type PriceDraft = {
   tiers: { upTo: string; price: string }[];
 };
 
-/** Returns the unit for entering quantities: the pricing unit if it is a power of ten (1 GB), otherwise 1 (3,600 s). */
-export const inputUnit = (unit: bigint) => (/^10*$/.test(String(unit)) ? unit : 1n);
+type PricingUnit = Pick<PriceDraft, "dimension" | "unit">;
+
+/** Returns whether a bare number counts pricing units. Other units, such as 3,600 s, have no exact decimal multiples. */
+export const isPowerOfTen = (unit: bigint) => /^10*$/.test(String(unit));
+
+const formatQuantity = (quantity: bigint, { dimension, unit }: PricingUnit) =>
+  isPowerOfTen(unit) ? formatDecimal(quantity, unit) : usageUnit(dimension).format(quantity);
+
+/** Parses a quantity with its own unit, such as `2 TB`, or a bare number. */
+const parseQuantity = (text: string, { dimension, unit }: PricingUnit) =>
+  (isPowerOfTen(unit) ? parseScaledDecimal(text, unit) : undefined) ?? usageUnit(dimension).parse(text);
 
 export const GB = 1_000_000_000n;
 
@@ -33,28 +43,28 @@ export const toPriceDrafts = (prices: Record<string, Price>): PriceDraft[] =>
     sku,
     dimension: price.dimension,
     unit: price.unit,
-    included: price.included ? formatDecimal(price.included, inputUnit(price.unit)) : "",
+    included: price.included ? formatQuantity(price.included, price) : "",
     scheme: price.scheme,
     tiers: price.tiers.map(({ upTo, unitPrice }) => ({
-      upTo: upTo === undefined ? "" : formatDecimal(upTo, inputUnit(price.unit)),
+      upTo: upTo === undefined ? "" : formatQuantity(upTo, price),
       price: formatPlainAmount(unitPrice),
     })),
   }));
 
 /** Returns whether any numeric field contains text that is not a valid number. */
-export const hasInvalidNumber = ({ unit, included, tiers }: PriceDraft) =>
+export const hasInvalidNumber = ({ included, tiers, ...pricing }: PriceDraft) =>
   [included, ...tiers.slice(0, -1).map(({ upTo }) => upTo)].some(
-    (text) => text && parseScaledDecimal(text, inputUnit(unit)) === undefined,
+    (text) => text && parseQuantity(text, pricing) === undefined,
   ) || tiers.some(({ price }) => price && parseAmount(price) === undefined);
 
 /** Converts the form state to a price list. Returns undefined if a SKU or a number is missing or invalid. */
 export function fromPriceDrafts(drafts: PriceDraft[], minimum: bigint): PriceList | undefined {
   const prices: Record<string, Price> = {};
   for (const { sku, dimension, unit, included, scheme, tiers } of drafts) {
-    const free = parseScaledDecimal(included || "0", inputUnit(unit));
+    const free = parseQuantity(included || "0", { dimension, unit });
     const steps = tiers.map(({ upTo, price }, index) => ({
       unitPrice: parseAmount(price),
-      upTo: index === tiers.length - 1 ? null : parseScaledDecimal(upTo, inputUnit(unit)),
+      upTo: index === tiers.length - 1 ? null : parseQuantity(upTo, { dimension, unit }),
     }));
     if (!sku || sku in prices || free === undefined) return undefined;
     if (steps.some((step) => step.unitPrice === undefined || step.upTo === undefined)) return undefined;
@@ -72,13 +82,4 @@ export function fromPriceDrafts(drafts: PriceDraft[], minimum: bigint): PriceLis
     Object.assign(prices, list.prices);
   }
   return create(PriceListSchema, { prices, minimum });
-}
-
-/** Formats `quantity / unit` as an exact decimal. `unit` must be a power of ten. */
-function formatDecimal(quantity: bigint, unit: bigint): string {
-  const places = String(unit).length - 1;
-  const part = String(quantity % unit)
-    .padStart(places, "0")
-    .replace(/0+$/, "");
-  return `${quantity / unit}${part && `.${part}`}`;
 }

@@ -1,8 +1,9 @@
 import { useState } from "react";
 import { type Ring, RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
-import { formatExactDuration, parseDuration } from "../../format/duration";
+import { MILLISECONDS } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { TextField } from "../../ui/Dialog";
+import { QuantityField } from "../../ui/QuantityField";
 import { useInitialValue } from "../../ui/useInitialValue";
 import { ringsBySlug } from "./labels";
 import type { RingSlug } from "./purposes";
@@ -35,16 +36,13 @@ export function EditRingForm({
     return {
       ...Object.fromEntries(countFields.map(([name]) => [name, spec?.[name] ? String(spec[name]) : ""])),
       ...Object.fromEntries(
-        durationFields.map(([name]) => [
-          name,
-          spec?.[name] === undefined ? "" : formatExactDuration(spec[name] * 1_000_000n),
-        ]),
+        durationFields.map(([name]) => [name, spec?.[name] === undefined ? "" : MILLISECONDS.format(spec[name])]),
       ),
     };
   });
   const read = {
     ...parseFields(countFields, draft, parseWholeNumber),
-    ...parseFields(durationFields, draft, parseMilliseconds),
+    ...parseFields(durationFields, draft, MILLISECONDS.parse),
   };
   const isInvalid = Object.values(read).some((value) => value === undefined);
   return (
@@ -56,19 +54,22 @@ export function EditRingForm({
       action={ring ? "Save ring" : "Create ring"}
       onClose={onClose}
     >
-      {[
-        ...countFields,
-        ...durationFields.map(([name, label, usual]) => [name, label, `The default is ${usual}.`] as const),
-      ].map(([name, label, help]) => (
+      {countFields.map(([name, label, help]) => (
         <TextField
           key={name}
           label={label}
           help={help}
-          errorMessage={
-            name in read && read[name] === undefined
-              ? "Enter a whole number for a count, or a value such as 10s for a duration."
-              : undefined
-          }
+          errorMessage={name in read && read[name] === undefined ? "Enter a whole number." : undefined}
+          value={draft[name]}
+          onValueChange={(text) => setDraft({ ...draft, [name]: text })}
+        />
+      ))}
+      {durationFields.map(([name, label, usual]) => (
+        <QuantityField
+          key={name}
+          label={label}
+          help={`The default is ${usual}.`}
+          unit={MILLISECONDS}
           value={draft[name]}
           onValueChange={(text) => setDraft({ ...draft, [name]: text })}
         />
@@ -78,10 +79,6 @@ export function EditRingForm({
 }
 
 const parseWholeNumber = (text: string) => (/^\d+$/.test(text.trim()) ? Number(text) : undefined);
-const parseMilliseconds = (text: string) => {
-  const nanos = parseDuration(text);
-  return nanos === undefined ? undefined : nanos / 1_000_000n;
-};
 
 /** Parses the text of each field with `read`. Omits empty fields. */
 function parseFields<N extends RingFieldName, T>(

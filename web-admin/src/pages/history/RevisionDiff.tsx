@@ -1,9 +1,11 @@
 import { createClient } from "@connectrpc/connect";
-import { useTransport } from "@connectrpc/connect-query";
+import { useQuery as useAdminQuery, useTransport } from "@connectrpc/connect-query";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { type DiffResponse, LogService } from "takt-admin/gen/takt/admin/v1/log_pb";
+import { type OverrideField, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { type Row, RowSchema } from "takt-admin/gen/takt/admin/v1/resources_pb";
 import type { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
+import { formatLimit } from "../../format/limit";
 import { formatCount } from "../../format/quantity";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
@@ -35,6 +37,7 @@ export function RevisionDiff({ from, to, tenant, resources }: Props) {
       return [...found.values()];
     },
   });
+  const limits = useAdminQuery(OverridesService.method.listOverrideFields, {}).data?.fields ?? [];
   if (error) return <ErrorMessage error={error} />;
   if (!data) return <p className={page.faint}>Comparing…</p>;
   return (
@@ -42,7 +45,7 @@ export function RevisionDiff({ from, to, tenant, resources }: Props) {
       {data.length > MAX_SHOWN && <p role="status">Showing only the first {formatCount(MAX_SHOWN)} differences.</p>}
       <SimpleTable
         label="Differences"
-        columns={columns}
+        columns={diffColumns(limits)}
         rows={data.slice(0, MAX_SHOWN)}
         id={resourceKey}
         empty="No differences."
@@ -53,7 +56,7 @@ export function RevisionDiff({ from, to, tenant, resources }: Props) {
 
 const resourceKey = ({ subject }: DiffResponse) => `${subject?.resource} ${subject?.tenant} ${subject?.name}`;
 
-const columns: readonly Column<DiffResponse>[] = [
+const diffColumns = (limits: OverrideField[]): readonly Column<DiffResponse>[] => [
   {
     name: "Resource",
     width: "320px",
@@ -70,7 +73,10 @@ const columns: readonly Column<DiffResponse>[] = [
     width: "auto",
     cell: ({ before, after }) => {
       if (!after) return "Deleted";
-      const fields = diffResource(before, after).map((one) => (
+      const fields = diffResource(
+        before && withFormattedLimits(before, limits),
+        withFormattedLimits(after, limits),
+      ).map((one) => (
         <div key={one.name}>
           <span className={css.field}>{one.name}: </span>
           {one.before !== undefined && <del className={css.was}>{one.before}</del>} {one.after}
@@ -86,6 +92,18 @@ const columns: readonly Column<DiffResponse>[] = [
     },
   },
 ];
+
+/** Returns the row with its limits in their usual units, if it is a layer of overrides. */
+function withFormattedLimits(resource: Row, limits: OverrideField[]): Row {
+  const { row } = resource;
+  if (row.case !== "overrides") return resource;
+
+  const values = Object.entries(row.value.values).map(([name, value]) => {
+    const field = limits.find((one) => one.name === name);
+    return [name, field ? formatLimit(value, field) : value];
+  });
+  return { ...resource, row: { ...row, value: { ...row.value, values: Object.fromEntries(values) } } };
+}
 
 function diffResource(before: Row | undefined, after: Row): FieldDiff[] {
   const { case: kind, value } = after.row;

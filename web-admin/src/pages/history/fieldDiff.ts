@@ -1,8 +1,10 @@
 import { type DescEnum, type DescMessage, type Message, ScalarType } from "@bufbuild/protobuf";
 import { type ReflectMessage, reflect } from "@bufbuild/protobuf/reflect";
+import { fieldUnit } from "../../format/fieldUnit";
 import { formatPlainAmount } from "../../format/money";
 import { formatCount } from "../../format/quantity";
 import { formatDateTime } from "../../format/time";
+import { usageUnit } from "../../format/units";
 
 export type FieldDiff = { name: string; before: string | undefined; after: string | undefined };
 
@@ -29,21 +31,26 @@ function flattenMessage(schema: DescMessage | undefined, message: Message | unde
   return found;
 }
 
-function collectFields(message: ReflectMessage, before: string, found: Map<string, string>) {
+function collectFields(message: ReflectMessage, before: string, found: Map<string, string>, outer?: string) {
+  // The quantities of a price and of its tiers are in the unit of the price's dimension.
+  const dimension = (message.message as { dimension?: string }).dimension ?? outer;
   for (const field of message.sortedFields) {
     if (!message.isSet(field)) continue;
     const name = `${before}${fieldLabel(field)}`;
     // The fields of `spec` are shown as the resource's own, without a prefix.
     const inner = field.name === "spec" ? "" : `${name}, `;
+    const unit = dimension && field.scalar === ScalarType.UINT64 ? usageUnit(dimension) : fieldUnit(field);
     const add = (at: string, value: unknown) => {
       if (field.message && isMessage(value)) collectFields(value, at === name ? inner : `${at}, `, found);
+      else if (unit && (typeof value === "bigint" || Number.isInteger(value)))
+        found.set(at, unit.format(BigInt(String(value))));
       else found.set(at, formatFieldValue(value, field.scalar, field.enum));
     };
     const value: unknown = message.get(field);
     if (field.fieldKind === "list") {
       const all = [...(value as Iterable<unknown>)];
       if (!field.message) found.set(name, all.map((one) => formatFieldValue(one, field.scalar, field.enum)).join(", "));
-      for (const [at, one] of all.entries()) if (isMessage(one)) collectListItem(one, name, at, found);
+      for (const [at, one] of all.entries()) if (isMessage(one)) collectListItem(one, name, at, found, dimension);
     } else if (field.fieldKind === "map") {
       for (const [key, one] of value as Iterable<[unknown, unknown]>) add(`${name} ${String(key)}`, one);
     } else add(name, value);
@@ -51,13 +58,19 @@ function collectFields(message: ReflectMessage, before: string, found: Map<strin
 }
 
 /** Flattens a list item. Names it after its string and enum fields, or after its position if it has none. */
-function collectListItem(message: ReflectMessage, list: string, at: number, found: Map<string, string>) {
+function collectListItem(
+  message: ReflectMessage,
+  list: string,
+  at: number,
+  found: Map<string, string>,
+  dimension?: string,
+) {
   const names = message.sortedFields.filter(
     (field) => message.isSet(field) && (field.fieldKind === "enum" || field.scalar === ScalarType.STRING),
   );
   const label = names.map((field) => formatFieldValue(message.get(field), field.scalar, field.enum)).join(" ");
   const inner = new Map<string, string>();
-  collectFields(message, "", inner);
+  collectFields(message, "", inner, dimension);
   for (const field of names) inner.delete(fieldLabel(field));
   const name = `${list} ${label || at + 1}`;
   if (inner.size === 0) found.set(name, "yes");

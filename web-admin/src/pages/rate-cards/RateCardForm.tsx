@@ -1,9 +1,11 @@
 import { useState } from "react";
 import { BillingService, type RateCard } from "takt-admin/gen/takt/admin/v1/ledger_pb";
-import { formatMonth, formatPlainAmount, INVALID_NUMBER_MESSAGE, parseAmount } from "../../format/money";
+import { formatMonth, formatPlainAmount } from "../../format/money";
 import { effectiveAt, lastMonths, monthsAround } from "../../format/period";
+import { money } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { FormField, TextField } from "../../ui/Dialog";
+import { QuantityField } from "../../ui/QuantityField";
 import { PriceEditor } from "../billing/PriceEditor";
 import { emptyPriceDraft, fromPriceDrafts, type PriceDraft, toPriceDrafts } from "../billing/prices";
 
@@ -18,7 +20,7 @@ export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyO
   const last = (card ? effectiveAt(card.prices, from) : copyOf?.prices.at(-1))?.list;
   const [minimum = last?.minimum ? formatPlainAmount(last.minimum) : "", setMinimum] = useState<string>();
   const [prices = last ? toPriceDrafts(last.prices) : [emptyPriceDraft()], setPrices] = useState<PriceDraft[]>();
-  const parsedMinimum = parseAmount(minimum || "0");
+  const parsedMinimum = money(currency).parse(minimum.trim() || "0");
   const list = parsedMinimum === undefined ? undefined : fromPriceDrafts(prices, parsedMinimum);
   return (
     <ChangeForm
@@ -60,9 +62,9 @@ export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyO
           ))}
         </select>
       </FormField>
-      <TextField
+      <QuantityField
         label={`Monthly minimum (${currency})`}
-        errorMessage={parsedMinimum === undefined ? INVALID_NUMBER_MESSAGE : undefined}
+        unit={money(currency)}
         inputMode="decimal"
         placeholder="0.00"
         value={minimum}

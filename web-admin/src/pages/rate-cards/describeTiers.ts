@@ -10,3 +10,10 @@ export function describeTiers({ tiers, unit, dimension, scheme }: Price): string
   });
   return `${parts.join(", ")}${tiers.length > 1 && scheme === PriceScheme.VOLUME ? ", applied to the whole volume" : ""}`;
 }
+
+/** Describes a whole price: `EUR per 1 GB: 10 GB free; 0.40 up to 1,000 GB, then 0.25`. */
+export function describePrice(price: Price, currency: string): string {
+  const { included, unit, dimension } = price;
+  const free = included > 0n ? `${formatBilledQuantity(included, unit, dimension)} free; ` : "";
+  return `${currency} per ${formatBilledQuantity(unit, unit, dimension)}: ${free}${describeTiers(price)}`;
+}

@@ -8,7 +8,7 @@ import { TextWithCode } from "../../ui/TextWithCode";
 import css from "./RuleForm.module.css";
 import { selectableOneofFields } from "./ruleOptions";
 import { ScalarInput } from "./ScalarInput";
-import { adaptDescriptionToUnit, enumValueLabel, fieldNameToLabel } from "./scalars";
+import { enumValueLabel, fieldNameToLabel } from "./scalars";
 
 export type FieldDescription = Pick<PolicyTypeField, "name" | "description" | "values" | "fields">;
 
@@ -151,7 +151,7 @@ function RepeatedFields({ field, desc, docs, value, onChange }: FieldInputProps 
   return (
     <fieldset className={css.several}>
       <legend>{fieldNameToLabel(field.name === "policies" ? "rules" : field.name)}</legend>
-      <small>{docs && <TextWithCode>{adaptDescriptionToUnit("text", docs.description)}</TextWithCode>}</small>
+      <small>{docs && <TextWithCode>{docs.description}</TextWithCode>}</small>
       {all.map((item, index) => (
         // Items have no IDs. The key includes the length, so that adding or removing one resets the inputs.
         <div key={`${index} of ${all.length}`} className={css.part}>

@@ -1,33 +1,14 @@
 import { expect, test } from "vitest";
-import {
-  adaptDescriptionToUnit,
-  enumValueLabel,
-  fieldNameToLabel,
-  fromWireValue,
-  hasUnlimitedLatencyRule,
-  toWireValue,
-} from "./scalars";
+import { BILLIONTHS, NANOSECONDS } from "../../format/units";
+import { enumValueLabel, fieldNameToLabel, hasUnlimitedLatencyRule, toWireValue, withoutWireUnits } from "./scalars";
 
 test("people write durations and percent, the server keeps whole numbers", () => {
-  expect([toWireValue("duration", "1.5 s"), toWireValue("percent", "12.5 %"), toWireValue("number", " 7 ")]).toEqual([
-    "1500000000",
-    "125000000",
-    "7",
-  ]);
-  expect([
-    fromWireValue("duration", "1500000000"),
-    fromWireValue("percent", "125000000"),
-    fromWireValue("number", "7"),
-  ]).toEqual(["1.5 s", "12.5 %", "7"]);
+  expect([toWireValue(NANOSECONDS, "1.5 s"), toWireValue(BILLIONTHS, "12.5 %")]).toEqual(["1500000000", "125000000"]);
 });
 
-test("what cannot be read is not made into something else", () => {
-  expect([toWireValue("duration", "soon"), toWireValue("percent", "half"), toWireValue("percent", "1e3")]).toEqual([
-    "soon",
-    "half",
-    "1e3",
-  ]);
-  expect(fromWireValue("duration", "soon")).toBe("soon");
+test("text that is not a quantity never reaches the server as a number", () => {
+  for (const text of ["soon", "500", "1e3"]) expect(Number(toWireValue(NANOSECONDS, text)), text).toBeNaN();
+  expect(Number(toWireValue(BILLIONTHS, "1e3"))).toBeNaN();
 });
 
 test("a rule about durations says one", () => {
@@ -39,10 +20,10 @@ test("a rule about durations says one", () => {
 });
 
 test("descriptions speak of what is written", () => {
-  expect(adaptDescriptionToUnit("percent", "Billionths of all traces; 1000000000 keeps all, 0 none.")).toBe(
+  expect(withoutWireUnits("Billionths of all traces; 1000000000 keeps all, 0 none.")).toBe(
     "Percent of all traces; 100 keeps all, 0 none.",
   );
-  expect(adaptDescriptionToUnit("duration", "Nanoseconds, at least a second.")).toBe("at least a second.");
+  expect(withoutWireUnits("Nanoseconds, at least a second.")).toBe("at least a second.");
   expect(fieldNameToLabel("max_spans_per_second")).toBe("Max spans per second");
   expect(enumValueLabel("SPAN_STATUS_ERROR", ["SPAN_STATUS_UNSET", "SPAN_STATUS_ERROR"])).toBe("Error");
 });

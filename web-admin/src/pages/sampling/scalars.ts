@@ -1,30 +1,9 @@
-import { type DescField, type JsonValue, ScalarType } from "@bufbuild/protobuf";
-import { formatExactDuration, parseDuration } from "../../format/duration";
+import type { JsonValue } from "@bufbuild/protobuf";
 import { capitalize } from "../../format/text";
+import type { Unit } from "../../format/units";
 
-/** The unit of a field, inferred from its type, name and description. On the wire, all numbers are integers. */
-export type FieldUnit = "text" | "number" | "duration" | "percent";
-
-export function inferUnit(field: DescField, description: string): FieldUnit {
-  if (field.scalar === ScalarType.STRING) return "text";
-  if (field.name.endsWith("_ns")) return "duration";
-  return /\bbillionths\b/i.test(description) ? "percent" : "number";
-}
-
-/** Converts typed text to the field's wire value. Invalid text passes through, so that validation rejects it. */
-export function toWireValue(unit: FieldUnit, text: string): string {
-  if (unit === "duration") return String(parseDuration(text) ?? text);
-  if (unit === "percent" && /^\s*\d+(\.\d{1,7})?\s*%?\s*$/.test(text))
-    return String(Math.round(Number.parseFloat(text) * 1e7));
-  return unit === "text" ? text : text.trim();
-}
-
-/** Formats a field's wire value for editing. It is the inverse of `toWireValue`. */
-export function fromWireValue(unit: FieldUnit, kept: string): string {
-  if (!/^\d+$/.test(kept)) return kept;
-  if (unit === "duration") return formatExactDuration(BigInt(kept));
-  return unit === "percent" ? `${Number(kept) / 1e7} %` : kept;
-}
+/** Converts typed text to a field's wire value. An invalid quantity makes the policy invalid, so it cannot be saved. */
+export const toWireValue = (unit: Unit, text: string) => String(unit.parse(text) ?? "unreadable");
 
 /** Returns whether a rule contains a latency rule without limits. The server would read 0 and keep every trace. */
 export const hasUnlimitedLatencyRule = (rule: JsonValue | undefined): boolean =>
@@ -35,17 +14,24 @@ export const hasUnlimitedLatencyRule = (rule: JsonValue | undefined): boolean =>
       (name === "latency" && Object.keys(value as object).length === 0) || hasUnlimitedLatencyRule(value),
   );
 
-/** Rewrites a field's description for the unit that the user types, such as percent instead of billionths. */
-export function adaptDescriptionToUnit(unit: FieldUnit, description: string): string {
-  if (unit === "duration") return description.replace(/\s*\bNanoseconds[,.]\s*/, " ").trim();
-  if (unit === "percent")
-    return description.replace("Billionths", "Percent").replace("billionths", "percent").replace("1000000000", "100");
-  return description;
-}
+/** Removes the API's units from a field's description, because people type durations and percentages. */
+export const withoutWireUnits = (description: string) =>
+  description
+    .replace(/\s*\bNanoseconds[,.]\s*/, " ")
+    .replace(/\b1000000000\b/, "100")
+    .replace(/(thousandths of the average; typically) 2000/, "$1 200")
+    .replace(/\bBillionths\b/, "Percent")
+    .replace(/\b(billionths|thousandths)\b/, "percent")
+    .trim();
 
 /** Turns a field name such as `max_spans_per_second` into a label. */
 export function fieldNameToLabel(name: string): string {
-  return capitalize(name.replace(/_ns$/, "").replaceAll("_", " ").toLowerCase());
+  return capitalize(
+    name
+      .replace(/_(ns|thousandths)$/, "")
+      .replaceAll("_", " ")
+      .toLowerCase(),
+  );
 }
 
 /** Turns an enum value such as `SPAN_STATUS_ERROR` into a label, without the prefix that `all` values share. */

@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import type { ReactNode } from "react";
 import { type GetOverridesResponse, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
-import { formatLimit } from "../../format/quantity";
+import { formatLimit } from "../../format/limit";
 import type { LimitsSearch } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { SearchField, SegmentedControl } from "../../ui/controls";
@@ -20,6 +20,8 @@ type Props = {
   layer: GetOverridesResponse;
   /** The text that names the affected tenants, such as "all tenants". */
   scopeLabel: string;
+  /** The currency of the tenant's budget, if it is known. */
+  currency?: string | undefined;
   search: LimitsSearch;
   onSearch: (search: LimitsSearch) => void;
   children?: ReactNode;
@@ -32,7 +34,15 @@ const matchesSearch = ({ name, doc }: { name: string; doc: string }, text: strin
 };
 
 /** A table with a row for each limit and a column for each layer. The rightmost value applies. */
-export function LimitTable({ layers, layer, scopeLabel, search: { q = "", only }, onSearch, children }: Props) {
+export function LimitTable({
+  layers,
+  layer,
+  scopeLabel,
+  currency,
+  search: { q = "", only },
+  onSearch,
+  children,
+}: Props) {
   const { data } = useQuery(OverridesService.method.listOverrideFields, {});
   if (!data) return null;
   const all = buildLimitRows(data.fields, layers);
@@ -84,10 +94,18 @@ export function LimitTable({ layers, layer, scopeLabel, search: { q = "", only }
           </thead>
           <tbody>
             {shown.map((row) => (
-              <LimitTableRow key={row.field.name} row={row}>
+              <LimitTableRow key={row.field.name} row={row} currency={currency}>
                 <ActionButton
                   permission="overrides:write"
-                  form={(close) => <ChangeLimitForm layer={layer} scopeLabel={scopeLabel} row={row} onClose={close} />}
+                  form={(close) => (
+                    <ChangeLimitForm
+                      layer={layer}
+                      scopeLabel={scopeLabel}
+                      row={row}
+                      currency={currency}
+                      onClose={close}
+                    />
+                  )}
                 >
                   Change
                 </ActionButton>
@@ -100,7 +118,9 @@ export function LimitTable({ layers, layer, scopeLabel, search: { q = "", only }
   );
 }
 
-function LimitTableRow({ row: { field, values, from }, children }: { row: LimitRow; children: ReactNode }) {
+type RowProps = { row: LimitRow; currency: string | undefined; children: ReactNode };
+
+function LimitTableRow({ row: { field, values, from }, currency, children }: RowProps) {
   const [section, ...name] = field.name.split(".");
   return (
     <tr>
@@ -116,14 +136,19 @@ function LimitTableRow({ row: { field, values, from }, children }: { row: LimitR
         </small>
       </th>
       {values.map((value, layer) => (
-        <td key={layerLabels[layer]} data-name={layerLabels[layer]} className={css.value} title={value}>
+        <td
+          key={layerLabels[layer]}
+          data-name={layerLabels[layer]}
+          className={css.value}
+          title={value && formatLimit(value, field, currency)}
+        >
           {value === undefined ? null : layer === from ? (
             <strong className={`${css.holds} ${layer > 0 ? css.set : ""}`}>
-              {formatLimit(value, field)}
+              {formatLimit(value, field, currency)}
               <span className="unseen"> (in effect)</span>
             </strong>
           ) : (
-            formatLimit(value, field)
+            formatLimit(value, field, currency)
           )}
         </td>
       ))}

@@ -6,7 +6,7 @@ import { type Tenant, TenantService, TenantState } from "takt-admin/gen/takt/adm
 import { RevisionTimeContext } from "../../api/revisionTime";
 import { useServesTenantTraces } from "../../api/traceTenant";
 import { formatRetention } from "../../format/duration";
-import { formatLimit } from "../../format/quantity";
+import { formatLimit } from "../../format/limit";
 import { formatDateTime } from "../../format/time";
 import { tenant as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";

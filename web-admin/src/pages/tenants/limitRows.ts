@@ -5,6 +5,7 @@ import {
   type OverrideField,
   OverrideSource,
 } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { BUDGET_AMOUNT } from "../../format/limit";
 
 /** The layers of overrides, from the lowest priority to the highest. */
 export const OVERRIDE_LAYERS = [
@@ -15,6 +16,9 @@ export const OVERRIDE_LAYERS = [
 ] as const;
 
 const PROCESSORS = "metrics_generator.processors";
+
+// The server's description is for the API, which counts in millionths.
+const BUDGET_DOC = "Monthly cost budget before tax, in the currency of the tenant's rate card. 0 means no budget.";
 
 export type LimitRow = { field: OverrideField; values: (string | undefined)[]; from: number };
 
@@ -31,7 +35,8 @@ export function buildLimitRows(fields: OverrideField[], set: GetOverridesRespons
     .map((field) => {
       const values = [field.builtIn || undefined, ...set.map((layer) => layer.overrides?.fields[field.name])];
       const source = effective.get(field.name) ?? OverrideSource.BUILT_IN;
-      return { field, values, from: OVERRIDE_LAYERS.indexOf(source as (typeof OVERRIDE_LAYERS)[number]) };
+      const described = field.name === BUDGET_AMOUNT ? { ...field, doc: BUDGET_DOC } : field;
+      return { field: described, values, from: OVERRIDE_LAYERS.indexOf(source as (typeof OVERRIDE_LAYERS)[number]) };
     })
     .filter(({ field, values }) => matters(field) || values.slice(1).some((value) => value !== undefined));
 }
