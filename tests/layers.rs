@@ -56,6 +56,7 @@ const LAYERS: &[(CrateLayer, &[&str])] = &[
         &[
             "takt-domain",
             "takt-trace",
+            "takt-attribute-rules",
             "takt-traceql",
             "takt-engine",
             "takt-trace-view",

@@ -1,5 +1,6 @@
 //! The fuzz targets, with one module for each parser.
 
+mod attribute_rules;
 mod block;
 mod formats;
 mod generator;
@@ -37,6 +38,7 @@ impl fmt::Debug for FuzzTarget {
 pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<FuzzTarget>> {
     Ok(vec![
         otlp::target(golden)?,
+        attribute_rules::target(golden)?,
         generator::target(golden)?,
         formats::target(),
         otlp_json::target(),

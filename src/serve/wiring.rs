@@ -56,6 +56,7 @@ pub(super) fn follower_settings(settings: &Settings, now: UnixNano) -> takt_foll
             roles: roles.into_iter().map(i32::from).collect(),
             zone: settings.control.zone.clone(),
             build: env!("CARGO_PKG_VERSION").to_owned(),
+            feature_level: takt_log::LEVEL,
             address: advertised_address(settings),
             ..Heartbeat::default()
         },

@@ -4,6 +4,7 @@
 //! Almost every crate uses this one. It does no I/O, reads no clock and depends on no other Takt crate. Start with
 //! [`TenantId`], which is validated on construction, and [`Limits`].
 
+pub mod attribute_rules;
 mod block_format;
 mod ids;
 pub mod journal;

@@ -15,7 +15,8 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::{ByteSize, RuleGroups, format_duration, parse_duration};
+use crate::attribute_rules::{self, AttributeRules};
+use crate::{ByteSize, RuleGroups, Secret, format_duration, parse_duration};
 
 pub use cost::{CostAttributeScope, CostAttributionLabel, CostAttributionLabels};
 pub use retention::{RetentionRule, RetentionRules};
@@ -75,10 +76,12 @@ macro_rules! limits {
             pub generator: GeneratorLimits,
             /// Names of the forwarders that receive copies of the tenant's spans.
             pub forwarders: Vec<String>,
+            /// The secret from which attribute rules derive the tenant's key for hashes.
+            pub hash_secret: Option<Secret>,
         }
 
         impl Default for Limits {
-            fn default() -> Self { Self { $( $field: $default, )+ generator: GeneratorLimits::default(), forwarders: Vec::new() } }
+            fn default() -> Self { Self { $( $field: $default, )+ generator: GeneratorLimits::default(), forwarders: Vec::new(), hash_secret: None } }
         }
 
         /// The overrides that an operator has set. A field that is `None` inherits its value.
@@ -87,6 +90,8 @@ macro_rules! limits {
             $( pub $field: Option<$type>, )+
             /// Canonical values of the overrides that are stored as text instead of in a typed field, by name.
             pub recorded: BTreeMap<&'static str, String>,
+            /// Only [`set_stored`](Self::set_stored) sets this field, and [`entries`](Self::entries) omits it.
+            pub hash_secret: Option<Secret>,
         }
 
         /// Name, unit and documentation of each typed limit.
@@ -159,6 +164,7 @@ macro_rules! limits {
                         Some(names) => names.split_terminator(',').map(str::to_owned).collect(),
                         None => below.forwarders.clone(),
                     },
+                    hash_secret: self.hash_secret.clone().or_else(|| below.hash_secret.clone()),
                 }
             }
         }
@@ -172,6 +178,26 @@ macro_rules! limits {
             }
         }
     };
+}
+
+impl OverridesPatch {
+    /// Like [`set`](Self::set), for a value that the control plane has stored. It also accepts the
+    /// secret for hashes.
+    ///
+    /// # Errors
+    /// Fails if the name is unknown or the value is invalid. Invalid attribute rules are also marked
+    /// as unsupported, because the inherited rules may not remove the same values.
+    pub fn set_stored(&mut self, name: &str, value: &str) -> Result<(), LimitError> {
+        if name == attribute_rules::HASH_SECRET_FIELD {
+            self.hash_secret = Some(value.into());
+            return Ok(());
+        }
+        let result = self.set(name, value);
+        if result.is_err() && name == attribute_rules::RULES_FIELD {
+            self.attribute_rules = Some(AttributeRules::unsupported());
+        }
+        result
+    }
 }
 
 /// Typed overrides that a tenant may set for itself, because they are preferences and not limits.
@@ -264,6 +290,7 @@ impl<T: FromStr<Err: Display> + Display> LimitType<T> {
 
 const KEEPS: LimitType<RetentionRules> = LimitType::new("lines, each with a duration and a query");
 const GROUPS: LimitType<RuleGroups> = LimitType::new("rule groups as JSON");
+const ATTRIBUTE_RULES: LimitType<AttributeRules> = LimitType::new("attribute rules as JSON");
 const COSTS: LimitType<CostAttributionLabels> =
     LimitType::new("an object that maps attributes to labels");
 const ATTRIBUTES: LimitType<RollupAttributes> = LimitType::new("list with commas");
@@ -342,6 +369,8 @@ limits! {
     credential_rate_limit = "ingestion.credential_rate_limit_bytes": BYTES as ByteSize, per "second", default ByteSize(0), zero Unbounded;
     /// Maximum length of an attribute key or string value. Longer ones are truncated at a character boundary, and listed in the attribute `takt.truncated_attributes`. 0 means unlimited.
     max_attribute_bytes = "ingestion.max_attribute_bytes": BYTES as ByteSize, default ByteSize(256 << 10), zero Unbounded;
+    /// Rules that drop, truncate, mask or hash values before spans are stored or forwarded. Set them with `takt ctl attribute-rules`. See docs/attribute-rules.md.
+    attribute_rules = "ingestion.attribute_rules": ATTRIBUTE_RULES as AttributeRules, default AttributeRules::default(), zero Allowed;
     /// Whether rate-limit errors include `RetryInfo`, which OpenTelemetry exporters need in order to retry.
     retry_info_enabled = "ingestion.retry_info_enabled": FLAG as bool, default true, zero Allowed;
     /// Maximum number of live traces. At the limit, requests are rejected with a retry hint. 0 means unlimited.

@@ -83,6 +83,9 @@ fn format_limit(name: &str, value: &str) -> String {
     if value.is_empty() {
         return "empty".to_owned();
     }
+    if name == takt_model::attribute_rules::HASH_SECRET_FIELD {
+        return "generated".to_owned();
+    }
     let field = Limits::fields().iter().find(|field| field.name == name);
     let (Some(field), Ok(number)) = (field, value.parse()) else {
         return value.to_owned();

@@ -3,15 +3,18 @@
 //! A value is stored as the canonical text that was valid when it was set. Readers parse the values with
 //! [`LayerOverrides::to_patch`], which also reports those that it cannot parse.
 
+mod attribute_rules;
 mod fields;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use takt_model::{LimitError, Limits, OverridesPatch, Revision, TenantId, UnixNano};
+use takt_model::attribute_rules::HASH_SECRET_FIELD;
+use takt_model::{LimitError, Limits, OverridesPatch, Revision, Secret, TenantId, UnixNano};
 
 use crate::{CommandError, DecideResult, ResourceKey, ResourceKind, State, precondition};
 
+use attribute_rules::{check_node_support, hash_secret_event, with_current_hash_secret};
 pub use fields::OverrideFields;
 
 /// The level at which a limit is overridden. If several levels set the same limit, the variant declared last wins.
@@ -70,6 +73,14 @@ pub struct LayerOverrides {
 }
 
 impl LayerOverrides {
+    /// Copies the fields that the admin API shows, which are all except the secret for hashes.
+    #[must_use]
+    pub fn public_fields(&self) -> BTreeMap<String, String> {
+        let mut fields = self.fields.to_map();
+        fields.remove(HASH_SECRET_FIELD);
+        fields
+    }
+
     /// Parses the stored text values into a patch that can be applied to limits. Also returns the name and error of
     /// each value that cannot be parsed, which another version of Takt may have written.
     #[must_use]
@@ -77,7 +88,7 @@ impl LayerOverrides {
         let mut patch = OverridesPatch::default();
         let mut unreadable = Vec::new();
         for (name, value) in self.fields.iter() {
-            if let Err(error) = patch.set(name, value) {
+            if let Err(error) = patch.set_stored(name, value) {
                 unreadable.push((name.to_owned(), error));
             }
         }
@@ -91,7 +102,7 @@ impl LayerOverrides {
 pub fn tenant_overrides(state: &State, tenant: &TenantId) -> BTreeMap<String, String> {
     let [_, layers @ ..] = OverrideLayer::for_tenant(tenant);
     let values = layers.iter().filter_map(|layer| state.overrides.get(layer));
-    values.flat_map(|values| values.fields.to_map()).collect()
+    values.flat_map(|values| values.public_fields()).collect()
 }
 
 /// Returns a tenant's effective limits: `base` with all of the tenant's layers applied.
@@ -150,6 +161,21 @@ pub enum OverridesCommand {
         fields: BTreeMap<String, String>,
         to: Revision,
     },
+    /// Runs `change`, and stores the random `secret` if the new attribute rules need one.
+    WithHashSecret { change: Box<Self>, secret: Secret },
+}
+
+impl OverridesCommand {
+    /// Returns the values that the command sets, by name.
+    #[must_use]
+    pub fn values(&self) -> &BTreeMap<String, String> {
+        match self {
+            Self::Change { set: fields, .. }
+            | Self::Replace { fields }
+            | Self::RollBack { fields, .. } => fields,
+            Self::WithHashSecret { change, .. } => change.values(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -196,24 +222,40 @@ pub(crate) fn decide(state: &State, command: &Command) -> DecideResult<Event> {
     let untouched = Arc::default();
     let current = state.overrides.get(layer).unwrap_or(&untouched);
     precondition::check_version(command.if_match, current.version)?;
-    match &command.change {
+
+    let events = change_layer(state, layer, current, &command.change)?;
+    check_node_support(state, current, &events)?;
+    Ok(events)
+}
+
+fn change_layer(
+    state: &State,
+    layer: &OverrideLayer,
+    current: &LayerOverrides,
+    change: &OverridesCommand,
+) -> DecideResult<Event> {
+    match change {
         OverridesCommand::Change { set, clear } => change_fields(layer, current, set, clear),
         OverridesCommand::Replace { fields } => {
             let fields = fields.iter();
             let fields =
                 fields.map(|(name, text)| Ok((name.clone(), canonical_value(layer, name, text)?)));
-            Ok(replace_fields(
-                layer,
-                current,
-                &fields.collect::<Result<_, CommandError>>()?,
-            ))
+            let fields = fields.collect::<Result<_, CommandError>>()?;
+            let fields = with_current_hash_secret(fields, current);
+            Ok(replace_fields(layer, current, &fields))
         }
         OverridesCommand::RollBack { fields, to } => {
-            let mut events = replace_fields(layer, current, fields);
+            let fields = with_current_hash_secret(fields.clone(), current);
+            let mut events = replace_fields(layer, current, &fields);
             if !events.is_empty() {
                 let (layer, to) = (layer.clone(), *to);
                 events.insert(0, Event::RolledBack { layer, to });
             }
+            Ok(events)
+        }
+        OverridesCommand::WithHashSecret { change, secret } => {
+            let mut events = change_layer(state, layer, current, change)?;
+            events.extend(hash_secret_event(state, layer, &events, secret));
             Ok(events)
         }
     }
@@ -300,7 +342,7 @@ fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<Stri
 /// Checks that the override `name` can be cleared. An unknown name is accepted if the layer has a value for it, because
 /// a newer version of Takt may have set that value.
 fn check_override_clearable(current: &LayerOverrides, name: &str) -> Result<(), CommandError> {
-    if current.fields.contains_key(name) {
+    if current.fields.contains_key(name) && name != HASH_SECRET_FIELD {
         return Ok(());
     }
     OverridesPatch::default()

@@ -32,6 +32,8 @@ pub enum CommandError {
     OverrideAmbiguous(String),
     #[error("override `{0}` can be set only by an operator, not by the tenant")]
     OverrideNotUserConfigurable(String),
+    #[error("node `{0}` is too old to apply attribute rules; upgrade or stop it, then retry")]
+    AttributeRulesUnsupported(nodes::NodeName),
     #[error(transparent)]
     Ring(#[from] ring::RingError),
     #[error(transparent)]
@@ -65,6 +67,9 @@ impl CommandError {
             Self::OverrideAmbiguous(_) => Invalid.into_field_details("clear", "OVERRIDE_AMBIGUOUS"),
             Self::OverrideNotUserConfigurable(_) => {
                 Invalid.into_field_details("set", "OVERRIDE_NOT_USER_CONFIGURABLE")
+            }
+            Self::AttributeRulesUnsupported(_) => {
+                Conflict.into_field_details("set", "MEMBER_LEVEL")
             }
             Self::Tenant(rejection) => rejection.details(),
             Self::Ring(rejection) => rejection.details(),

@@ -214,6 +214,7 @@ pub fn events_to_wire(events: &[Event]) -> Vec<stored::Event> {
     events
         .iter()
         .map(|event| fill_in_wildcard_tenants(event_to_stored(event)))
+        .map(overrides::mask_hash_secret)
         .collect()
 }
 

@@ -14,6 +14,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::RetentionChange;
+use crate::auth::generate_secret;
 use crate::call::{AdminCallContext, ChangeResult, HandlerRegistry};
 use crate::errors::{invalid_argument, past_state_error_status};
 use crate::policies::require_tenant;
@@ -86,7 +87,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         let layer = parse_override_layer(request.scope)?;
         let then = call.shared.log.state_at(to).await;
         let then = then.map_err(|error| past_state_error_status(&error))?;
-        let fields = stored_overrides(&then, &layer).fields.to_map();
+        let fields = stored_overrides(&then, &layer).public_fields();
         let (outcome, overrides) =
             change_override_layer(&call, layer, OverridesCommand::RollBack { fields, to }).await?;
         Ok(wire::RollbackOverridesResponse { outcome, overrides })
@@ -142,16 +143,18 @@ async fn change_override_layer(
     layer: OverrideLayer,
     wish: OverridesCommand,
 ) -> Result<(Option<wire::Outcome>, Option<wire::Overrides>), Status> {
-    let (OverridesCommand::Change { set: fields, .. }
-    | OverridesCommand::Replace { fields }
-    | OverridesCommand::RollBack { fields, .. }) = &wish;
-    let unit_warnings: Vec<String> = fields
+    let unit_warnings: Vec<String> = wish
+        .values()
         .iter()
         .filter_map(|(name, value)| retention_unit_warning(name, value))
         .collect();
+    let secret = generate_secret().map_err(|error| error.to_status())?;
     let command = Command {
         layer: layer.clone(),
-        change: wish,
+        change: OverridesCommand::WithHashSecret {
+            change: Box::new(wish),
+            secret: secret.reveal().into(),
+        },
         if_match: call.expected_version(),
     };
     let before = call.shared.log.local_state();
@@ -193,7 +196,7 @@ fn visible_overrides(
 ) -> wire::Overrides {
     use wire::scope::Scope;
     let values = stored_overrides(state, layer);
-    let mut fields = values.fields.to_map();
+    let mut fields = values.public_fields();
     fields.retain(|name, _| is_override_visible(call, name));
     let scope = match layer {
         OverrideLayer::Defaults => Scope::Defaults(true),

@@ -37,7 +37,7 @@ pub(crate) fn find(state: &State, subject: &ResourceKey) -> Option<wire::Row> {
         ResourceKind::Overrides => {
             let values = state.overrides.get(&overrides_layer(subject)?)?;
             Row::Overrides(wire::OverridesLayer {
-                values: values.fields.to_map(),
+                values: values.public_fields(),
                 version: values.version.0,
             })
         }

@@ -1,5 +1,6 @@
 //! `overrides`: the default limits, which apply unless a tenant overrides them. Keys use Tempo's names.
 
+use takt_model::attribute_rules::AttributeRules;
 use takt_model::{BlockFormat, LimitError, LimitField, Limits, OverridesPatch};
 
 use crate::config::fields::SectionReader;
@@ -84,6 +85,12 @@ fn read_override_fields(
             Ok(()) => {}
             Err(LimitError::Value { reason, .. }) => fields.reject_field(name, reason),
             Err(error) => fields.reject_field(name, error.to_string()),
+        }
+        let rules = patch.attribute_rules.as_ref();
+        if name == "attribute_rules" && rules.is_some_and(AttributeRules::needs_hash_secret) {
+            let reason = "a rule that hashes needs a secret from the control plane; \
+                set it with `takt ctl attribute-rules set --defaults`";
+            fields.reject_field(name, reason.to_owned());
         }
         for rule in patch
             .keeps

@@ -1,6 +1,7 @@
 //! Tests of each command of the control plane: the events that it produces, and the cases in which it is rejected.
 
 mod access;
+mod attribute_rules;
 mod cluster;
 mod decisions;
 mod given;

@@ -2,6 +2,8 @@
 
 use takt_domain::OverrideLayer;
 use takt_domain::overrides::{Event, LayerOverrides};
+use takt_model::MASK;
+use takt_model::attribute_rules::HASH_SECRET_FIELD;
 use takt_wire::takt::control::log::v1 as stored;
 use takt_wire::takt::control::log::v1::event::Event as Kind;
 use takt_wire::takt::control::log::v1::overrides_event::Event as Later;
@@ -65,6 +67,16 @@ impl Stored<Kind> for Event {
             _ => Err(DecodeError::UnknownKind),
         }
     }
+}
+
+/// Masks the value of an event that sets the secret for hashes, which API responses must not show.
+pub(super) fn mask_hash_secret(mut event: stored::Event) -> stored::Event {
+    if let Some(Kind::OverrideSet(set)) = &mut event.event
+        && set.name == HASH_SECRET_FIELD
+    {
+        MASK.clone_into(&mut set.value);
+    }
+    event
 }
 
 impl Row<stored::Layer> for LayerOverrides {

@@ -52,6 +52,13 @@ pub(crate) fn encode(state: &State, subject: &ResourceKey) -> Option<Bytes> {
             hash: token_hash(state, subject)?,
             token: Some(token),
         }),
+        // Nodes also need the secret for hashes, which the admin API's messages omit.
+        Some(Row::Overrides(mut layer)) => {
+            let stored = state.overrides.get(&super::overrides_layer(subject)?)?;
+            layer.values = stored.fields.to_map();
+            let row = Some(Row::Overrides(layer));
+            node_row::Row::Shown(takt_wire::takt::admin::v1::Row { row })
+        }
         row => node_row::Row::Shown(takt_wire::takt::admin::v1::Row { row }),
     };
     Some(wire::NodeRow { row: Some(row) }.encode_to_vec().into())

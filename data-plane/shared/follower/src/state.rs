@@ -299,7 +299,7 @@ fn block_format(proto: &admin::Tenant) -> BlockFormat {
 fn parse_overrides(tenant: &str, values: &BTreeMap<String, String>) -> OverridesPatch {
     let mut patch = OverridesPatch::default();
     for (name, value) in values {
-        if let Err(error) = patch.set(name, value) {
+        if let Err(error) = patch.set_stored(name, value) {
             tracing::warn!(tenant, name, %error, "ignoring an override that this process cannot apply");
         }
     }

@@ -24,7 +24,7 @@ pub enum ProtobufError {
 
 /// Maximum nesting depth of arrays and key-value lists in an attribute value. Common protobuf readers allow 100 nested
 /// messages. Each list level takes up to three, and an event's value starts six deep, so this depth needs 96.
-pub(crate) const MAX_DEPTH: usize = 30;
+pub const MAX_DEPTH: usize = 30;
 
 /// The raw value of a field, by wire type.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -36,7 +36,7 @@ pub enum Field<'a> {
 }
 
 /// A field's number, its value, and its complete encoding including the tag and length.
-pub(crate) type EncodedField<'a> = (u32, Field<'a>, &'a [u8]);
+pub type EncodedField<'a> = (u32, Field<'a>, &'a [u8]);
 
 /// Walks the fields of one message.
 #[derive(Debug, Clone, Copy)]
@@ -51,7 +51,9 @@ impl<'a> ProtobufReader<'a> {
     }
 
     /// Returns the number of unread bytes.
-    pub(crate) fn remaining(&self) -> usize {
+    #[inline]
+    #[must_use]
+    pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
@@ -93,7 +95,11 @@ impl<'a> ProtobufReader<'a> {
     }
 
     /// Returns the next field together with its complete encoding, or `None` at the end.
-    pub(crate) fn next_with_encoding(&mut self) -> Result<Option<EncodedField<'a>>, ProtobufError> {
+    ///
+    /// # Errors
+    /// Fails if the field is malformed.
+    #[inline]
+    pub fn next_with_encoding(&mut self) -> Result<Option<EncodedField<'a>>, ProtobufError> {
         let rest = self.rest;
         let next = self.next()?;
         let whole = &rest[..rest.len() - self.rest.len()];
@@ -263,7 +269,8 @@ pub(crate) fn read_two_fields(other: u32, message: &[u8]) -> Result<(&[u8], &[u8
 /// Fast path for a typical `KeyValue`, which has a key and then a value, each shorter than 128 bytes. Returns the key
 /// and the encoded value, or `None` for any other layout.
 #[inline]
-pub(crate) fn parse_short_key_value(message: &[u8]) -> Option<(&[u8], &[u8])> {
+#[must_use]
+pub fn parse_short_key_value(message: &[u8]) -> Option<(&[u8], &[u8])> {
     let [0x0a, length @ 0..0x80, rest @ ..] = message else {
         return None;
     };
@@ -277,7 +284,8 @@ pub(crate) fn parse_short_key_value(message: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// Fast path for an `AnyValue` that has only a string shorter than 128 bytes. Returns `None` for any other value.
 #[inline]
-pub(crate) fn parse_short_string(value: &[u8]) -> Option<&[u8]> {
+#[must_use]
+pub fn parse_short_string(value: &[u8]) -> Option<&[u8]> {
     match value {
         [0x0a, length @ 0..0x80, text @ ..] if text.len() == usize::from(*length) => Some(text),
         _ => None,
@@ -299,7 +307,7 @@ pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
 }
 
 /// Appends the tag and length of a length-delimited field.
-pub(crate) fn put_tag_and_length(out: &mut Vec<u8>, field: u32, length: usize) {
+pub fn put_tag_and_length(out: &mut Vec<u8>, field: u32, length: usize) {
     put_tag(out, field, 2);
     put_varint(out, length as u64);
 }
@@ -323,7 +331,7 @@ pub fn put_fixed64(out: &mut Vec<u8>, field: u32, value: u64) {
 }
 
 /// Appends a 32-bit field.
-pub(crate) fn put_fixed32(out: &mut Vec<u8>, field: u32, value: u32) {
+pub fn put_fixed32(out: &mut Vec<u8>, field: u32, value: u32) {
     put_tag(out, field, 5);
     out.extend_from_slice(&value.to_le_bytes());
 }

@@ -1,6 +1,7 @@
 //! Tests the receivers over real sockets, with a real distributor and journal.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+mod attribute_rules;
 mod bad_input;
 mod grpc;
 mod http;

@@ -38,7 +38,8 @@ impl SpanConversionError {
     }
 
     /// Returns the error stored in `span` if that span was made by [`placeholder`](Self::placeholder).
-    pub(crate) fn from_placeholder(span: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn from_placeholder(span: &[u8]) -> Option<Self> {
         match span.strip_prefix(&TAG)? {
             [INVALID] => Some(Self::Invalid),
             [TOO_LARGE] => Some(Self::TooLarge),

@@ -1,0 +1,332 @@
+//! Attribute rules, which drop, truncate, mask or hash values before Takt stores them (ADR 139).
+//!
+//! This module defines and validates the setting. The crate `takt-attribute-rules` applies it.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use regex::Regex;
+use serde::{Deserialize, Serialize};
+
+use crate::named;
+use crate::re2::Re2Expression;
+
+/// Name of the override that contains the rules.
+pub const RULES_FIELD: &str = "ingestion.attribute_rules";
+
+/// Name under which a layer of overrides stores the secret for hashes. The control plane generates
+/// the value, and the admin API can neither read nor change it.
+pub const HASH_SECRET_FIELD: &str = "ingestion.attribute_hash_secret";
+
+/// Maximum number of rules in a list.
+pub const MAX_RULES: usize = 64;
+
+const MAX_NAME_BYTES: usize = 64;
+const MAX_PATTERN_BYTES: usize = 1024;
+const MAX_COMPILED_PATTERN_BYTES: usize = 1 << 20;
+const MAX_LIST_BYTES: usize = 64 << 10;
+
+named! {
+    /// The change that a rule makes.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum AttributeAction {
+        Drop => "drop",
+        Truncate => "truncate",
+        Mask => "mask",
+        Hash => "hash",
+    }
+}
+
+named! {
+    /// A kind of sensitive value that Takt recognises without a pattern.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum SensitiveValue {
+        Email => "email",
+        Bearer => "bearer",
+        Card => "card",
+    }
+}
+
+/// One rule as users write it. Without `detect` and `pattern`, it applies to whole values.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AttributeRule {
+    pub name: String,
+    pub action: AttributeAction,
+    /// The keys that the rule applies to, in which `*` stands for any text. If there are none, the
+    /// rule applies everywhere.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
+    /// The keys that the rule leaves alone, including the values nested under them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub except_keys: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detect: Option<SensitiveValue>,
+    /// An RE2 expression, which may match anywhere in a value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pattern: Option<String>,
+    /// The capture group of `pattern` to change, instead of the whole match.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<usize>,
+    /// The number of bytes that `truncate` keeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<usize>,
+}
+
+impl AttributeRule {
+    /// Returns the ready-made rule that masks one kind of value everywhere.
+    #[must_use]
+    pub fn ready_made(kind: SensitiveValue) -> Self {
+        Self {
+            name: kind.name().to_owned(),
+            action: AttributeAction::Mask,
+            keys: Vec::new(),
+            except_keys: Vec::new(),
+            detect: Some(kind),
+            pattern: None,
+            group: None,
+            max_bytes: None,
+        }
+    }
+
+    /// Whether the rule applies to whole values, and not to matches inside them.
+    #[must_use]
+    pub fn applies_to_whole_values(&self) -> bool {
+        self.detect.is_none() && self.pattern.is_none()
+    }
+
+    fn check_fields(&self) -> Result<(), String> {
+        let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        if !(1..=MAX_NAME_BYTES).contains(&self.name.len()) || !self.name.bytes().all(is_name_byte)
+        {
+            return Err(format!(
+                "`name` must have 1 to {MAX_NAME_BYTES} characters from `a-z A-Z 0-9 - _ .`"
+            ));
+        }
+
+        let truncates = self.action == AttributeAction::Truncate;
+        let mut keys = self.keys.iter().chain(&self.except_keys);
+        let problem = if self.applies_to_whole_values() && self.keys.is_empty() {
+            "set `keys`, `detect` or `pattern`; to select every attribute, use the key `*`"
+        } else if keys.any(|key| key.is_empty() || key.trim() != key) {
+            "a key is empty, or starts or ends with a space"
+        } else if self.detect.is_some() && self.pattern.is_some() {
+            "set either `detect` or `pattern`, not both"
+        } else if self.group.is_some() && self.pattern.is_none() {
+            "`group` needs a `pattern`"
+        } else if truncates && self.max_bytes.unwrap_or(0) == 0 {
+            "`truncate` needs `max_bytes` above 0"
+        } else if !truncates && self.max_bytes.is_some() {
+            "`max_bytes` applies only to the action `truncate`"
+        } else {
+            return Ok(());
+        };
+        Err(problem.to_owned())
+    }
+
+    fn compile_pattern(&self, pattern: &str) -> Result<Regex, String> {
+        if pattern.len() > MAX_PATTERN_BYTES {
+            return Err(format!(
+                "`pattern` is longer than {MAX_PATTERN_BYTES} bytes"
+            ));
+        }
+        let regex = Re2Expression::new(pattern)
+            .and_then(|expression| expression.compile_unanchored(MAX_COMPILED_PATTERN_BYTES))
+            .map_err(|error| format!("`pattern` is invalid: {error}"))?;
+
+        if regex.is_match("") {
+            return Err("`pattern` matches empty text; use `+` instead of `*`".to_owned());
+        }
+        match self.group {
+            Some(group) if group >= regex.captures_len() => {
+                Err(format!("`pattern` has no capture group {group}"))
+            }
+            _ => Ok(regex),
+        }
+    }
+}
+
+/// A valid rule with its compiled pattern.
+#[derive(Debug, Clone, derive_more::Deref)]
+pub struct CompiledAttributeRule {
+    #[deref]
+    rule: AttributeRule,
+    regex: Option<Regex>,
+}
+
+impl CompiledAttributeRule {
+    fn new(rule: &AttributeRule) -> Result<Self, String> {
+        rule.check_fields()?;
+        let pattern = rule.pattern.as_deref();
+        let regex = pattern.map(|pattern| rule.compile_pattern(pattern));
+        Ok(Self {
+            rule: rule.clone(),
+            regex: regex.transpose()?,
+        })
+    }
+
+    #[must_use]
+    pub fn regex(&self) -> Option<&Regex> {
+        self.regex.as_ref()
+    }
+}
+
+impl PartialEq for CompiledAttributeRule {
+    fn eq(&self, other: &Self) -> bool {
+        self.rule == other.rule
+    }
+}
+
+/// A valid list of rules. Its text form is a JSON array. Clones share the rules.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct AttributeRules {
+    rules: Arc<[CompiledAttributeRule]>,
+    is_unsupported: bool,
+}
+
+impl AttributeRules {
+    /// Validates `rules` and compiles their patterns.
+    ///
+    /// # Errors
+    /// Fails if a rule is invalid, two rules have the same name, or the list is too long.
+    pub fn new(rules: &[AttributeRule]) -> Result<Self, String> {
+        if rules.len() > MAX_RULES {
+            return Err(format!(
+                "{} rules are too many, at most {MAX_RULES} are allowed; one rule can have several keys",
+                rules.len()
+            ));
+        }
+
+        let mut compiled: Vec<CompiledAttributeRule> = Vec::new();
+        for rule in rules {
+            let name = &rule.name;
+            if compiled.iter().any(|earlier| earlier.name == *name) {
+                return Err(format!("two rules have the name `{name}`; rename one"));
+            }
+            let rule = CompiledAttributeRule::new(rule);
+            compiled.push(rule.map_err(|error| format!("rule `{name:.64}`: {error}"))?);
+        }
+
+        let rules = Self {
+            rules: compiled.into(),
+            is_unsupported: false,
+        };
+        if rules.to_string().len() > MAX_LIST_BYTES {
+            return Err(format!(
+                "the rules are longer than {MAX_LIST_BYTES} bytes; use `*` to shorten the lists of keys"
+            ));
+        }
+        Ok(rules)
+    }
+
+    /// Returns a marker for stored rules that this version of Takt cannot parse. Spans must not be
+    /// accepted without those rules.
+    #[must_use]
+    pub fn unsupported() -> Self {
+        Self {
+            is_unsupported: true,
+            ..Self::default()
+        }
+    }
+
+    #[must_use]
+    pub fn is_unsupported(&self) -> bool {
+        self.is_unsupported
+    }
+
+    /// Whether spans can be stored as they are.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.rules.is_empty() && !self.is_unsupported
+    }
+
+    #[must_use]
+    pub fn as_slice(&self) -> &[CompiledAttributeRule] {
+        &self.rules
+    }
+
+    /// Copies the rules as users write them.
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<AttributeRule> {
+        self.rules.iter().map(|it| it.rule.clone()).collect()
+    }
+
+    #[must_use]
+    pub fn needs_hash_secret(&self) -> bool {
+        let mut rules = self.rules.iter();
+        rules.any(|rule| rule.action == AttributeAction::Hash)
+    }
+}
+
+impl FromStr for AttributeRules {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.trim().is_empty() {
+            return Ok(Self::default());
+        }
+        let rules: Vec<AttributeRule> = serde_json::from_str(text)
+            .map_err(|error| format!("expected a JSON array of rules: {error}"))?;
+        Self::new(&rules)
+    }
+}
+
+impl fmt::Display for AttributeRules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let json = serde_json::to_string(&self.to_vec()).map_err(|_| fmt::Error)?;
+        f.write_str(&json)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rules_are_printed_in_a_form_that_parses_again() {
+        let text = r#"[ {"action": "mask", "name": "email", "detect": "email", "keys": []},
+            {"name": "sql", "action": "truncate", "keys": ["db.*"], "max_bytes": 100} ]"#;
+        let rules: AttributeRules = text.parse().unwrap();
+
+        assert_eq!(
+            rules.to_string(),
+            r#"[{"name":"email","action":"mask","detect":"email"},{"name":"sql","action":"truncate","keys":["db.*"],"max_bytes":100}]"#
+        );
+        assert_eq!(rules.to_string().parse(), Ok(rules));
+    }
+
+    #[test]
+    fn an_invalid_rule_is_rejected_with_its_fault() {
+        for (fields, expected) in [
+            (r#""action":"drop""#, "set `keys`, `detect` or `pattern`"),
+            (r#""action":"erase","keys":["a"]"#, "unknown variant"),
+            (r#""action":"drop","key":"a""#, "unknown field `key`"),
+            (r#""action":"drop","keys":[" a"]"#, "with a space"),
+            (r#""action":"mask","detect":"phone""#, "unknown variant"),
+            (r#""action":"mask","detect":"card","pattern":"a""#, "both"),
+            (r#""action":"mask","pattern":"(a""#, "is invalid"),
+            (r#""action":"mask","pattern":"a*""#, "matches empty text"),
+            (r#""action":"mask","pattern":"a","group":1"#, "no capture"),
+            (r#""action":"mask","keys":["a"],"group":1"#, "needs a `pat"),
+            (r#""action":"truncate","keys":["a"]"#, "needs `max_bytes`"),
+            (r#""action":"hash","keys":["a"],"max_bytes":1"#, "only to"),
+        ] {
+            let text = format!(r#"[{{"name":"one",{fields}}}]"#);
+            let error = text.parse::<AttributeRules>().unwrap_err();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn names_are_unique_and_the_list_is_limited() {
+        let rule = AttributeRule::ready_made(SensitiveValue::Card);
+        let error = AttributeRules::new(&[rule.clone(), rule.clone()]).unwrap_err();
+        assert!(error.contains("two rules have the name `card`"), "{error}");
+
+        let error = AttributeRules::new(&vec![rule; MAX_RULES + 1]).unwrap_err();
+        assert!(error.contains("too many"), "{error}");
+    }
+}

@@ -1,0 +1,123 @@
+//! Tests the checks and events that a change of attribute rules adds to the overrides.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use takt_domain::nodes::{self, NodeInfo, NodeName, Role};
+use takt_domain::overrides::{self, OverridesCommand};
+use takt_domain::{CommandError, Event, OverrideLayer};
+use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
+use takt_model::{Revision, TenantId};
+
+use crate::rules::given::given;
+use crate::rules::nodes::profile;
+use crate::rules::tenants::created;
+
+const MASK: &str = r#"[{"name":"a","action":"mask","keys":["a"]}]"#;
+const HASH: &str = r#"[{"name":"b","action":"hash","keys":["b"]}]"#;
+const BOTH: &str =
+    r#"[{"name":"a","action":"mask","keys":["a"]},{"name":"b","action":"hash","keys":["b"]}]"#;
+
+fn shop() -> OverrideLayer {
+    OverrideLayer::Tenant(TenantId::new("shop").unwrap())
+}
+
+fn stored(layer: OverrideLayer, name: &str, value: &str) -> Event {
+    Event::Override(overrides::Event::Set {
+        layer,
+        name: name.to_owned(),
+        value: value.to_owned(),
+    })
+}
+
+fn command(change: OverridesCommand) -> overrides::Command {
+    overrides::Command {
+        layer: shop(),
+        change: OverridesCommand::WithHashSecret {
+            change: Box::new(change),
+            secret: "new".into(),
+        },
+        if_match: None,
+    }
+}
+
+fn set(name: &str, value: &str) -> overrides::Command {
+    command(OverridesCommand::Change {
+        set: [(name.to_owned(), value.to_owned())].into(),
+        clear: BTreeSet::new(),
+    })
+}
+
+fn roll_back_to(rules: &str) -> overrides::Command {
+    command(OverridesCommand::RollBack {
+        fields: [(RULES_FIELD.to_owned(), rules.to_owned())].into(),
+        to: Revision(1),
+    })
+}
+
+fn old_node(role: Role) -> Event {
+    Event::Node(nodes::Event::Joined {
+        node: NodeName::new("old").unwrap(),
+        incarnation: 1,
+        profile: NodeInfo {
+            feature_level: 0,
+            ..profile("a", role)
+        },
+    })
+}
+
+#[test]
+fn an_old_ingesting_process_blocks_new_rules_but_not_their_removal() {
+    let cluster = |role| {
+        let rules = stored(shop(), RULES_FIELD, MASK);
+        given([created("shop"), rules, old_node(role)])
+    };
+    let too_old = CommandError::AttributeRulesUnsupported(NodeName::new("old").unwrap());
+    for command in [set(RULES_FIELD, BOTH), roll_back_to(HASH)] {
+        let outcome = cluster(Role::Distributor).when(command.clone());
+        outcome.refused(too_old.clone());
+        cluster(Role::Querier).when(command).after();
+    }
+
+    cluster(Role::Distributor)
+        .when(set(RULES_FIELD, "[]"))
+        .then([stored(shop(), RULES_FIELD, "[]")]);
+}
+
+#[test]
+fn the_first_rule_that_hashes_creates_the_secret() {
+    given([created("shop")])
+        .when(set(RULES_FIELD, MASK))
+        .then([stored(shop(), RULES_FIELD, MASK)]);
+    given([created("shop")]).when(set(RULES_FIELD, HASH)).then([
+        stored(shop(), RULES_FIELD, HASH),
+        stored(shop(), HASH_SECRET_FIELD, "new"),
+    ]);
+
+    for layer in [shop(), OverrideLayer::Defaults] {
+        given([created("shop"), stored(layer, HASH_SECRET_FIELD, "old")])
+            .when(set(RULES_FIELD, HASH))
+            .then([stored(shop(), RULES_FIELD, HASH)]);
+    }
+}
+
+#[test]
+fn no_command_changes_the_secret() {
+    let with_secret = || given([created("shop"), stored(shop(), HASH_SECRET_FIELD, "old")]);
+    let replace = command(OverridesCommand::Replace {
+        fields: BTreeMap::new(),
+    });
+    for command in [replace, roll_back_to(HASH)] {
+        let state = with_secret().when(command).after();
+        let secret = state.overrides[&shop()].fields.get(HASH_SECRET_FIELD);
+        assert_eq!(secret, Some("old"));
+    }
+
+    let clear = command(OverridesCommand::Change {
+        set: BTreeMap::new(),
+        clear: [HASH_SECRET_FIELD.to_owned()].into(),
+    });
+    for command in [clear, set(HASH_SECRET_FIELD, "chosen")] {
+        let error = with_secret().when(command).refusal();
+        assert!(matches!(error, CommandError::OverrideUnknown(_)), "{error}");
+    }
+}

@@ -1,0 +1,49 @@
+//! Tests how the receivers handle attribute rules that they cannot apply, or that enlarge a request.
+
+use takt_model::OverridesPatch;
+use takt_model::attribute_rules::RULES_FIELD;
+use takt_test_spans::{SpanExt as _, encode, resource, span};
+
+use crate::world::World;
+
+fn set_stored_rules(world: &World, rules: &str) {
+    let mut patch = OverridesPatch::default();
+    let _invalid_rules_are_marked = patch.set_stored(RULES_FIELD, rules);
+    world.limit(|limits| *limits = patch.apply_to(limits));
+}
+
+fn request_named(name: &str) -> Vec<u8> {
+    encode([resource([span(1_u64, 1_u64).named(name)])])
+}
+
+#[tokio::test]
+async fn spans_are_rejected_for_a_retry_while_the_rules_cannot_be_applied() {
+    let world = World::start().await;
+    for rules in [
+        r#"[{"name":"a","action":"mask","detect":"kind of a later release"}]"#,
+        r#"[{"name":"a","action":"hash","keys":["without.a.secret"]}]"#,
+    ] {
+        set_stored_rules(&world, rules);
+        let response = world.post(request_named("a")).send().await.unwrap();
+        assert_eq!(response.status(), 503);
+        let message = response.text().await.unwrap();
+        assert!(message.contains("cannot apply the attribute rules"));
+    }
+    assert_eq!(world.stored(), []);
+}
+
+#[tokio::test]
+async fn a_request_can_grow_up_to_the_size_limit() {
+    let world = World::with(|settings| settings.max_decompressed_bytes = 1 << 20).await;
+    set_stored_rules(&world, r#"[{"name":"a","action":"mask","pattern":"x"}]"#);
+
+    for (matches, status) in [(100_000, 200), (200_000, 413)] {
+        let request = world.post(request_named(&"x".repeat(matches)));
+        assert_eq!(request.send().await.unwrap().status(), status);
+    }
+    let [(_, stored)] = &world.stored()[..] else {
+        panic!("only the first request is stored");
+    };
+    let name = &stored.resource_spans[0].scope_spans[0].spans[0].name;
+    assert!(*name == "[masked]".repeat(100_000));
+}

@@ -1,0 +1,222 @@
+//! Recognises e-mail addresses.
+//!
+//! Most at signs in spans belong to something else: versions, object hashes, image names, Git
+//! remotes and the users of URLs.
+
+use std::ops::Range;
+
+use super::{is_one_of, prefix_while, strip_leading_word, strip_trailing_word, suffix_while};
+use crate::unescape::Unescaped;
+
+/// Extensions of files and systemd units. None of them is a top-level domain for e-mail.
+const FILE_EXTENSIONS: &str = "avif bmp cjs class css csv dll exe gif go gz htm html ico jar java \
+    jpeg jpg js json jsx kt lock log map mjs patch pdf php png rb scope service slice socket svg tar \
+    tgz timer toml ts tsx txt vue wasm webp xml yaml yml";
+const COMMON_TOP_LEVEL_DOMAINS: &str = "com edu gov info net org";
+
+const MAX_USER_INFO_BYTES: usize = 256;
+const MAX_QUOTED_BYTES: usize = 64;
+
+/// Finds the addresses in `source.text`.
+pub(crate) fn find<'a>(source: &'a Unescaped<'_>) -> impl Iterator<Item = Range<usize>> + 'a {
+    let positions = source.text.iter().enumerate();
+    positions
+        .filter(|(_, byte)| **byte == b'@')
+        .filter_map(|(at, _)| address_around(source, at))
+}
+
+/// Returns the address whose at sign is at offset `at`, if there is one.
+fn address_around(source: &Unescaped<'_>, at: usize) -> Option<Range<usize>> {
+    let text = &*source.text;
+    let end = at + 1 + domain_len(&text[at + 1..])?;
+    if let Some(quoted) = quoted_local_part(&text[..at]) {
+        return Some(quoted);
+    }
+
+    let start = local_part_start(source, at, end)?;
+    let is_login =
+        is_url_user(&text[..start], &text[end..]) || is_remote_path(&text[start..at], &text[end..]);
+    (!is_login).then_some(start..end)
+}
+
+/// Returns the start of the part before the at sign. `end` is the end of the domain.
+fn local_part_start(source: &Unescaped<'_>, at: usize, end: usize) -> Option<usize> {
+    let text = &*source.text;
+    let last = last_char(&text[..at]).filter(|last| is_letter(*last) || "_-.".contains(*last))?;
+
+    let mut start = at;
+    while let Some(character) = last_char(&text[..start]) {
+        let belongs = match character {
+            '.' => text[start] != b'.',
+            '_' | '-' | '+' | '\'' | '’' => true,
+            // An escape that is not UTF-8, such as the Latin-1 `%F6`.
+            '%' => matches!(text[start..at], [b'C'..=b'F', low, ..] if low.is_ascii_hexdigit()),
+            _ => is_letter(character) && is_unspaced(character) == is_unspaced(last),
+        };
+        if !belongs {
+            break;
+        }
+        start -= character.len_utf8();
+    }
+
+    // A form writes spaces as plus signs. A single one may still be part of the address.
+    let is_space = |it: &usize| text[*it] == b'+' && source.spelling(*it) == b"+";
+    let mut spaces = (start..at).rev().filter(is_space);
+    if source.spelling(at).starts_with(b"%")
+        && let (Some(last_space), Some(_)) = (spaces.next(), spaces.next())
+    {
+        start = last_space;
+    }
+
+    // The prefix of a string literal, as in Python's `b'…'` or SQL's `N'…'`.
+    if let [b'b' | b'f' | b'r' | b'u' | b'E' | b'N', b'\'', ..] = text[start..at]
+        && text.get(end) == Some(&b'\'')
+    {
+        start += 1;
+    }
+
+    let local_part = str::from_utf8(&text[start..at]).ok()?;
+    let first = local_part.find(|character| is_letter(character) || character == '_')?;
+    Some(start + first)
+}
+
+/// Returns the range between the quotes, if `before` ends with a local part such as `"jo doe"`.
+fn quoted_local_part(before: &[u8]) -> Option<Range<usize>> {
+    let before = before.strip_suffix(b"\"")?;
+    let is_content = |byte: &u8| byte.is_ascii_alphanumeric() || b" ._-+".contains(byte);
+    let content = suffix_while(last_bytes(before, MAX_QUOTED_BYTES), is_content);
+    let start = before.len() - content.len();
+    let is_quoted = before[..start].ends_with(b"\"") && content.first()?.is_ascii_alphanumeric();
+    is_quoted.then_some(start..before.len())
+}
+
+/// Returns the length of the domain with which `text` starts, if it starts with one.
+fn domain_len(text: &[u8]) -> Option<usize> {
+    if is_version_or_scale(text) {
+        return None;
+    }
+
+    // The domain ends with the last label that can be a top-level domain.
+    let mut end = None;
+    let mut certain_end = None;
+    let mut position = label_at(text)?.len();
+    while text.get(position) == Some(&b'.')
+        && let Some(label) = label_at(&text[position + 1..])
+    {
+        match top_level_domain(label) {
+            Some(name) if is_one_of(name, FILE_EXTENSIONS) => end = certain_end,
+            Some(name) => {
+                end = Some(position + 1 + name.len());
+                if name.len() == 2 || is_one_of(name, COMMON_TOP_LEVEL_DOMAINS) {
+                    certain_end = end;
+                }
+            }
+            None => {}
+        }
+        position += 1 + label.len();
+    }
+    end
+}
+
+/// Whether `text` starts like the version in `grpc@v1.64.0`, or the scale in `logo@2x.png`.
+fn is_version_or_scale(text: &[u8]) -> bool {
+    let text = text.strip_prefix(b"v").unwrap_or(text);
+    let number = prefix_while(text, u8::is_ascii_digit);
+    match &text[number.len()..] {
+        _ if number.is_empty() => false,
+        [b'.', b'0'..=b'9', ..] => true,
+        [b'.', b'x', rest @ ..] => !rest.first().is_some_and(u8::is_ascii_alphabetic),
+        [b'x', b'.' | b'-', ..] => number.len() == 1,
+        _ => false,
+    }
+}
+
+/// Returns the label (the part of a domain between two dots) with which `text` starts.
+fn label_at(text: &[u8]) -> Option<&[u8]> {
+    let first = first_char(text).filter(|first| is_letter(*first))?;
+    let mut length = 0;
+    while let Some(character) = first_char(&text[length..])
+        && (character == '-' || is_letter(character))
+        && is_unspaced(character) == is_unspaced(first)
+    {
+        length += character.len_utf8();
+    }
+    Some(&text[..length])
+}
+
+/// Returns the start of `label` that can be a top-level domain, such as `com` in `com-42`.
+fn top_level_domain(label: &[u8]) -> Option<&[u8]> {
+    if strip_leading_word(label, "xn--").is_some() {
+        return Some(label);
+    }
+    let name = prefix_while(label, |byte| !byte.is_ascii_digit() && *byte != b'-');
+    let is_valid = match label.get(name.len()) {
+        Some(b'0'..=b'9') => is_one_of(name, COMMON_TOP_LEVEL_DOMAINS),
+        _ => name.len() >= 2,
+    };
+    is_valid.then_some(name)
+}
+
+/// Whether the candidate between `before` and `after` is the user (or password) and host of a URL.
+fn is_url_user(before: &[u8], after: &[u8]) -> bool {
+    let is_user_info = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-+~:!$*^%@".contains(byte);
+    let user_info = suffix_while(last_bytes(before, MAX_USER_INFO_BYTES), is_user_info);
+    let Some(scheme) = before[..before.len() - user_info.len()].strip_suffix(b"://") else {
+        return false;
+    };
+
+    // If another at sign follows, the user's name is itself an address.
+    let after = &after[..after.len().min(MAX_USER_INFO_BYTES)];
+    let is_address = prefix_while(after, is_user_info).contains(&b'@');
+    !is_address && strip_trailing_word(scheme, "mailto").is_none()
+}
+
+/// Whether the candidate is the login of a remote path, as in `git@host:team/app.git`.
+fn is_remote_path(user: &[u8], after: &[u8]) -> bool {
+    match after {
+        [b':' | b'/', ..] if is_one_of(user, "git hg") => true,
+        [b':', b'/' | b'~', ..] => true,
+        [b':', path @ ..] => {
+            let is_path = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-/".contains(byte);
+            prefix_while(path, is_path).ends_with(b".git")
+        }
+        _ => false,
+    }
+}
+
+/// Whether `character` is a letter, a digit or a combining mark.
+fn is_letter(character: char) -> bool {
+    character.is_alphanumeric()
+        || matches!(character, '\u{300}'..='\u{36f}' | '\u{900}'..='\u{dff}')
+}
+
+/// Whether `character` belongs to a script such as Chinese or Thai, in which no space separates an
+/// address from the words around it.
+fn is_unspaced(character: char) -> bool {
+    matches!(character, '\u{e00}'..='\u{eff}' | '\u{2e80}'..)
+}
+
+fn first_char(text: &[u8]) -> Option<char> {
+    match *text.first()? {
+        byte @ ..0x80 => Some(char::from(byte)),
+        _ => {
+            let start = text[..text.len().min(4)].utf8_chunks().next()?;
+            start.valid().chars().next()
+        }
+    }
+}
+
+fn last_char(text: &[u8]) -> Option<char> {
+    match *text.last()? {
+        byte @ ..0x80 => Some(char::from(byte)),
+        _ => {
+            let end = last_bytes(text, 4).utf8_chunks().last()?;
+            let last = end.valid().chars().next_back();
+            last.filter(|_| end.invalid().is_empty())
+        }
+    }
+}
+
+fn last_bytes(text: &[u8], count: usize) -> &[u8] {
+    &text[text.len().saturating_sub(count)..]
+}

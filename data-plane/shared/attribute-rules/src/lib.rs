@@ -1,0 +1,84 @@
+//! Applies a tenant's attribute rules to encoded spans (ADR 139). It has no I/O and no clock.
+//!
+//! [`Rewriter::rewrite_request`] walks the protobuf fields of a request (`request`), and decides by
+//! key which rules apply to each value (`selection`). `text` then finds and replaces the matches in
+//! one value. Most values stop at the `prefilter`. The others are unescaped (`unescape`) and
+//! searched (`detect`).
+
+mod detect;
+mod hash;
+mod json;
+mod prefilter;
+mod request;
+mod selection;
+mod text;
+mod unescape;
+
+use takt_model::attribute_rules::AttributeRules;
+use takt_model::{Secret, TenantId};
+
+use crate::hash::TenantHasher;
+use crate::selection::RuleIndex;
+
+/// The reason why a process cannot apply a tenant's rules. It must then reject the tenant's spans.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum UnusableRules {
+    #[error("this version of Takt does not support them; upgrade this process")]
+    Unsupported,
+    #[error("the secret for hashes is missing; remove the rules that hash, and set them again")]
+    NoHashSecret,
+}
+
+/// The replacements would make the result longer than the caller allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the replacements of attribute rules exceed the size limit")]
+pub struct ResultTooLarge;
+
+/// Applies the rules of one tenant. It is cheap enough to create for each request.
+#[derive(Debug)]
+pub struct Rewriter {
+    rules: RuleIndex,
+    /// Set if a rule hashes.
+    hasher: Option<TenantHasher>,
+}
+
+impl Rewriter {
+    /// Creates a rewriter. The key for hashes is derived from `hash_secret` and `tenant`.
+    ///
+    /// # Errors
+    /// Fails if the rules come from a newer version, or need a secret and there is none.
+    pub fn new(
+        rules: &AttributeRules,
+        hash_secret: Option<&Secret>,
+        tenant: &TenantId,
+    ) -> Result<Self, UnusableRules> {
+        if rules.is_unsupported() {
+            return Err(UnusableRules::Unsupported);
+        }
+        let hasher = match (rules.needs_hash_secret(), hash_secret) {
+            (false, _) => None,
+            (true, Some(secret)) => Some(TenantHasher::new(secret, tenant)),
+            (true, None) => return Err(UnusableRules::NoHashSecret),
+        };
+        Ok(Self {
+            rules: RuleIndex::new(rules.clone()),
+            hasher,
+        })
+    }
+
+    /// Applies the rules to an encoded `ExportTraceServiceRequest`. Returns `None` if nothing
+    /// changes.
+    ///
+    /// The rules cannot be checked against unknown or malformed fields, so their content is removed.
+    /// A malformed message stays malformed, and the distributor rejects it as usual.
+    ///
+    /// # Errors
+    /// Fails if the result would be longer than `max_bytes`.
+    pub fn rewrite_request(
+        &self,
+        request: &[u8],
+        max_bytes: usize,
+    ) -> Result<Option<Vec<u8>>, ResultTooLarge> {
+        request::rewrite(self, request, max_bytes)
+    }
+}

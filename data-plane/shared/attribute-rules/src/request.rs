@@ -1,0 +1,207 @@
+//! Applies rules to an encoded request without decoding it.
+//!
+//! A function that leaves its input unchanged writes nothing. Otherwise it appends the new content to
+//! the output, and its caller inserts the tag, the length and the unchanged fields before it. A
+//! request without matches is therefore never copied.
+
+mod attribute;
+mod layout;
+
+use takt_trace::encode::SpanConversionError;
+use takt_trace::wire::{
+    Field, ProtobufError, ProtobufReader, put_bytes, put_fixed32, put_fixed64, put_tag_and_length,
+    put_varint_field,
+};
+
+use self::layout::{FieldKind, Layout};
+use crate::selection::Selection;
+use crate::{ResultTooLarge, Rewriter};
+
+/// The effect of the rules on the content of a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Unchanged,
+    /// The new content is at the end of the output.
+    Rewritten,
+    /// The field must be removed. For a value, that applies to its attribute.
+    Dropped,
+}
+
+/// The attribute that encloses a value.
+#[derive(Debug, Clone, Copy)]
+struct Enclosing<'a> {
+    selection: Selection,
+    key: &'a [u8],
+    /// The number of arrays and key-value lists around the value.
+    depth: usize,
+}
+
+struct RequestWriter<'a> {
+    rewriter: &'a Rewriter,
+    out: Vec<u8>,
+    max_bytes: usize,
+}
+
+pub(crate) fn rewrite(
+    rewriter: &Rewriter,
+    request: &[u8],
+    max_bytes: usize,
+) -> Result<Option<Vec<u8>>, ResultTooLarge> {
+    let mut writer = RequestWriter {
+        rewriter,
+        out: Vec::new(),
+        max_bytes,
+    };
+    let root = Enclosing {
+        selection: rewriter.rules.root(),
+        key: &[],
+        depth: 0,
+    };
+    let outcome = writer.message(request, &layout::REQUEST, &root)?;
+    writer.check_size()?;
+    Ok((outcome == Outcome::Rewritten).then_some(writer.out))
+}
+
+impl RequestWriter<'_> {
+    fn message(
+        &mut self,
+        message: &[u8],
+        layout: &Layout,
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let begin = self.out.len();
+        let mut fields = ProtobufReader::new(message);
+        let mut copied = 0;
+        loop {
+            let start = message.len() - fields.remaining();
+            let (number, value) = match fields.next() {
+                Ok(Some(field)) => field,
+                Ok(None) => break,
+                Err(error) => {
+                    self.out.extend_from_slice(&message[copied..start]);
+                    return Ok(self.write_malformed(error));
+                }
+            };
+
+            let kind = layout.fields.get(number as usize).copied();
+            let kind = kind.unwrap_or(FieldKind::Unknown);
+            let content_start = self.out.len();
+            let outcome = match (kind, value) {
+                (FieldKind::Unknown, _) | (FieldKind::Number, Field::Bytes(_)) => None,
+                (FieldKind::Number, _) => continue,
+                (_, Field::Bytes(content)) => Some(self.content(kind, content, enclosing)?),
+                _ => None,
+            };
+
+            let unchanged = &message[copied..start];
+            match (outcome, kind) {
+                (Some(Outcome::Unchanged), _) => continue,
+                (Some(Outcome::Rewritten), _) => self.frame(unchanged, number, content_start),
+                (Some(Outcome::Dropped), FieldKind::Element) => {
+                    self.out.truncate(begin);
+                    return Ok(Outcome::Dropped);
+                }
+                (Some(Outcome::Dropped), _) => self.out.extend_from_slice(unchanged),
+                (None, _) => {
+                    // A known field with the wrong wire type must still cause a rejection.
+                    self.out.extend_from_slice(unchanged);
+                    if layout.keeps_unknown_tags || !matches!(kind, FieldKind::Unknown) {
+                        self.write_empty_field(number, value);
+                    }
+                }
+            }
+            copied = message.len() - fields.remaining();
+            self.check_size()?;
+        }
+
+        if copied == 0 {
+            return Ok(Outcome::Unchanged);
+        }
+        self.out.extend_from_slice(&message[copied..]);
+        Ok(Outcome::Rewritten)
+    }
+
+    /// Applies the rules to the content of a length-delimited field.
+    #[inline]
+    fn content(
+        &mut self,
+        kind: FieldKind,
+        content: &[u8],
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let rules = &self.rewriter.rules;
+        match kind {
+            FieldKind::Attribute => self.attribute(content, enclosing),
+            FieldKind::Element => self.value(content, enclosing),
+            FieldKind::Text(name) => self.text_field(content, rules.select_field(name)),
+            FieldKind::Id(length) if content.len() != length => {
+                self.text_field(content, rules.root())
+            }
+            FieldKind::Span if SpanConversionError::from_placeholder(content).is_none() => {
+                self.message(content, &layout::SPAN, enclosing)
+            }
+            FieldKind::Message(layout) => self.message(content, layout, enclosing),
+            FieldKind::Id(_) | FieldKind::Span | FieldKind::Number | FieldKind::Unknown => {
+                Ok(Outcome::Unchanged)
+            }
+        }
+    }
+
+    /// Applies the rules to a text outside the attributes, such as a span's name. There is no
+    /// attribute to drop, so a rule that drops removes only its matches.
+    fn text_field(&mut self, text: &[u8], selection: Selection) -> Result<Outcome, ResultTooLarge> {
+        let rewriter = self.rewriter;
+        let active = selection.active();
+        if text.is_empty() {
+            return Ok(Outcome::Unchanged);
+        }
+
+        let new_text = match rewriter.rules.whole_value_action(active) {
+            Some(action) => rewriter.whole_value_replacement(action, text).into(),
+            None => match rewriter.rewrite_text(active, &[], text, self.max_bytes)? {
+                Some(rewritten) => rewritten.text,
+                None => return Ok(Outcome::Unchanged),
+            },
+        };
+        self.out.extend_from_slice(&new_text);
+        Ok(Outcome::Rewritten)
+    }
+
+    /// Turns the output from `content_start` on into the field `number`, and inserts the encoded
+    /// fields `before` in front of it.
+    fn frame(&mut self, before: &[u8], number: u32, content_start: usize) {
+        let content_len = self.out.len() - content_start;
+        self.out.extend_from_slice(before);
+        put_tag_and_length(&mut self.out, number, content_len);
+        self.out[content_start..].rotate_left(content_len);
+    }
+
+    /// Writes a field with the wire type of `value`, but without its content.
+    fn write_empty_field(&mut self, number: u32, value: Field<'_>) {
+        match value {
+            Field::Varint(_) => put_varint_field(&mut self.out, number, 0),
+            Field::Fixed64(_) => put_fixed64(&mut self.out, number, 0),
+            Field::Bytes(_) => put_bytes(&mut self.out, number, &[]),
+            Field::Fixed32(_) => put_fixed32(&mut self.out, number, 0),
+        }
+    }
+
+    /// Ends a message with bytes that cause `error`, in the place of its unreadable rest.
+    fn write_malformed(&mut self, error: ProtobufError) -> Outcome {
+        const FIRST_FIELD: u8 = 1 << 3;
+        match error {
+            ProtobufError::Varint => self.out.extend_from_slice(&[0xff; 10]),
+            ProtobufError::FieldNumber => self.out.push(0),
+            ProtobufError::WireType(wire_type) => self.out.push(FIRST_FIELD | wire_type),
+            _ => self.out.push(FIRST_FIELD),
+        }
+        Outcome::Rewritten
+    }
+
+    fn check_size(&self) -> Result<(), ResultTooLarge> {
+        match self.out.len() > self.max_bytes {
+            true => Err(ResultTooLarge),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,284 @@
+//! Applies rules to attributes and their values.
+//!
+//! If a key or value occurs twice in its message, decoders read the last one. The earlier ones are
+//! removed, so that they cannot carry a value past the rules.
+
+use std::borrow::Cow;
+
+use takt_model::attribute_rules::AttributeAction;
+use takt_trace::wire::{
+    Field, MAX_DEPTH, ProtobufReader, parse_short_key_value, parse_short_string, put_bytes,
+};
+
+use super::layout::{ARRAY, KEY_VALUE_LIST, Layout};
+use super::{Enclosing, Outcome, RequestWriter};
+use crate::ResultTooLarge;
+use crate::detect::card;
+use crate::selection::Selection;
+
+/// The field numbers of `KeyValue`.
+const KEY: u32 = 1;
+const VALUE: u32 = 2;
+
+/// The field numbers of `AnyValue`.
+const STRING_VALUE: u32 = 1;
+const BOOL_VALUE: u32 = 2;
+const INT_VALUE: u32 = 3;
+const DOUBLE_VALUE: u32 = 4;
+const ARRAY_VALUE: u32 = 5;
+const LIST_VALUE: u32 = 6;
+const BYTES_VALUE: u32 = 7;
+
+/// The content of an `AnyValue`.
+#[derive(Clone, Copy)]
+enum Value<'a> {
+    /// A string or bytes, with the field number.
+    Text(u32, &'a [u8]),
+    Bool(bool),
+    Int(i64),
+    Double(f64),
+    Array(&'a [u8]),
+    List(&'a [u8]),
+}
+
+impl<'a> Value<'a> {
+    /// Returns the value of a field, or `None` if the field has the wrong wire type.
+    fn from_field(number: u32, field: Field<'a>) -> Option<Self> {
+        Some(match (number, field) {
+            (STRING_VALUE | BYTES_VALUE, Field::Bytes(text)) => Self::Text(number, text),
+            (BOOL_VALUE, Field::Varint(flag)) => Self::Bool(flag != 0),
+            (INT_VALUE, Field::Varint(bits)) => Self::Int(bits.cast_signed()),
+            (DOUBLE_VALUE, Field::Fixed64(bits)) => Self::Double(f64::from_bits(bits)),
+            (ARRAY_VALUE, Field::Bytes(elements)) => Self::Array(elements),
+            (LIST_VALUE, Field::Bytes(attributes)) => Self::List(attributes),
+            _ => return None,
+        })
+    }
+
+    /// Returns the bytes to hash. A number has the same hash as its decimal text.
+    fn to_text(self) -> Cow<'a, [u8]> {
+        match self {
+            Self::Text(_, bytes) | Self::Array(bytes) | Self::List(bytes) => bytes.into(),
+            Self::Bool(flag) => flag.to_string().into_bytes().into(),
+            Self::Int(number) => number.to_string().into_bytes().into(),
+            Self::Double(number) => number.to_string().into_bytes().into(),
+        }
+    }
+}
+
+impl RequestWriter<'_> {
+    /// Applies the rules to an encoded `KeyValue`.
+    pub(super) fn attribute(
+        &mut self,
+        attribute: &[u8],
+        parent: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        if let Some((key, value)) = parse_short_key_value(attribute) {
+            return self.key_and_value(key, value, parent, false);
+        }
+
+        let mut key = None;
+        let mut value = None;
+        let mut has_extra_fields = false;
+        let mut fields = ProtobufReader::new(attribute);
+        loop {
+            has_extra_fields |= match fields.next() {
+                Ok(Some((KEY, Field::Bytes(bytes)))) => key.replace(bytes).is_some(),
+                Ok(Some((VALUE, Field::Bytes(bytes)))) => value.replace(bytes).is_some(),
+                Ok(Some((number @ (KEY | VALUE), wrong_type))) => {
+                    self.write_empty_field(number, wrong_type);
+                    return Ok(Outcome::Rewritten);
+                }
+                Ok(Some(_)) => true,
+                Ok(None) => break,
+                Err(error) => return Ok(self.write_malformed(error)),
+            };
+        }
+        let key = key.unwrap_or_default();
+        self.key_and_value(key, value.unwrap_or_default(), parent, has_extra_fields)
+    }
+
+    #[inline]
+    fn key_and_value(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        parent: &Enclosing<'_>,
+        must_rewrite: bool,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let rewriter = self.rewriter;
+        let rules = &rewriter.rules;
+        let selection = rules.select_attribute(parent.selection, key);
+        if rules.whole_value_action(selection.active()) == Some(AttributeAction::Drop) {
+            return Ok(Outcome::Dropped);
+        }
+
+        // A key can be data too, as in a map from addresses to results.
+        let key_selection = Selection {
+            selected: parent.selection.selected & !rules.whole_value,
+            exempt: selection.exempt,
+        };
+        let new_key = rewriter.rewrite_text(key_selection.active(), &[], key, self.max_bytes)?;
+        if new_key.as_ref().is_some_and(|key| key.is_dropped) {
+            return Ok(Outcome::Dropped);
+        }
+
+        let enclosing = Enclosing {
+            selection,
+            key,
+            depth: parent.depth,
+        };
+        let value_start = self.out.len();
+        match self.value(value, &enclosing)? {
+            Outcome::Dropped => return Ok(Outcome::Dropped),
+            Outcome::Unchanged if new_key.is_none() && !must_rewrite => {
+                return Ok(Outcome::Unchanged);
+            }
+            Outcome::Unchanged => self.out.extend_from_slice(value),
+            Outcome::Rewritten => {}
+        }
+
+        let mut key_field = Vec::new();
+        let key = new_key.as_ref().map_or(key, |key| &key.text);
+        put_bytes(&mut key_field, KEY, key);
+        self.frame(&key_field, VALUE, value_start);
+        Ok(Outcome::Rewritten)
+    }
+
+    /// Applies the rules to an encoded `AnyValue`.
+    #[inline]
+    pub(super) fn value(
+        &mut self,
+        encoded: &[u8],
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        if let Some(text) = parse_short_string(encoded) {
+            return self.typed_value(Value::Text(STRING_VALUE, text), enclosing);
+        }
+
+        let mut last = None;
+        let mut fields = ProtobufReader::new(encoded);
+        loop {
+            match fields.next_with_encoding() {
+                Ok(Some((number @ STRING_VALUE..=BYTES_VALUE, field, encoding))) => {
+                    let Some(value) = Value::from_field(number, field) else {
+                        self.write_empty_field(number, field);
+                        return Ok(Outcome::Rewritten);
+                    };
+                    last = Some((value, encoding));
+                }
+                Ok(Some(_)) => {}
+                Ok(None) => break,
+                Err(error) => return Ok(self.write_malformed(error)),
+            }
+        }
+
+        let (outcome, encoding) = match last {
+            Some((value, encoding)) => (self.typed_value(value, enclosing)?, encoding),
+            None => (Outcome::Unchanged, &[][..]),
+        };
+        if outcome == Outcome::Unchanged && encoding.len() < encoded.len() {
+            self.out.extend_from_slice(encoding);
+            return Ok(Outcome::Rewritten);
+        }
+        Ok(outcome)
+    }
+
+    #[inline]
+    fn typed_value(
+        &mut self,
+        value: Value<'_>,
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let rewriter = self.rewriter;
+        let action = rewriter
+            .rules
+            .whole_value_action(enclosing.selection.active());
+        match (action, value) {
+            // The elements of an array are hashed one by one, so that each can be searched.
+            (None | Some(AttributeAction::Hash), Value::Array(elements)) => {
+                self.nested(ARRAY_VALUE, elements, &ARRAY, enclosing)
+            }
+            (Some(action), _) => {
+                let replacement = rewriter.whole_value_replacement(action, &value.to_text());
+                put_bytes(&mut self.out, STRING_VALUE, &replacement);
+                Ok(Outcome::Rewritten)
+            }
+            (None, Value::List(list)) => self.nested(LIST_VALUE, list, &KEY_VALUE_LIST, enclosing),
+            (None, Value::Text(number, text)) => self.text_value(number, text, enclosing),
+            (None, Value::Int(number)) => self.integer(number, enclosing),
+            // JavaScript and some converters send a long integer as a double.
+            (None, Value::Double(number)) if number.fract() == 0.0 && number.abs() < 9e18 =>
+            {
+                #[expect(clippy::cast_possible_truncation, reason = "it is whole and in range")]
+                self.integer(number as i64, enclosing)
+            }
+            (None, Value::Bool(_) | Value::Double(_)) => Ok(Outcome::Unchanged),
+        }
+    }
+
+    #[inline]
+    fn text_value(
+        &mut self,
+        number: u32,
+        text: &[u8],
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let active = enclosing.selection.active();
+        let rewritten = self
+            .rewriter
+            .rewrite_text(active, enclosing.key, text, self.max_bytes)?;
+        Ok(match rewritten {
+            None => Outcome::Unchanged,
+            Some(rewritten) if rewritten.is_dropped => Outcome::Dropped,
+            Some(rewritten) => {
+                put_bytes(&mut self.out, number, &rewritten.text);
+                Outcome::Rewritten
+            }
+        })
+    }
+
+    /// Searches the decimal text of an integer. An integer with a match becomes a string.
+    fn integer(
+        &mut self,
+        number: i64,
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let rules = &self.rewriter.rules;
+        let has_pattern = enclosing.selection.active() & rules.with_pattern != 0;
+        if !has_pattern && !card::can_be_card_number(number) {
+            return Ok(Outcome::Unchanged);
+        }
+
+        // A limit on the length of values does not apply to numbers.
+        let mut enclosing = *enclosing;
+        enclosing.selection.exempt |= rules.whole_value;
+        self.text_value(STRING_VALUE, number.to_string().as_bytes(), &enclosing)
+    }
+
+    /// Applies the rules to an array or a key-value list, which is the field `number` of a value.
+    fn nested(
+        &mut self,
+        number: u32,
+        content: &[u8],
+        layout: &Layout,
+        parent: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        // The distributor rejects a value of this depth, with or without its content.
+        if parent.depth == MAX_DEPTH {
+            put_bytes(&mut self.out, number, &[]);
+            return Ok(Outcome::Rewritten);
+        }
+
+        let enclosing = Enclosing {
+            depth: parent.depth + 1,
+            ..*parent
+        };
+        let content_start = self.out.len();
+        let outcome = self.message(content, layout, &enclosing)?;
+        if outcome == Outcome::Rewritten {
+            self.frame(&[], number, content_start);
+        }
+        Ok(outcome)
+    }
+}

@@ -1,0 +1,280 @@
+//! Applies rules to one text.
+//!
+//! Every rule searches the original text, so the order of the rules does not matter. Overlapping
+//! matches are replaced together, and leave nothing between them.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::ops::Range;
+
+use takt_model::attribute_rules::{AttributeAction, CompiledAttributeRule, SensitiveValue};
+
+use crate::detect::{bearer, card, email};
+use crate::json::JsonCursor;
+use crate::prefilter::Hints;
+use crate::selection::RuleSet;
+use crate::unescape::Unescaped;
+use crate::{ResultTooLarge, Rewriter};
+
+const MASKED: &[u8] = b"[masked]";
+
+/// A text has at most one match for this many bytes of the size limit. This limits the memory of the
+/// list of matches.
+const LIMIT_BYTES_PER_MATCH: usize = 8;
+
+/// A text that the rules have changed.
+pub(crate) struct RewrittenText<'a> {
+    pub(crate) text: Cow<'a, [u8]>,
+    /// Whether a rule asks to drop the attribute that contains the text.
+    pub(crate) is_dropped: bool,
+}
+
+/// A range of the original text that a rule replaces.
+struct Match<'a> {
+    range: Range<usize>,
+    rule: &'a CompiledAttributeRule,
+}
+
+impl Rewriter {
+    /// Applies the `active` rules to the matches in `text`, and then truncates it. `key` is the key
+    /// of the enclosing attribute. Returns `None` if nothing changes.
+    #[inline]
+    pub(crate) fn rewrite_text<'a>(
+        &self,
+        active: RuleSet,
+        key: &[u8],
+        text: &'a [u8],
+        max_bytes: usize,
+    ) -> Result<Option<RewrittenText<'a>>, ResultTooLarge> {
+        let searching = active & !self.rules.whole_value;
+        let can_match = searching & self.rules.with_pattern != 0
+            || (searching != 0 && (!Hints::find(text).is_empty() || bearer::is_token_key(key)));
+        let replaced = match can_match {
+            true => self.replace_matches(searching, key, text, max_bytes)?,
+            false => None,
+        };
+
+        let Some(max_value_bytes) = self.rules.max_value_bytes(active) else {
+            return Ok(replaced);
+        };
+        Ok(match replaced {
+            Some(mut replaced) => {
+                let length = truncated_len(&replaced.text, max_value_bytes);
+                replaced.text.to_mut().truncate(length);
+                Some(replaced)
+            }
+            None => (text.len() > max_value_bytes).then(|| RewrittenText {
+                text: Cow::Borrowed(&text[..truncated_len(text, max_value_bytes)]),
+                is_dropped: false,
+            }),
+        })
+    }
+
+    /// Returns the replacement for a whole value.
+    pub(crate) fn whole_value_replacement(&self, action: AttributeAction, value: &[u8]) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.write_replacement(action, None, value, &mut out);
+        out
+    }
+
+    fn write_replacement(
+        &self,
+        action: AttributeAction,
+        kind: Option<SensitiveValue>,
+        value: &[u8],
+        out: &mut Vec<u8>,
+    ) {
+        match (action, &self.hasher) {
+            (AttributeAction::Mask, _) => out.extend_from_slice(match kind {
+                Some(SensitiveValue::Email) => b"[email]",
+                Some(SensitiveValue::Bearer) => b"[token]",
+                Some(SensitiveValue::Card) => b"[card]",
+                None => MASKED,
+            }),
+            (AttributeAction::Hash, Some(hasher)) => hasher.write(value, out),
+            _ => {}
+        }
+    }
+
+    #[inline(never)]
+    fn replace_matches(
+        &self,
+        searching: RuleSet,
+        key: &[u8],
+        text: &[u8],
+        max_bytes: usize,
+    ) -> Result<Option<RewrittenText<'static>>, ResultTooLarge> {
+        let source = Unescaped::new(text);
+        let matches = self.find_matches(searching, key, &source, max_bytes)?;
+        if matches.is_empty() {
+            return Ok(None);
+        }
+
+        let mut out = Vec::with_capacity(text.len());
+        let mut json = JsonCursor::new(&source);
+        let mut copied = 0;
+        for Match { range, rule } in &matches {
+            if range.start < copied {
+                copied = copied.max(range.end);
+                continue;
+            }
+
+            let is_removal = matches!(
+                rule.action,
+                AttributeAction::Drop | AttributeAction::Truncate
+            );
+            let number = json.bare_number_at(range.clone());
+            let (replaced, quote) = match number.filter(|it| it.range.start >= copied) {
+                Some(number) if !is_removal => (number.range, number.quote),
+                _ => (range.clone(), &[][..]),
+            };
+            let value = &source.text[source.covering_range(range.clone())];
+            out.extend_from_slice(&text[copied..replaced.start]);
+            out.extend_from_slice(quote);
+            self.write_replacement(rule.action, rule.detect, value, &mut out);
+            out.extend_from_slice(quote);
+            copied = replaced.end;
+
+            if out.len() > max_bytes {
+                return Err(ResultTooLarge);
+            }
+        }
+        out.extend_from_slice(&text[copied..]);
+
+        let mut actions = matches.iter().map(|found| found.rule.action);
+        Ok(Some(RewrittenText {
+            text: Cow::Owned(out),
+            is_dropped: actions.any(|action| action == AttributeAction::Drop),
+        }))
+    }
+
+    /// Returns the matches of all `searching` rules, by start and then longest first.
+    fn find_matches(
+        &self,
+        searching: RuleSet,
+        key: &[u8],
+        source: &Unescaped<'_>,
+        max_bytes: usize,
+    ) -> Result<Vec<Match<'_>>, ResultTooLarge> {
+        let hints = Hints::find(&source.text);
+        let max_matches = max_bytes / LIMIT_BYTES_PER_MATCH;
+        let mut matches = Vec::new();
+        for rule in self.rules.iter(searching) {
+            let mut add = |range: Range<usize>| {
+                let range = affected_range(rule, source, range);
+                if !range.is_empty() && matches.len() <= max_matches {
+                    matches.push(Match { range, rule });
+                }
+            };
+            match rule.detect {
+                Some(kind) => find_sensitive_values(kind, key, source, hints, &mut add),
+                None => find_pattern(rule, source, &mut add),
+            }
+        }
+        if matches.len() > max_matches {
+            return Err(ResultTooLarge);
+        }
+
+        // Of two equal matches, the mask wins, because it reveals less than a hash.
+        matches.sort_by_key(|Match { range, rule }| {
+            let is_mask = rule.action == AttributeAction::Mask;
+            (range.start, Reverse((range.end, is_mask)))
+        });
+        Ok(matches)
+    }
+}
+
+/// Calls `found` with the range in the original text of each value of this `kind`.
+fn find_sensitive_values(
+    kind: SensitiveValue,
+    key: &[u8],
+    source: &Unescaped<'_>,
+    hints: Hints,
+    found: &mut impl FnMut(Range<usize>),
+) {
+    // In SQL's `LIKE '%4111…'`, the first two digits only look like an escape.
+    if kind == SensitiveValue::Card && source.has_escapes() {
+        let follows_percent = |range: &Range<usize>| source.original[..range.start].ends_with(b"%");
+        card::find(source.original)
+            .filter(follows_percent)
+            .for_each(&mut *found);
+    }
+
+    let found = |range| found(source.original_range(range));
+    match kind {
+        SensitiveValue::Email if hints.suggests(kind) => email::find(source).for_each(found),
+        SensitiveValue::Card if hints.suggests(kind) => card::find(&source.text).for_each(found),
+        SensitiveValue::Bearer if hints.suggests(kind) || bearer::is_token_key(key) => {
+            bearer::find(source, key).for_each(found);
+        }
+        _ => {}
+    }
+}
+
+/// Calls `found` with the range in the original text of each match of the rule's pattern. The pattern
+/// may describe the value with or without its escapes.
+fn find_pattern(
+    rule: &CompiledAttributeRule,
+    source: &Unescaped<'_>,
+    found: &mut impl FnMut(Range<usize>),
+) {
+    search(rule, &source.text, |range| {
+        found(source.original_range(range));
+    });
+    if source.has_escapes() {
+        search(rule, source.original, |range| {
+            found(source.original_range(source.covering_range(range)));
+        });
+    }
+}
+
+/// Searches the valid UTF-8 parts of `text` for the rule's pattern.
+fn search(rule: &CompiledAttributeRule, text: &[u8], mut found: impl FnMut(Range<usize>)) {
+    let Some(regex) = rule.regex() else {
+        return;
+    };
+    let mut offset = 0;
+    for chunk in text.utf8_chunks() {
+        let found = |range: Range<usize>| {
+            if !range.is_empty() {
+                found(offset + range.start..offset + range.end);
+            }
+        };
+        match rule.group {
+            None => regex
+                .find_iter(chunk.valid())
+                .map(|whole| whole.range())
+                .for_each(found),
+            Some(group) => regex
+                .captures_iter(chunk.valid())
+                .filter_map(|captures| Some(captures.get(group)?.range()))
+                .for_each(found),
+        }
+        offset += chunk.valid().len() + chunk.invalid().len();
+    }
+}
+
+/// Returns the part of a match that the rule replaces. A rule that truncates keeps the start, up to a
+/// whole character or escape.
+fn affected_range(
+    rule: &CompiledAttributeRule,
+    source: &Unescaped<'_>,
+    range: Range<usize>,
+) -> Range<usize> {
+    let Some(max_bytes) = rule.max_bytes else {
+        return range;
+    };
+    let unescaped = source.covering_range(range);
+    let kept = truncated_len(&source.text[unescaped.clone()], max_bytes);
+    source.original_range(unescaped.start + kept..unescaped.end)
+}
+
+/// Returns the length of `text` after truncating it to `max_bytes` at a character boundary.
+fn truncated_len(text: &[u8], max_bytes: usize) -> usize {
+    if text.len() <= max_bytes {
+        return text.len();
+    }
+    let is_boundary = |at: &usize| text[*at] & 0xc0 != 0x80;
+    let mut candidates = (max_bytes.saturating_sub(3)..=max_bytes).rev();
+    candidates.find(is_boundary).unwrap_or(max_bytes)
+}
