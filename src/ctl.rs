@@ -5,6 +5,7 @@
 
 mod apply;
 mod attention;
+mod attribute_rules;
 mod backup;
 mod billing_update;
 mod call;
@@ -22,6 +23,7 @@ mod schema;
 mod show;
 mod table;
 mod text;
+mod traffic;
 mod update;
 mod usage;
 mod warnings;
@@ -105,7 +107,14 @@ fn add_subcommands(command: Command) -> Command {
         })
     });
     let rules = Command::new("rules").about("Manage a tenant's alerting and recording rules");
+    let attribute_rules = Command::new(attribute_rules::NOUN)
+        .about("Drop, truncate, mask or hash values before a tenant's spans are stored")
+        .subcommand_required(true)
+        .arg_required_else_help(true);
     command
+        .subcommand(attribute_rules::AttributeRulesCommand::augment_subcommands(
+            attribute_rules,
+        ))
         .subcommand(rules::RulesCommand::augment_subcommands(rules))
         .subcommand(apply::command())
         .subcommand(<focus::FocusCommand as clap::Args>::augment_args(
@@ -195,6 +204,11 @@ async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -
     } else if noun == "rules" {
         let command = rules::RulesCommand::from_arg_matches(inner)?;
         command.run(client).await.and_then(|text| emit(&text))
+    } else if noun == attribute_rules::NOUN {
+        let command = attribute_rules::AttributeRulesCommand::from_arg_matches(inner)?;
+        let output = inner.get_one("output").copied();
+        let text = command.run(&client, output.unwrap_or(CtlOutputFormat::Table));
+        text.await.and_then(|text| emit(&text))
     } else if noun == "focus" {
         let command = focus::FocusCommand::from_arg_matches(inner)?;
         command.run(client).await.and_then(|text| emit(&text))

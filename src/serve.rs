@@ -36,6 +36,8 @@ pub(crate) mod store;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod token_uses;
+mod traffic;
 mod usage;
 mod welcome;
 pub(crate) mod wiring;
@@ -88,10 +90,11 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
         discovered = server.discover_cluster_or_restore_log() => discovered?,
         () = signals.recv() => return Ok(()),
     };
-    let (control, storage) = server.start(discovered).await?;
-    let gateway = server.start_gateway(&storage.view)?;
+    let (mut control, storage) = server.start(discovered).await?;
+    let gateway = server.start_gateway(&control)?;
     let cells = server.build_cell_router(&storage.view)?;
     let distributor = server.start_distributor(&storage);
+    let traffic = traffic::share_traffic(&mut control, &storage, &distributor, &server.clock);
     let receiver =
         server.build_receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
     let planner = server.start_maintenance(&control, &storage);
@@ -106,7 +109,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
         &control,
         &storage,
         (distributor, &frontend),
-        singletons.for_nodes,
+        singletons.for_nodes.merge(traffic),
     );
     let (membership, ring) = server
         .join_cluster(&storage.placement, &control.following)

@@ -3,6 +3,7 @@
 mod exposition;
 mod frame;
 
+use std::collections::VecDeque;
 use std::io::Write as _;
 use std::time::Duration;
 
@@ -17,14 +18,20 @@ use self::frame::TopScreen;
 use crate::ctl::{ConnectionArgs, StatusPageClient};
 use crate::query::screen::TerminalScreen;
 
+/// Default time over which rates are calculated. OpenTelemetry SDKs send a batch every five seconds,
+/// so a shorter time often contains none.
+const RATE_WINDOW: Duration = Duration::from_secs(10);
+/// Default number of times that a terminal is refreshed in one `RATE_WINDOW`.
+const REFRESHES_PER_WINDOW: u32 = 5;
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Addresses of the processes to aggregate. Use each process's own address, not a load balancer. Defaults to `--endpoint`.
     #[arg(value_name = "URL")]
     processes: Vec<String>,
-    /// Refresh interval. Rates are calculated over this interval.
-    #[arg(long, default_value = "2s", value_parser = parse_interval)]
-    interval: Duration,
+    /// Refresh interval, over which rates are calculated. By default, rates cover 10 seconds, and a terminal is refreshed every 2 seconds.
+    #[arg(long, value_parser = parse_interval)]
+    interval: Option<Duration>,
     /// Print one interval and exit. This is the default when the output is not a terminal.
     #[arg(long)]
     once: bool,
@@ -65,11 +72,15 @@ pub(crate) async fn run(mut args: Args) -> Result<()> {
     }
     let mut terminal = Term::buffered_stdout();
     let once = args.once || !terminal.is_term();
+    let (interval, intervals_per_window) = refresh_schedule(args.interval, once);
+    let mut history = VecDeque::from([before]);
     loop {
-        tokio::time::sleep(args.interval).await;
-        let (now, mut frame) = (fetch_all().await, TopScreen::default());
-        for (before, now) in before.iter().zip(&now) {
-            frame.add_snapshot(before.as_ref().ok(), now);
+        tokio::time::sleep(interval).await;
+        let now = fetch_all().await;
+        let mut frame = TopScreen::default();
+        for (process, now) in now.iter().enumerate() {
+            let oldest = history.iter().find_map(|all| all[process].as_ref().ok());
+            frame.add_snapshot(oldest, now);
         }
         if once {
             let text = frame.draw(&TerminalScreen::for_stdout(), usize::MAX);
@@ -83,7 +94,20 @@ pub(crate) async fn run(mut args: Args) -> Result<()> {
                 .as_bytes(),
         )?;
         terminal.flush()?;
-        before = now;
+
+        history.push_back(now);
+        if history.len() > intervals_per_window as usize {
+            history.pop_front();
+        }
+    }
+}
+
+/// Returns the time between snapshots, and the number of such intervals that rates cover.
+fn refresh_schedule(requested: Option<Duration>, once: bool) -> (Duration, u32) {
+    match requested {
+        Some(interval) => (interval, 1),
+        None if once => (RATE_WINDOW, 1),
+        None => (RATE_WINDOW / REFRESHES_PER_WINDOW, REFRESHES_PER_WINDOW),
     }
 }
 
@@ -107,4 +131,20 @@ fn parse_interval(text: &str) -> Result<Duration> {
         "the interval must be at least 100ms"
     );
     Ok(interval)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_cover_two_batches_of_an_sdk_unless_an_interval_is_given() {
+        for once in [true, false] {
+            let (interval, count) = refresh_schedule(None, once);
+            assert_eq!(interval * count, Duration::from_secs(10));
+
+            let second = Duration::from_secs(1);
+            assert_eq!(refresh_schedule(Some(second), once), (second, 1));
+        }
+    }
 }

@@ -49,6 +49,8 @@ type Services struct {
 	// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
 	// intervention.
 	Ring v1.RingServiceClient
+	// Reports monthly costs per tenant.
+	Cost v1.CostServiceClient
 	// Manages the tenants of this installation.
 	//
 	// Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code.
@@ -61,8 +63,6 @@ type Services struct {
 	//
 	// Any node forwards changes to the leader. The exception is BootstrapCluster, which acts on the node that receives it.
 	Cluster v1.ClusterServiceClient
-	// Reports monthly costs per tenant.
-	Cost v1.CostServiceClient
 	// Reads and backs up the control log, which records every control-plane change. Any node can serve these calls.
 	Log v1.LogServiceClient
 	// Tracks long-running operations: tenant deletions, jobs and node drains.
@@ -94,11 +94,11 @@ func newServices(conn grpc.ClientConnInterface) Services {
 		Licence:      v1.NewLicenceServiceClient(conn),
 		Node:         v1.NewNodeServiceClient(conn),
 		Ring:         v1.NewRingServiceClient(conn),
+		Cost:         v1.NewCostServiceClient(conn),
 		Tenant:       v1.NewTenantServiceClient(conn),
 		Resource:     v1.NewResourceServiceClient(conn),
 		Audit:        v1.NewAuditServiceClient(conn),
 		Cluster:      v1.NewClusterServiceClient(conn),
-		Cost:         v1.NewCostServiceClient(conn),
 		Log:          v1.NewLogServiceClient(conn),
 		Operation:    v1.NewOperationServiceClient(conn),
 		Overrides:    v1.NewOverridesServiceClient(conn),
@@ -447,4 +447,6 @@ const (
 	ErrZoneInvalid                 Reason = "ZONE_INVALID"
 	ErrStoreReadOnly               Reason = "STORE_READ_ONLY"
 	ErrInternalError               Reason = "INTERNAL_ERROR"
+	ErrGracePeriodTooLong          Reason = "GRACE_PERIOD_TOO_LONG"
+	ErrTenantInGracePeriod         Reason = "TENANT_IN_GRACE_PERIOD"
 )

@@ -120,6 +120,7 @@ fn build_arg(schema: &AdminSchema, verb: &MethodCommand, flag: &RequestFlag) -> 
             .num_args(0..=1)
             .require_equals(true)
             .default_missing_value("true"),
+        _ if is_duration(field) => arg.value_name("DURATION"),
         kind => {
             let hint = unit.map_or_else(
                 || text::help_placeholder(&kind),
@@ -208,7 +209,12 @@ fn collect_field_paths(
 }
 
 fn to_flag_name(name: &str) -> String {
-    name.replace('_', "-")
+    // A duration flag takes a unit, so its name has none.
+    name.trim_end_matches("_ns").replace('_', "-")
+}
+
+fn is_duration(field: &FieldDescriptor) -> bool {
+    field.kind() == Kind::Uint64 && !field.is_list() && field.name().ends_with("_ns")
 }
 
 /// Returns the paths of the fields that are set by flags, or `None` if a file provides the whole request.
@@ -295,6 +301,12 @@ fn parse_flag_values(field: &FieldDescriptor, values: &[&str]) -> Result<Value> 
         return Ok(Value::Array(items.collect::<Result<_>>()?));
     }
     let text = values.last().copied().unwrap_or_default();
+    if is_duration(field) {
+        let nanos = takt_model::parse_duration(text)?.as_nanos();
+        return Ok(u64::try_from(nanos)
+            .context("the duration is too long")?
+            .into());
+    }
     match money::BillingValueKind::for_field(field) {
         // Keep the value as written, so that the warning about small values can tell `5` from `0.000005`.
         Some(unit) => unit.parse(text).map(|_| text.into()),

@@ -42,9 +42,14 @@ impl FocusCommand {
         let month = MonthRange::parse(&self.month, &self.month)?;
         let mut table = FocusTable::new(month, &self.provider);
         let (mut unpriced, mut missing) = (BTreeSet::new(), Vec::new());
+        let mut voided = Vec::new();
         for tenant in list_tenants(&client, self.tenant).await? {
             let invoice = match fetch_invoice(&client, &tenant, &self.month).await? {
                 InvoiceLookup::Invoice(invoice) => invoice,
+                InvoiceLookup::Voided => {
+                    voided.push(tenant);
+                    continue;
+                }
                 InvoiceLookup::NoPrices => {
                     unpriced.insert(tenant);
                     continue;
@@ -64,6 +69,14 @@ impl FocusCommand {
                 "these tenants have no prices for {month}: {tenants}; see `takt ctl billing set-terms`\n"
             );
             // Use standard error, because a program may be parsing the charges on standard output.
+            std::io::stderr().write_all(warning.as_bytes())?;
+        }
+        if !voided.is_empty() {
+            let tenants = voided.join(", ");
+            let month = &self.month;
+            let warning = format!(
+                "these tenants have no charges for {month}, because their invoices are void: {tenants}; to bill them again, run `takt ctl billing draft-invoice`\n"
+            );
             std::io::stderr().write_all(warning.as_bytes())?;
         }
         let written = write_charges(&table, self.file.as_deref())?;
@@ -127,13 +140,15 @@ const EMPTY: &str = "the server's response contains no invoice";
 /// Result of looking up a tenant's invoice for a month.
 enum InvoiceLookup {
     Invoice(wire::Invoice),
+    /// The month's invoice was voided and has no replacement, so nothing is billed.
+    Voided,
     /// The tenant has no billing terms, or its rate card has no prices yet.
     NoPrices,
     /// The server cannot compute the invoice, for the given reason. The other tenants' charges are still exported.
     Rejected(String),
 }
 
-/// Fetches a tenant's invoice for a month, ignoring void invoices. If there is none, fetches a preview.
+/// Fetches a tenant's invoice for a month, ignoring void invoices. If the month never had an invoice, fetches a preview.
 async fn fetch_invoice(client: &AdminClient, tenant: &str, month: &str) -> Result<InvoiceLookup> {
     let mut billing = BillingServiceClient::new(client.channel());
     // A month's invoices fit on one page.
@@ -146,6 +161,7 @@ async fn fetch_invoice(client: &AdminClient, tenant: &str, month: &str) -> Resul
         .list_invoices(client.request_with_auth_header(request))
         .await?;
     let mut invoices = response.into_inner().invoices.into_iter();
+    let was_invoiced = invoices.len() > 0;
     let found = invoices.find(|invoice| invoice.standing() != InvoiceStanding::Void);
     if let Some(found) = found {
         // The list omits the cost attribution of each line, so fetch the full invoice.
@@ -159,6 +175,9 @@ async fn fetch_invoice(client: &AdminClient, tenant: &str, month: &str) -> Resul
         return Ok(InvoiceLookup::Invoice(
             response.into_inner().invoice.context(EMPTY)?,
         ));
+    }
+    if was_invoiced {
+        return Ok(InvoiceLookup::Voided);
     }
     let request = wire::PreviewInvoiceRequest {
         usage: [].into(),

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::schema::OUTCOME;
 use super::table::{ColumnWidths, format_table};
-use super::{attention, money, text, usage};
+use super::{attention, money, text, traffic, usage};
 use crate::terminal::{
     LAYOUT_CHARACTERS, escape_for_terminal, is_terminal_control, json_escape_controls,
 };
@@ -130,6 +130,11 @@ fn format_text(message: &DynamicMessage) -> Result<String> {
             (Value::Message(_), _) => {}
             (Value::List(items), Kind::Message(of)) if of.full_name() == usage::USAGE => {
                 text.push_str(&usage::format_usage(items));
+            }
+            (Value::List(items), Kind::Message(of))
+                if of.full_name() == traffic::TENANT_TRAFFIC =>
+            {
+                text.push_str(&traffic::format_traffic(items));
             }
             (Value::List(items), Kind::Message(of)) if of.full_name() == attention::NEED => {
                 text.push_str(&attention::format_problems(items));
@@ -391,7 +396,7 @@ fn format_field(
 }
 
 /// Formats a value without truncating it.
-fn format_value(field: &FieldDescriptor, value: &Value) -> String {
+pub(super) fn format_value(field: &FieldDescriptor, value: &Value) -> String {
     match (field.kind(), value) {
         (Kind::Fixed64, Value::U64(nanos)) => text::format_time(*nanos),
         (Kind::Enum(one), Value::EnumNumber(number)) => text::enum_choices(&one)
@@ -483,7 +488,7 @@ fn format_key_values(message: &DynamicMessage) -> String {
     }
 }
 
-fn key_text(key: &prost_reflect::MapKey) -> String {
+pub(super) fn key_text(key: &prost_reflect::MapKey) -> String {
     match key {
         prost_reflect::MapKey::Bool(key) => key.to_string(),
         prost_reflect::MapKey::I32(key) => key.to_string(),

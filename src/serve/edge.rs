@@ -259,6 +259,8 @@ pub(super) fn router(
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(takt_server::DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        // No method refers to the messages in an error's details, but clients need them too.
+        .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
         .build_v1()?;
     let admin = admin.map(|admin| with_trace_access(admin.clone(), frontend));
     let grpc = match &admin {

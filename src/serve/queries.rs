@@ -14,16 +14,18 @@ use takt_recent::RecentSpanLocator as _;
 use takt_remote_sampling::RemoteSampling;
 use takt_server::auth::HttpIssuerClient;
 
-use super::{ServerBuilder, SpanStorage};
+use super::{ControlPlaneHandles, ServerBuilder, SpanStorage, token_uses};
 
 impl ServerBuilder<'_> {
-    pub(super) fn start_gateway(&mut self, view: &ViewHandle) -> Result<Gateway> {
+    pub(super) fn start_gateway(&mut self, control: &ControlPlaneHandles) -> Result<Gateway> {
+        let token_uses = token_uses::start_recorder(&control.replicas, &self.stages.api);
         let gateway = Gateway::new(
             takt_gateway::Settings {
                 first_view: self.stages.pipeline.first_view.clone(),
+                token_uses: Some(token_uses),
                 ..self.settings.gateway.clone()
             },
-            view.clone(),
+            control.following.view().clone(),
             Arc::clone(&self.clock),
             KeyCache::new(Arc::new(HttpIssuerClient::new()?), Arc::clone(&self.clock)),
             &mut self.registry,

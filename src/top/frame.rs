@@ -13,12 +13,14 @@ use crate::query::units::DisplayUnit;
 use crate::terminal::escape_for_terminal;
 
 const DISCARDED: &str = "tempo_discarded_spans_total";
+const UNREAD_REQUESTS: &str = "takt_ingest_unread_requests_total";
 
 /// Heading and counter of each column in the tenant table. Tenants are sorted by the first column.
-const RATES: [(&str, &str); 4] = [
+const RATES: [(&str, &str); 5] = [
     ("SPANS/S", "tempo_distributor_spans_received_total"),
     ("BYTES/S", "tempo_distributor_bytes_received_total"),
     ("REJECTED/S", DISCARDED),
+    ("REJECTED BYTES/S", "takt_ingest_refused_bytes_total"),
     ("QUERIES/S", "tempo_query_frontend_queries_total"),
 ];
 
@@ -53,6 +55,27 @@ pub(super) struct TopScreen {
 struct TenantRates {
     rates: [f64; RATES.len()],
     rejection_reasons: BTreeSet<String>,
+    rejected_spans: SpanAccuracy,
+}
+
+/// How well the number of rejected spans is known, from best to worst.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum SpanAccuracy {
+    #[default]
+    Exact,
+    Estimated,
+    /// Some requests were rejected unread, and have no estimate.
+    Unknown,
+}
+
+impl SpanAccuracy {
+    fn mark(self, rate: String) -> String {
+        match self {
+            Self::Exact => rate,
+            Self::Estimated => format!("~{rate}"),
+            Self::Unknown => "unknown".to_owned(),
+        }
+    }
 }
 
 impl TopScreen {
@@ -86,6 +109,17 @@ impl TopScreen {
                 tenant.rejection_reasons.extend(reason.map(str::to_owned));
             }
         }
+
+        let unread = now.samples.increases(UNREAD_REQUESTS, &before.samples);
+        for (labels, _) in unread.filter(|(_, increase)| *increase > 0.0) {
+            let accuracy = match label_value(labels, "spans") {
+                Some("estimated") => SpanAccuracy::Estimated,
+                _ => SpanAccuracy::Unknown,
+            };
+            let tenant = label_value(labels, "tenant").unwrap_or_default();
+            let tenant = self.tenants.entry(tenant.to_owned()).or_default();
+            tenant.rejected_spans = tenant.rejected_spans.max(accuracy);
+        }
     }
 
     /// Draws the screen, with as many of the busiest tenants as fit in `rows`.
@@ -111,9 +145,16 @@ impl TopScreen {
         headings.extend(RATES.map(|(heading, _)| (heading, Right)));
         headings.push(("REASON", Left));
         let mut table = TerminalTable::new(headings);
-        let row = |name: &str, rates: [f64; RATES.len()], reasons: &str| {
+        let row = |name: &str, rates: [f64; RATES.len()], accuracy: SpanAccuracy, reasons: &str| {
             let mut cells = vec![escape_for_terminal(name, "").into_owned()];
-            cells.extend(rates.map(|rate| DisplayUnit::Number.format(rate)));
+            for (rate, (_, metric)) in rates.into_iter().zip(RATES) {
+                let rate = DisplayUnit::Number.format(rate);
+                cells.push(if metric == DISCARDED {
+                    accuracy.mark(rate)
+                } else {
+                    rate
+                });
+            }
             cells.push(escape_for_terminal(reasons, "").into_owned());
             cells
         };
@@ -122,15 +163,23 @@ impl TopScreen {
                 .values()
                 .fold(0.0, |sum, it: &TenantRates| sum + it.rates[column])
         };
+        let accuracies = self.tenants.values().map(|it| it.rejected_spans);
+        let accuracy = accuracies.max().unwrap_or_default();
         table.push(
-            row("(all)", std::array::from_fn(sum), ""),
+            row("(all)", std::array::from_fn(sum), accuracy, ""),
             Some(TextStyle::Strong),
         );
         let mut tenants = Vec::from_iter(&self.tenants);
         tenants.sort_by(|(_, a), (_, b)| b.rates[0].total_cmp(&a.rates[0]));
         for (name, tenant) in tenants.iter().take(max_rows) {
             let reasons = Vec::from_iter(tenant.rejection_reasons.iter().map(String::as_str));
-            table.push(row(name, tenant.rates, &reasons.join(", ")), None);
+            let cells = row(
+                name,
+                tenant.rates,
+                tenant.rejected_spans,
+                &reasons.join(", "),
+            );
+            table.push(cells, None);
         }
         if tenants.len() > max_rows {
             let more = format!("({} more)", tenants.len() - max_rows);
@@ -187,6 +236,8 @@ mod tests {
                 "# HELP takt_live_spans 7\ntakt_live_spans {shop}\n\
                  tempo_distributor_spans_received_total{{tenant=\"shop\"}} {shop}\n\
                  tempo_discarded_spans_total{{reason=\"rate_limited\",tenant=\"bank\"}} {bank}\n\
+                 takt_ingest_refused_bytes_total{{reason=\"rate_limited\",tenant=\"bank\"}} {bank}00\n\
+                 takt_ingest_unread_requests_total{{spans=\"estimated\",tenant=\"bank\"}} {bank}\n\
                  tempo_ingest_group_partition_lag_seconds{{partition=\"0\"}} {lag}\n"
             )),
             slowest: vec![SlowQuery {
@@ -204,10 +255,10 @@ mod tests {
             lag   Kafka 8.00s
             not included: `c` does not answer
 
-            TENANT  SPANS/S  BYTES/S  REJECTED/S  QUERIES/S  REASON
-            (all)       120        0           3          0
-            shop        120        0           0          0
-            bank          0        0           3          0  rate_limited
+            TENANT  SPANS/S  BYTES/S  REJECTED/S  REJECTED BYTES/S  QUERIES/S  REASON
+            (all)       120        0          ~3               300          0
+            shop        120        0           0                 0          0
+            bank          0        0          ~3               300          0  rate_limited
 
             DURATION  TENANT  SLOWEST QUERIES (LAST 5 MINUTES)
                8.00s  shop    { name = "\u{1b}[2J" }

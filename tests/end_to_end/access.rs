@@ -1,6 +1,7 @@
 //! Tests authentication and access control.
 
 mod endpoints;
+mod last_use;
 mod oidc;
 mod policies;
 mod revocation;

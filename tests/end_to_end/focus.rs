@@ -7,11 +7,11 @@ use std::time::Duration;
 use serde_json::Value;
 use takt_domain::ledger::BillingPeriod;
 use takt_kit::{Clock as _, SystemClock};
-use takt_testkit::{Server, Work};
+use takt_testkit::{Server, Work, v1};
 
 use super::billing::{COSTS_BY_SERVICE, avoid_midnight};
 use super::sdk::python;
-use super::{FREQUENT_REPORTS, ctl, directory, send, shop_requests, start};
+use super::{FREQUENT_REPORTS, ctl, directory, send, shop_requests, start, try_ctl};
 
 const VALIDATOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/focus.py");
 
@@ -101,4 +101,73 @@ async fn exported_charges_pass_the_focus_validator() {
     let output = output.unwrap();
     let violations = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{violations}");
+}
+
+#[tokio::test]
+async fn a_voided_invoice_is_not_billed_until_it_is_replaced() {
+    avoid_midnight().await;
+    let dir = directory();
+    let server = start(&dir, "").await;
+    let admin = server.admin();
+    for tenant in ["single-tenant", "bakery"] {
+        admin.create_tenant(tenant).await.unwrap();
+    }
+    let current = BillingPeriod::containing(SystemClock.now());
+    let month =
+        BillingPeriod::containing(current.start().minus(Duration::from_secs(1))).to_string();
+    set_up_billing(&server, &month, &current.to_string());
+
+    let request = v1::ListInvoicesRequest {
+        tenant: "single-tenant".to_owned(),
+        ..Default::default()
+    };
+    let invoice = admin
+        .call(request)
+        .await
+        .unwrap()
+        .invoices
+        .remove(0)
+        .invoice;
+    ctl(
+        &server,
+        &[
+            "billing",
+            "void-invoice",
+            "single-tenant",
+            &invoice,
+            "--reason=waived",
+        ],
+    );
+
+    let export = try_ctl(&server, &["focus", &month]);
+    let charges = String::from_utf8_lossy(&export.stdout);
+    let warning = String::from_utf8_lossy(&export.stderr);
+    assert!(export.status.success(), "{warning}");
+    assert!(
+        charges.contains("bakery") && !charges.contains("single-tenant"),
+        "{charges}"
+    );
+    assert!(
+        warning.contains("invoices are void: single-tenant"),
+        "{warning}"
+    );
+
+    let request = v1::ListCostsRequest {
+        period: month.clone(),
+        ..Default::default()
+    };
+    let cost = admin.call(request).await.unwrap().costs.remove(1);
+    assert_eq!((cost.invoice_voided, cost.total), (true, 0));
+
+    ctl(
+        &server,
+        &[
+            "billing",
+            "draft-invoice",
+            "single-tenant",
+            "--period",
+            &month,
+        ],
+    );
+    assert!(ctl(&server, &["focus", &month]).contains("single-tenant"));
 }

@@ -5,6 +5,7 @@
 mod access;
 mod accidents;
 mod admin_tls;
+mod attribute_rules;
 mod billing;
 mod block_writes;
 mod browsers;
@@ -28,6 +29,7 @@ mod outage;
 mod partitions;
 mod query_command;
 mod receivers;
+mod reflection;
 mod restart;
 mod routing;
 mod rules;
@@ -41,6 +43,7 @@ mod split_traces;
 mod tempo;
 mod tempo_blocks;
 mod terminal;
+mod traffic;
 
 use std::path::Path;
 

@@ -1,5 +1,6 @@
 //! Tests the maintenance of blocks: compaction, retention, redaction and the deletion of tenants.
 
+mod grace_period;
 pub(super) mod jobs;
 
 use std::collections::BTreeSet;

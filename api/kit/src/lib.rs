@@ -22,6 +22,7 @@ pub mod simulation;
 pub mod store_access;
 pub mod tasks;
 pub mod tenants;
+pub mod token_use;
 
 pub use backoff::Backoff;
 pub use blocking::{blocking, spawn_blocking};

@@ -87,6 +87,12 @@ impl AccessState {
         &self.issuers
     }
 
+    /// Returns the name of the token whose secret has this hash.
+    #[must_use]
+    pub fn token_name(&self, hash: &TokenHash) -> Option<&Name> {
+        self.by_hash.get(hash)
+    }
+
     /// Returns the names of a policy's tokens, sorted.
     pub fn token_names_for_policy<'a>(
         &'a self,

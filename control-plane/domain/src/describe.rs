@@ -35,19 +35,19 @@ impl Display for Money {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self(currency, amount) = self;
         let sign = if *amount < 0 { "-" } else { "" };
-        let (whole, micros) = (
-            amount.unsigned_abs() / 1_000_000,
-            amount.unsigned_abs() % 1_000_000,
-        );
-        let digits = format!("{micros:06}");
-        let (cents, rest) = digits.split_at(2);
-        let rest = rest.trim_end_matches('0');
         write!(
             f,
-            "{currency} {sign}{}.{cents}{rest}",
-            format_thousands(whole)
+            "{currency} {sign}{}",
+            format_amount(amount.unsigned_abs())
         )
     }
+}
+
+fn format_amount(millionths: u64) -> String {
+    let digits = format!("{:06}", millionths % 1_000_000);
+    let (cents, rest) = digits.split_at(2);
+    let rest = rest.trim_end_matches('0');
+    format!("{}.{cents}{rest}", format_thousands(millionths / 1_000_000))
 }
 
 /// Formats a number with commas as thousands separators.
@@ -92,6 +92,7 @@ fn format_limit(name: &str, value: &str) -> String {
     };
     let number = match field.unit {
         _ if number == 0 && field.zero_is_unbounded => return "unlimited".to_owned(),
+        _ if name == "budget.amount" => format_amount(number),
         "bytes" => format!("{} bytes", format_thousands(number)),
         _ => format_thousands(number),
     };
@@ -333,6 +334,19 @@ pub(crate) fn describe_tax(ppm: u32) -> String {
 #[cfg(test)]
 mod tests {
     use crate::{OverrideLayer, overrides};
+
+    #[test]
+    fn a_cost_budget_is_described_in_currency_units() {
+        let event = overrides::Event::Set {
+            layer: OverrideLayer::Defaults,
+            name: "budget.amount".to_owned(),
+            value: "200000000".to_owned(),
+        };
+        assert_eq!(
+            event.to_string(),
+            "budget.amount is 200.00 per month for all tenants"
+        );
+    }
 
     #[test]
     fn an_override_with_an_empty_value_is_described_as_empty() {

@@ -7,6 +7,7 @@
 
 mod apply;
 mod payload;
+mod purge;
 mod queue;
 mod rules;
 
@@ -26,6 +27,7 @@ use crate::{FencingToken, ResourceKey, ResourceKind};
 
 pub(crate) use apply::apply_event;
 pub use payload::{JobKind, JobParams};
+pub(crate) use purge::{cancel_purge, schedule_purge};
 pub use queue::{Jobs, TenantJobCounts};
 pub(crate) use rules::decide;
 

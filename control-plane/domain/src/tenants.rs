@@ -7,6 +7,7 @@ mod apply;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use derive_more::Display;
 use takt_model::{MAX_CELL_BYTES, Revision, TenantId, UnixNano};
@@ -25,6 +26,7 @@ pub const MAX_REASON_BYTES: usize = 1024;
 pub const MAX_LABELS: usize = 32;
 pub const MAX_LABEL_KEY_BYTES: usize = 63;
 pub const MAX_LABEL_VALUE_BYTES: usize = 256;
+pub const MAX_GRACE_PERIOD: Duration = Duration::from_hours(90 * 24);
 
 /// The current state of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +62,11 @@ pub struct PurgeProgress {
     pub bytes: u64,
     /// Error message of the last failure. Empty if there was none, or if the purge has progressed since.
     pub last_failure: String,
+    /// Reason for the suspension, if the tenant was suspended when it was deleted.
+    ///
+    /// A snapshot of an earlier release lacks this field, so replicas may disagree on it. Only the
+    /// leader's decisions may therefore depend on it, and applying an event must not.
+    pub suspension: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,9 +93,11 @@ pub enum Command {
     },
     Delete {
         tenant: TenantId,
+        /// How long the purge must wait, so that the deletion can be cancelled.
+        grace_period: Duration,
         if_match: Option<Revision>,
     },
-    /// Cancels a deletion, if no block has been purged yet.
+    /// Cancels a deletion, if no block has been purged yet, and restores any suspension.
     Undelete {
         tenant: TenantId,
         if_match: Option<Revision>,
@@ -223,6 +232,10 @@ rejections! {
     NotDeleting(TenantId) => Conflict.into_field_details("tenant", "TENANT_NOT_DELETING"),
     #[error("the deletion of tenant `{0}` cannot be undone, because purging of its blocks has started")]
     PurgeBegan(TenantId) => Conflict.into_field_details("tenant", "TENANT_PURGE_BEGAN"),
+    #[error("the grace period must be at most 90 days")]
+    GracePeriodTooLong => Invalid.into_field_details("grace_period_ns", "GRACE_PERIOD_TOO_LONG"),
+    #[error("tenant `{0}` is in its grace period; undelete the tenant to keep its data, or undelete and delete it again to purge the data now")]
+    InGracePeriod(TenantId) => Conflict.into_field_details("tenant", "TENANT_IN_GRACE_PERIOD"),
     #[error("the display name is {0} bytes long, but the limit is {MAX_DISPLAY_NAME_BYTES}")]
     DisplayNameTooLong(usize) => Invalid.into_field_details("display_name", "DISPLAY_NAME_TOO_LONG"),
     #[error("the reason is {0} bytes long, but the limit is {MAX_REASON_BYTES}")]

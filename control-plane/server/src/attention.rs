@@ -1,5 +1,7 @@
 //! Handler for `GetAttention`, which lists the problems and pending tasks that need an operator.
 
+mod limits;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
+use crate::RecentTraffic;
 use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};
 use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::policies::lint_policy_set;
@@ -34,8 +37,12 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry, guard: AuthGuard)
                 // A linearizable read needs a leader. Use the local state, and report the missing leader.
                 None => call.shared.log.local_state(),
             };
+            let traffic = match &call.shared.traffic {
+                Some(reader) => reader.read().await,
+                None => RecentTraffic::default(),
+            };
             // Run on a blocking thread, because this scans the whole state and lints every tenant's sampling policies.
-            blocking(move || collect_problems(&call, &guard, &cluster, &state)).await
+            blocking(move || collect_problems(&call, &guard, &cluster, &state, &traffic)).await
         }
     });
 }
@@ -47,6 +54,7 @@ fn collect_problems(
     guard: &AuthGuard,
     cluster: &ClusterStatus,
     state: &State,
+    traffic: &RecentTraffic,
 ) -> Result<wire::GetAttentionResponse, Status> {
     let may = |verb, kind| match &call.caller {
         Some(caller) => guard.has_permission(caller, verb, kind, None),
@@ -108,6 +116,7 @@ fn collect_problems(
             "invoices are missing",
         ));
     }
+    needs.extend(limits::tenant_limit_problems(call, guard, state, traffic)?);
     needs.sort_by_key(|need| !need.grave);
     Ok(wire::GetAttentionResponse {
         needs,

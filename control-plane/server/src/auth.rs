@@ -18,7 +18,7 @@ mod request_tenant;
 mod rules;
 mod secret;
 mod settings;
-mod token_usage;
+pub(crate) mod token_usage;
 
 pub use authoriser::RuleEvaluationError;
 pub use bootstrap::{AdminToken, AdminTokenError};

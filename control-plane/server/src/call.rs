@@ -32,7 +32,7 @@ use crate::request::{
     AuditActorName, RULES_ONLY, VisibleTenants, new_uuid, split_principal_and_address,
 };
 use crate::skipped_items::SkippedItemCounter;
-use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer};
+use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer, TrafficReader};
 
 /// The state and settings that all handlers share. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -50,6 +50,8 @@ pub(crate) struct HandlerState {
     pub(crate) advisor: PolicyRecommender,
     pub(crate) decisions: DecisionReader,
     pub(crate) retention: Option<RetentionPreviewer>,
+    /// `None` if no data plane is attached.
+    pub(crate) traffic: Option<TrafficReader>,
     pub(crate) problems: Problems,
     /// Whether `storage.read_only` is set.
     pub(crate) is_read_only: bool,

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use takt_domain::State;
 use takt_domain::ledger::budget::{RECEIVED_BYTES, forecast_cost};
 use takt_domain::ledger::invoice::{InvoiceStatus, LineItem, compute_bill, split_by_labels};
 use takt_domain::ledger::{
     BillingPeriod, Dimension, ItemisedCharges, Labels, Ledger, TenantLedger,
 };
 use takt_kit::blocking;
-use takt_model::TenantId;
+use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as wire;
+use tonic::Status;
 
 use crate::call::HandlerRegistry;
 use crate::ledger::{invalid_name_error, parse_period};
@@ -22,8 +24,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
             "" => BillingPeriod::containing(call.now()),
             text => parse_period(text, "period")?,
         };
-        let received = Dimension::new(RECEIVED_BYTES);
-        let received = received.map_err(|error| invalid_name_error("dimension", &error))?;
+        let received = received_bytes_dimension()?;
         let state = call.read_state().await?;
         // One page can require computing a thousand invoices, so this runs on a blocking thread.
         let list = move || {
@@ -48,6 +49,33 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
     });
 }
 
+/// Returns a tenant's cost for the current month, or `None` if it has neither usage nor charges.
+pub(crate) fn current_cost(
+    state: &State,
+    tenant: &TenantId,
+    now: UnixNano,
+) -> Result<Option<wire::Cost>, Status> {
+    let ledger = &state.ledger;
+    let month = BillingPeriod::containing(now);
+    let received = received_bytes_dimension()?;
+    let costs = MonthlyCosts::new(
+        ledger,
+        tenant,
+        ledger.tenant_ledger(tenant),
+        month,
+        &received,
+    );
+
+    Ok(costs.to_wire(tenant, false).map(|cost| wire::Cost {
+        forecast: forecast_cost(ledger, tenant, now).map(u64::cast_signed),
+        ..cost
+    }))
+}
+
+fn received_bytes_dimension() -> Result<Dimension, Status> {
+    Dimension::new(RECEIVED_BYTES).map_err(|error| invalid_name_error("dimension", &error))
+}
+
 /// One tenant's costs for one month.
 struct MonthlyCosts<'a> {
     book: &'a TenantLedger,
@@ -56,6 +84,8 @@ struct MonthlyCosts<'a> {
     /// The bill from the month's invoice or, without an invoice, a bill computed now. It is `None` if no bill can be
     /// computed, for example because the tenant has no prices.
     bill: Option<ItemisedCharges>,
+    /// Whether the month has invoices, and all of them are void.
+    is_voided: bool,
 }
 
 impl<'a> MonthlyCosts<'a> {
@@ -69,6 +99,8 @@ impl<'a> MonthlyCosts<'a> {
         let mut made = book.invoices.values();
         let made = made
             .find(|invoice| invoice.bill.period == month && invoice.status != InvoiceStatus::Void);
+        let mut invoices = book.invoices.values();
+        let is_voided = made.is_none() && invoices.any(|invoice| invoice.bill.period == month);
         let bill = match made {
             Some(invoice) => Some(invoice.bill.clone()),
             None => compute_bill(ledger, tenant, month, None).ok(),
@@ -78,6 +110,7 @@ impl<'a> MonthlyCosts<'a> {
             month,
             received,
             bill,
+            is_voided,
         }
     }
 
@@ -97,7 +130,9 @@ impl<'a> MonthlyCosts<'a> {
             tenant: tenant.to_string(),
             received_bytes: received.unwrap_or_default(),
             currency: bill.map_or_else(String::new, |bill| bill.currency.to_string()),
-            total: bill.map_or(0, |bill| bill.total),
+            total: bill
+                .filter(|_| !self.is_voided)
+                .map_or(0, |bill| bill.total),
             usage: usage.map(LineItem::amount).fold(0, i64::saturating_add),
             parts: if with_attribution {
                 self.attributed_costs()
@@ -105,6 +140,7 @@ impl<'a> MonthlyCosts<'a> {
                 Vec::new()
             },
             forecast: None,
+            invoice_voided: self.is_voided,
         })
     }
 

@@ -15,7 +15,7 @@ use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::v1 as node;
 use tonic::Status;
 
-use crate::call::HandlerRegistry;
+use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::invalid_field;
 use crate::page::PageRequest;
 use crate::request::{parse_optional, parse_tenant};
@@ -63,18 +63,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
                 .collect(),
         });
         let usage = usage.collect();
-        let limits = overrides::effective_limits(&state, &call.shared.base_limits, &tenant);
-        let budgets = monthly_budgets(&state.ledger, &tenant, &limits, call.shared.clock.now());
-        let budgets = budgets.into_iter().map(|budget| wire::Budget {
-            of: match budget.kind {
-                BudgetKind::ReceivedBytes => RECEIVED_BYTES.to_owned(),
-                BudgetKind::Amount(currency) => currency.to_string(),
-            },
-            budget: budget.budget,
-            used: budget.used,
-            forecast: budget.forecast,
-        });
-        let budgets = budgets.collect();
+        let budgets = budgets_to_wire(&call, &state, &tenant);
         Ok(wire::GetUsageResponse { usage, budgets })
     });
     methods.add_unary(|call, request: wire::ListPostingsRequest| async move {
@@ -97,6 +86,26 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         })
     });
     register_mutation_handlers(methods);
+}
+
+/// Returns a tenant's budgets for the current month, with the usage so far.
+pub(crate) fn budgets_to_wire(
+    call: &AdminCallContext,
+    state: &State,
+    tenant: &TenantId,
+) -> Vec<wire::Budget> {
+    let limits = overrides::effective_limits(state, &call.shared.base_limits, tenant);
+    let budgets = monthly_budgets(&state.ledger, tenant, &limits, call.now());
+    let budgets = budgets.into_iter().map(|budget| wire::Budget {
+        of: match budget.kind {
+            BudgetKind::ReceivedBytes => RECEIVED_BYTES.to_owned(),
+            BudgetKind::Amount(currency) => currency.to_string(),
+        },
+        budget: budget.budget,
+        used: budget.used,
+        forecast: budget.forecast,
+    });
+    budgets.collect()
 }
 
 /// Returns a tenant's usage of one billed quantity (`dimension`) in `period`, split by cost attribution labels.

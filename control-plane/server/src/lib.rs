@@ -44,6 +44,7 @@ mod skipped_items;
 mod status;
 mod subscribe;
 mod tenants;
+mod traffic;
 mod v3;
 mod voters;
 
@@ -55,4 +56,5 @@ pub use retention::{RetentionChange, RetentionPreviewer};
 pub use scheduler::TempoRedactionService;
 pub use services::{CLUSTER_NAME, ControlServices, SubscriptionServer};
 pub use takt_wire::DESCRIPTORS;
+pub use traffic::{RecentTraffic, TrafficReader};
 pub use voters::{VoterAllowlist, client_certificate};

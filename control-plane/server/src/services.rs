@@ -17,7 +17,7 @@ use takt_wire::tempopb::backend_scheduler_server::BackendSchedulerServer;
 use tonic::service::Routes;
 use tonic_web::GrpcWebLayer;
 
-use crate::auth::AuthGuard;
+use crate::auth::{AuthGuard, token_usage};
 use crate::call::{CellNames, HandlerRegistry, HandlerState, PolicyValidator, QueryValidator};
 use crate::forward::LeaderForwarder;
 use crate::licences::warning::LicenceWarningLayer;
@@ -29,11 +29,11 @@ use crate::skipped_items::SkippedItemCounter;
 use crate::subscribe::SubscriptionHandler;
 use crate::v3::GrafanaApi;
 use crate::voters::VoterAllowlist;
-use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer};
+use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer, TrafficReader};
 use crate::{
     access, attention, audit, billing, cluster, costs, decisions, jobs, ledger, licences, log,
     nodes, operations, overrides, policies, presence, purge, resources, ring, session, status,
-    tenants,
+    tenants, traffic,
 };
 
 /// The default name of an installation.
@@ -67,6 +67,7 @@ impl ControlServices {
             advisor: PolicyRecommender::default(),
             decisions: DecisionReader::default(),
             retention: None,
+            traffic: None,
             problems: Problems::default(),
             is_read_only: false,
             cells: Arc::default(),
@@ -129,6 +130,13 @@ impl ControlServices {
     #[must_use]
     pub fn with_decision_reader(mut self, decisions: DecisionReader) -> Self {
         self.shared.decisions = decisions;
+        self
+    }
+
+    /// Sets the source of the tenants' recent traffic.
+    #[must_use]
+    pub fn with_traffic_reader(mut self, traffic: TrafficReader) -> Self {
+        self.shared.traffic = Some(traffic);
         self
     }
 
@@ -304,7 +312,7 @@ impl ControlServices {
 
     /// Registers the API handlers, except those that use the `AuthGuard` themselves. `authenticated_router` adds those.
     fn build_handlers(&self) -> HandlerRegistry {
-        let all: [fn(&mut HandlerRegistry); 23] = [
+        let all: [fn(&mut HandlerRegistry); 25] = [
             tenants::register_handlers,
             overrides::register_handlers,
             policies::register_handlers,
@@ -319,6 +327,8 @@ impl ControlServices {
             purge::register_handlers,
             cluster::register_handlers,
             access::register_handlers,
+            token_usage::register_report_handler,
+            traffic::register_handlers,
             status::register_handlers,
             ring::register_handlers,
             nodes::register_handlers,

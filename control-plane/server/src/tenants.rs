@@ -1,6 +1,7 @@
 //! API handlers for tenants.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use takt_domain::tenants::{BlockFormat, Command, TenantFieldChanges};
 use takt_domain::{CommandError, State, Tenant, TenantStatus};
@@ -102,7 +103,7 @@ fn list(
     let rows: BTreeMap<_, _> = rows.collect();
     let (tenants, next_page_token) = page.take_page(
         rows.range(page.key_range())
-            .map(|(key, (id, tenant))| (key.clone(), to_wire(id, tenant))),
+            .map(|(key, (id, tenant))| (key.clone(), to_wire(state, id, tenant))),
     );
     Ok(wire::ListTenantsResponse {
         tenants,
@@ -188,6 +189,7 @@ fn register_status_change_handlers(methods: &mut HandlerRegistry) {
         require_local_cell_only(&call, &id, advice).await?;
         let command = Command::Delete {
             tenant: id.clone(),
+            grace_period: Duration::from_nanos(request.grace_period_ns),
             if_match: call.expected_version(),
         };
         let (outcome, tenant) = call.execute_and_get(command, |state| find(state, &id)).await?;
@@ -208,7 +210,10 @@ fn register_status_change_handlers(methods: &mut HandlerRegistry) {
 
 /// Looks up a tenant and converts it to its API message.
 pub(crate) fn find(state: &State, id: &TenantId) -> Option<wire::Tenant> {
-    state.tenants.get(id).map(|tenant| to_wire(id, tenant))
+    state
+        .tenants
+        .get(id)
+        .map(|tenant| to_wire(state, id, tenant))
 }
 
 /// The filter of a `ListTenants` request.
@@ -259,7 +264,7 @@ fn parse_block_format(number: i32) -> Result<Option<BlockFormat>, Status> {
     }
 }
 
-fn to_wire(id: &TenantId, tenant: &Tenant) -> wire::Tenant {
+fn to_wire(state: &State, id: &TenantId, tenant: &Tenant) -> wire::Tenant {
     let (suspend_reason, purge) = match &tenant.status {
         TenantStatus::Active | TenantStatus::Deleted => (String::new(), None),
         TenantStatus::Suspended { reason } => (reason.clone(), None),
@@ -269,6 +274,7 @@ fn to_wire(id: &TenantId, tenant: &Tenant) -> wire::Tenant {
                 blocks_purged: purge.blocks,
                 bytes_purged: purge.bytes,
                 last_failure: purge.last_failure.clone(),
+                starts_at: state.jobs.scheduled_purge_time(id).map_or(0, |at| at.0),
             };
             (String::new(), Some(purge))
         }

@@ -4327,6 +4327,9 @@ pub struct TenantPurge {
     pub bytes: u64,
     #[prost(string, tag = "4")]
     pub last_failure: ::prost::alloc::string::String,
+    /// The reason for the tenant's suspension, if it was suspended when it was deleted. Not part of the state's digest.
+    #[prost(string, optional, tag = "5")]
+    pub suspension: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -199,6 +199,7 @@ pub enum AdminMethod {
     TenantDeleteTenant,
     TenantGetTenant,
     TenantListTenants,
+    TenantListTraffic,
     TenantResumeTenant,
     TenantSuspendTenant,
     TenantUndeleteTenant,
@@ -218,6 +219,7 @@ pub enum AdminMethod {
     SamplerListRetiredSegments,
     SamplerRegisterSegments,
     SamplerSupersedeSegments,
+    TokenUseReportTokenUse,
     UsagePostUsage,
     WorkerCompleteJob,
     WorkerFailJob,
@@ -350,6 +352,7 @@ impl AdminMethod {
         Self::TenantDeleteTenant,
         Self::TenantGetTenant,
         Self::TenantListTenants,
+        Self::TenantListTraffic,
         Self::TenantResumeTenant,
         Self::TenantSuspendTenant,
         Self::TenantUndeleteTenant,
@@ -369,6 +372,7 @@ impl AdminMethod {
         Self::SamplerListRetiredSegments,
         Self::SamplerRegisterSegments,
         Self::SamplerSupersedeSegments,
+        Self::TokenUseReportTokenUse,
         Self::UsagePostUsage,
         Self::WorkerCompleteJob,
         Self::WorkerFailJob,
@@ -502,6 +506,7 @@ impl AdminMethod {
             Self::TenantDeleteTenant => "/takt.admin.v1.TenantService/DeleteTenant",
             Self::TenantGetTenant => "/takt.admin.v1.TenantService/GetTenant",
             Self::TenantListTenants => "/takt.admin.v1.TenantService/ListTenants",
+            Self::TenantListTraffic => "/takt.admin.v1.TenantService/ListTraffic",
             Self::TenantResumeTenant => "/takt.admin.v1.TenantService/ResumeTenant",
             Self::TenantSuspendTenant => "/takt.admin.v1.TenantService/SuspendTenant",
             Self::TenantUndeleteTenant => "/takt.admin.v1.TenantService/UndeleteTenant",
@@ -521,6 +526,7 @@ impl AdminMethod {
             Self::SamplerListRetiredSegments => "/takt.control.v1.SamplerService/ListRetiredSegments",
             Self::SamplerRegisterSegments => "/takt.control.v1.SamplerService/RegisterSegments",
             Self::SamplerSupersedeSegments => "/takt.control.v1.SamplerService/SupersedeSegments",
+            Self::TokenUseReportTokenUse => "/takt.control.v1.TokenUseService/ReportTokenUse",
             Self::UsagePostUsage => "/takt.control.v1.UsageService/PostUsage",
             Self::WorkerCompleteJob => "/takt.control.v1.WorkerService/CompleteJob",
             Self::WorkerFailJob => "/takt.control.v1.WorkerService/FailJob",
@@ -655,6 +661,7 @@ impl AdminMethod {
             "/takt.admin.v1.TenantService/DeleteTenant" => Self::TenantDeleteTenant,
             "/takt.admin.v1.TenantService/GetTenant" => Self::TenantGetTenant,
             "/takt.admin.v1.TenantService/ListTenants" => Self::TenantListTenants,
+            "/takt.admin.v1.TenantService/ListTraffic" => Self::TenantListTraffic,
             "/takt.admin.v1.TenantService/ResumeTenant" => Self::TenantResumeTenant,
             "/takt.admin.v1.TenantService/SuspendTenant" => Self::TenantSuspendTenant,
             "/takt.admin.v1.TenantService/UndeleteTenant" => Self::TenantUndeleteTenant,
@@ -674,6 +681,7 @@ impl AdminMethod {
             "/takt.control.v1.SamplerService/ListRetiredSegments" => Self::SamplerListRetiredSegments,
             "/takt.control.v1.SamplerService/RegisterSegments" => Self::SamplerRegisterSegments,
             "/takt.control.v1.SamplerService/SupersedeSegments" => Self::SamplerSupersedeSegments,
+            "/takt.control.v1.TokenUseService/ReportTokenUse" => Self::TokenUseReportTokenUse,
             "/takt.control.v1.UsageService/PostUsage" => Self::UsagePostUsage,
             "/takt.control.v1.WorkerService/CompleteJob" => Self::WorkerCompleteJob,
             "/takt.control.v1.WorkerService/FailJob" => Self::WorkerFailJob,
@@ -753,6 +761,7 @@ impl AdminMethod {
             | Self::SamplerForgetSegments
             | Self::SamplerRegisterSegments
             | Self::SamplerSupersedeSegments
+            | Self::TokenUseReportTokenUse
             | Self::UsagePostUsage
             | Self::WorkerCompleteJob
             | Self::WorkerFailJob
@@ -828,6 +837,7 @@ impl AdminMethod {
             | Self::StatusWatchStatus
             | Self::TenantGetTenant
             | Self::TenantListTenants
+            | Self::TenantListTraffic
             | Self::TokenGetToken
             | Self::TokenListTokens
             | Self::ControlSubscribe
@@ -972,6 +982,7 @@ impl AdminMethod {
             | Self::StatusWatchStatus
             | Self::TenantGetTenant
             | Self::TenantListTenants
+            | Self::TenantListTraffic
             | Self::TokenGetToken
             | Self::TokenListTokens
             | Self::ControlSubscribe
@@ -981,6 +992,7 @@ impl AdminMethod {
             | Self::PurgeRecordPurge
             | Self::SamplerFindSegments
             | Self::SamplerListRetiredSegments
+            | Self::TokenUseReportTokenUse
             | Self::UsagePostUsage
             | Self::WorkerCompleteJob
             | Self::WorkerFailJob
@@ -2101,6 +2113,15 @@ impl MethodRequest for crate::takt::admin::v1::ListTenantsRequest {
     }
 }
 
+impl MethodRequest for crate::takt::admin::v1::ListTrafficRequest {
+    type Response = crate::takt::admin::v1::ListTrafficResponse;
+    const METHOD: AdminMethod = AdminMethod::TenantListTraffic;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
 impl MethodRequest for crate::takt::admin::v1::ResumeTenantRequest {
     type Response = crate::takt::admin::v1::ResumeTenantResponse;
     const METHOD: AdminMethod = AdminMethod::TenantResumeTenant;
@@ -2260,6 +2281,15 @@ impl MethodRequest for crate::takt::control::v1::SupersedeSegmentsRequest {
 
     fn change(&self) -> Change {
         self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::control::v1::ReportTokenUseRequest {
+    type Response = crate::takt::control::v1::ReportTokenUseResponse;
+    const METHOD: AdminMethod = AdminMethod::TokenUseReportTokenUse;
+
+    fn change(&self) -> Change {
+        Change { command_id: self.command_id.clone(), ..Change::default() }
     }
 }
 

@@ -7023,6 +7023,193 @@ pub mod ring_service_client {
         }
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListCostsRequest {
+    /// Maximum number of results per page. 0 means the default of 1000.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The `next_page_token` from the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Month in UTC, such as `2026-11`. Defaults to the current month.
+    #[prost(string, tag = "3")]
+    pub period: ::prost::alloc::string::String,
+    /// Include a breakdown by cost attribution labels, for tenants that use them.
+    #[prost(bool, tag = "4")]
+    pub parts: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListCostsResponse {
+    /// Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
+    #[prost(message, repeated, tag = "1")]
+    pub costs: ::prost::alloc::vec::Vec<Cost>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Cost {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Size of the acknowledged spans, in bytes.
+    #[prost(uint64, tag = "2")]
+    pub received_bytes: u64,
+    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
+    /// no amounts.
+    #[prost(string, tag = "3")]
+    pub currency: ::prost::alloc::string::String,
+    /// Invoice total, including credits and tax.
+    #[prost(int64, tag = "4")]
+    pub total: i64,
+    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
+    #[prost(int64, tag = "5")]
+    pub usage: i64,
+    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
+    /// Any cost that these parts do not cover is not attributed to a label.
+    #[prost(message, repeated, tag = "6")]
+    pub parts: ::prost::alloc::vec::Vec<CostPart>,
+    /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
+    #[prost(int64, optional, tag = "7")]
+    pub forecast: ::core::option::Option<i64>,
+    /// Whether the month's invoice was voided and has no replacement. Nothing is billed then, so `total` is 0.
+    #[prost(bool, tag = "8")]
+    pub invoice_voided: bool,
+}
+/// The cost of usage with one set of cost attribution labels.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CostPart {
+    /// Cost attribution labels and their values. Empty for unattributed usage.
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, tag = "2")]
+    pub received_bytes: u64,
+    /// Cost of this usage, in micro-units.
+    #[prost(int64, tag = "3")]
+    pub amount: i64,
+}
+/// Generated client implementations.
+pub mod cost_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reports monthly costs per tenant.
+    #[derive(Debug, Clone)]
+    pub struct CostServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl CostServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> CostServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> CostServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            CostServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing.
+        pub async fn list_costs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListCostsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListCostsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.CostService/ListCosts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.CostService", "ListCosts"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
 /// A team or customer whose traces and settings are separate from those of others.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Tenant {
@@ -7075,6 +7262,10 @@ pub struct Purge {
     /// continued successfully since then.
     #[prost(string, tag = "4")]
     pub last_failure: ::prost::alloc::string::String,
+    /// End of the grace period, in Unix nanoseconds. Until then, no data is purged and you can undo the deletion. 0 if
+    /// there is no grace period, or if the purge has begun.
+    #[prost(fixed64, tag = "5")]
+    pub starts_at: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateTenantRequest {
@@ -7159,6 +7350,83 @@ pub struct ListTenantsResponse {
     #[prost(uint64, tag = "3")]
     pub total: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTrafficRequest {
+    /// Maximum number of results per page. 0 means the default of 1000.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The `next_page_token` from the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Return only this tenant.
+    #[prost(string, tag = "3")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTrafficResponse {
+    /// The tenants that exist or have sent spans in the last hour, sorted by ID.
+    #[prost(message, repeated, tag = "1")]
+    pub tenants: ::prost::alloc::vec::Vec<TenantTraffic>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Processes that did not respond. The traffic and rejections omit their part.
+    #[prost(string, repeated, tag = "3")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A tenant's recent traffic, and its cost and budgets. Each process counts traffic and rejections in memory, so a
+/// restart resets its part.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantTraffic {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Accepted spans per second, averaged over the last five minutes.
+    #[prost(double, tag = "2")]
+    pub spans_per_second: f64,
+    /// Accepted bytes per second, averaged over the last five minutes.
+    #[prost(double, tag = "3")]
+    pub bytes_per_second: f64,
+    /// Spans accepted in the last hour.
+    #[prost(uint64, tag = "4")]
+    pub received_spans: u64,
+    /// Bytes accepted in the last hour, as uncompressed OTLP.
+    #[prost(uint64, tag = "5")]
+    pub received_bytes: u64,
+    /// Rejections in the last hour, by reason.
+    #[prost(message, repeated, tag = "6")]
+    pub rejections: ::prost::alloc::vec::Vec<Rejection>,
+    /// Cost of the current month. Absent if the month has neither usage nor charges.
+    #[prost(message, optional, tag = "7")]
+    pub cost: ::core::option::Option<Cost>,
+    /// Budgets for the current month.
+    #[prost(message, repeated, tag = "8")]
+    pub budgets: ::prost::alloc::vec::Vec<Budget>,
+}
+/// The spans of a tenant that were rejected for one reason. Spans that a sender retries count each time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rejection {
+    /// Reason code in lower case, such as `rate_limited`.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// Number of rejected spans, except those of `uncounted_requests`.
+    #[prost(uint64, tag = "2")]
+    pub spans: u64,
+    /// Rejected bytes. A request that was rejected before decompression counts with its compressed size.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Number of requests that were rejected as a whole.
+    #[prost(uint64, tag = "4")]
+    pub requests: u64,
+    /// Whether `spans` includes an estimate for requests that were rejected unread.
+    #[prost(bool, tag = "5")]
+    pub estimated: bool,
+    /// Number of rejected requests whose spans could be neither counted nor estimated.
+    #[prost(uint64, tag = "6")]
+    pub uncounted_requests: u64,
+    /// Time of the last rejection, in Unix nanoseconds.
+    #[prost(fixed64, tag = "7")]
+    pub last_rejected_at: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateTenantRequest {
     #[prost(message, optional, tag = "1")]
@@ -7230,6 +7498,10 @@ pub struct DeleteTenantRequest {
     pub change: ::core::option::Option<Change>,
     #[prost(string, tag = "2")]
     pub tenant: ::prost::alloc::string::String,
+    /// How long to keep the tenant's data, so that you can undo the deletion. At most 90 days. By default, the purge
+    /// starts within minutes.
+    #[prost(uint64, tag = "3")]
+    pub grace_period_ns: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteTenantResponse {
@@ -7529,6 +7801,32 @@ pub mod tenant_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.TenantService", "ListTenants"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
+        /// to read usage, but not to read traces.
+        pub async fn list_traffic(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTrafficRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTrafficResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.TenantService/ListTraffic",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.TenantService", "ListTraffic"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Updates the fields that the request sets. Other fields stay unchanged.
         pub async fn update_tenant(
             &mut self,
@@ -7604,8 +7902,8 @@ pub mod tenant_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.TenantService", "ResumeTenant"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
-        /// are removed when the purge ends. Its ID cannot be reused.
+        /// Deletes a tenant. It can no longer write or read, and workers purge its blocks after the grace period. Its overrides
+        /// and sampling policies are removed when the purge ends. Its ID cannot be reused.
         pub async fn delete_tenant(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteTenantRequest>,
@@ -7630,8 +7928,8 @@ pub mod tenant_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.TenantService", "DeleteTenant"));
             self.inner.unary(req, path, codec).await
         }
-        /// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
-        /// and is active even if it was suspended before.
+        /// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies.
+        /// If it was suspended before, it is suspended again.
         pub async fn undelete_tenant(
             &mut self,
             request: impl tonic::IntoRequest<super::UndeleteTenantRequest>,
@@ -8623,190 +8921,6 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("takt.admin.v1.ClusterService", "TransferLeader"),
                 );
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListCostsRequest {
-    /// Maximum number of results per page. 0 means the default of 1000.
-    #[prost(uint32, tag = "1")]
-    pub page_size: u32,
-    /// The `next_page_token` from the previous page.
-    #[prost(string, tag = "2")]
-    pub page_token: ::prost::alloc::string::String,
-    /// Month in UTC, such as `2026-11`. Defaults to the current month.
-    #[prost(string, tag = "3")]
-    pub period: ::prost::alloc::string::String,
-    /// Include a breakdown by cost attribution labels, for tenants that use them.
-    #[prost(bool, tag = "4")]
-    pub parts: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListCostsResponse {
-    /// Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
-    #[prost(message, repeated, tag = "1")]
-    pub costs: ::prost::alloc::vec::Vec<Cost>,
-    /// Token for the next page. Empty on the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-}
-/// A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Cost {
-    #[prost(string, tag = "1")]
-    pub tenant: ::prost::alloc::string::String,
-    /// Size of the acknowledged spans, in bytes.
-    #[prost(uint64, tag = "2")]
-    pub received_bytes: u64,
-    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
-    /// no amounts.
-    #[prost(string, tag = "3")]
-    pub currency: ::prost::alloc::string::String,
-    /// Invoice total, including credits and tax.
-    #[prost(int64, tag = "4")]
-    pub total: i64,
-    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
-    #[prost(int64, tag = "5")]
-    pub usage: i64,
-    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
-    /// Any cost that these parts do not cover is not attributed to a label.
-    #[prost(message, repeated, tag = "6")]
-    pub parts: ::prost::alloc::vec::Vec<CostPart>,
-    /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
-    #[prost(int64, optional, tag = "7")]
-    pub forecast: ::core::option::Option<i64>,
-}
-/// The cost of usage with one set of cost attribution labels.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CostPart {
-    /// Cost attribution labels and their values. Empty for unattributed usage.
-    #[prost(btree_map = "string, string", tag = "1")]
-    pub labels: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(uint64, tag = "2")]
-    pub received_bytes: u64,
-    /// Cost of this usage, in micro-units.
-    #[prost(int64, tag = "3")]
-    pub amount: i64,
-}
-/// Generated client implementations.
-pub mod cost_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Reports monthly costs per tenant.
-    #[derive(Debug, Clone)]
-    pub struct CostServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl CostServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> CostServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> CostServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            CostServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing.
-        pub async fn list_costs(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListCostsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListCostsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.CostService/ListCosts",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("takt.admin.v1.CostService", "ListCosts"));
             self.inner.unary(req, path, codec).await
         }
     }

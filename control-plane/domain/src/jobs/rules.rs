@@ -62,7 +62,9 @@ pub(crate) fn decide(
         }
         Command::Expire { job, fence } => expire_lease(jobs, *job, *fence, facts.at)?,
         Command::Cancel { job, if_match } => {
-            cancel(jobs, *job, find_job_at_version(jobs, *job, *if_match)?)?
+            let found = find_job_at_version(jobs, *job, *if_match)?;
+            check_not_in_grace_period(state, found)?;
+            cancel(jobs, *job, found)?
         }
         Command::Retry { job, if_match } => {
             retry(jobs, *job, find_job_at_version(jobs, *job, *if_match)?)?
@@ -341,6 +343,19 @@ fn expire_lease(
     }])
 }
 
+/// Rejects the cancellation of a purge that waits for the end of a grace period. A planner would
+/// queue a new purge, which would start at once.
+fn check_not_in_grace_period(state: &State, job: &Job) -> Result<(), tenants::TenantError> {
+    let tenant = state.tenants.get(&job.tenant);
+    let is_deleting =
+        tenant.is_some_and(|it| matches!(it.status, crate::TenantStatus::Deleting(_)));
+    let is_open_purge = job.kind() == JobKind::TenantPurge && !job.is_finished();
+    if is_deleting && is_open_purge && state.jobs.scheduled_purge_time(&job.tenant).is_some() {
+        return Err(tenants::TenantError::InGracePeriod(job.tenant.clone()));
+    }
+    Ok(())
+}
+
 fn cancel(jobs: &Jobs, id: JobId, found: &Job) -> Result<Vec<Event>, JobCommandError> {
     match found.status {
         JobStatus::Waiting | JobStatus::Leased(_) => {
@@ -407,7 +422,7 @@ fn trim_history(jobs: &Jobs, ids: &[JobId]) -> Result<Vec<Event>, JobCommandErro
 }
 
 /// Returns `event`, which finishes a job, and an event that removes the oldest finished job if the history is full.
-fn with_history_trim(jobs: &Jobs, event: Event) -> Vec<Event> {
+pub(super) fn with_history_trim(jobs: &Jobs, event: Event) -> Vec<Event> {
     let mut events = vec![event];
     if jobs.finished_count() >= MAX_FINISHED
         && let Some((_, oldest)) = jobs.finished().next()

@@ -43,8 +43,13 @@ pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, versio
         }
         Event::Resumed { .. } | Event::Undeleted { .. } => found.status = TenantStatus::Active,
         Event::Deleted { .. } => {
+            let suspension = match &found.status {
+                TenantStatus::Suspended { reason } => Some(reason.clone()),
+                TenantStatus::Active | TenantStatus::Deleting(_) | TenantStatus::Deleted => None,
+            };
             found.status = TenantStatus::Deleting(PurgeProgress {
                 deleted_at: at,
+                suspension,
                 ..PurgeProgress::default()
             });
         }

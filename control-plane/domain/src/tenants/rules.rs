@@ -1,18 +1,20 @@
 //! Validates tenant commands and turns them into events.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use takt_model::{MAX_CELL_BYTES, Revision, TenantId, UnixNano, is_valid_cell_name};
 
 use super::{
-    Command, Event, MAX_DISPLAY_NAME_BYTES, MAX_LABEL_KEY_BYTES, MAX_LABEL_VALUE_BYTES, MAX_LABELS,
-    MAX_REASON_BYTES, PurgeReport, Tenant, TenantError, TenantFieldChanges, TenantStatus,
+    Command, Event, MAX_DISPLAY_NAME_BYTES, MAX_GRACE_PERIOD, MAX_LABEL_KEY_BYTES,
+    MAX_LABEL_VALUE_BYTES, MAX_LABELS, MAX_REASON_BYTES, PurgeReport, Tenant, TenantError,
+    TenantFieldChanges, TenantStatus,
 };
 use crate::decide::wrap_events;
 use crate::precondition::{check_version, find_non_deleted_tenant, find_tenant};
 use crate::{
-    CommandContext, DecideResult, OverrideLayer, State, decisions, ledger, licences, overrides,
-    policies,
+    CommandContext, DecideResult, OverrideLayer, State, decisions, jobs, ledger, licences,
+    overrides, policies,
 };
 
 pub(crate) fn decide(
@@ -47,24 +49,15 @@ pub(crate) fn decide(
         Command::Resume { tenant, if_match } => {
             resume(find_non_deleted_tenant(state, tenant, *if_match)?, tenant)
         }
-        Command::Delete { tenant, if_match } => {
+        Command::Delete {
+            tenant,
+            grace_period,
+            if_match,
+        } => {
             find_non_deleted_tenant(state, tenant, *if_match)?;
-            let billed = ledger::update_billing_end_date(state, tenant, None, facts);
-            let tenant = tenant.clone();
-            let deleted = Event::Deleted { tenant }.into();
-            return Ok([deleted].into_iter().chain(billed).collect());
+            return delete(state, tenant, *grace_period, facts);
         }
-        Command::Undelete { tenant, if_match } => {
-            let undeleted = undelete(state, tenant, *if_match)?;
-            let found = state.tenants.get(tenant).map(|found| &found.status);
-            let billed = match found {
-                Some(TenantStatus::Deleting(purge)) => {
-                    ledger::update_billing_end_date(state, tenant, Some(purge.deleted_at), facts)
-                }
-                _ => Vec::new(),
-            };
-            return Ok([wrap_events(undeleted), billed].concat());
-        }
+        Command::Undelete { tenant, if_match } => return undelete(state, tenant, *if_match, facts),
         Command::RecordPurge { tenant, step } => {
             let events = record_purge_progress(state, tenant, step)?;
             let gone = matches!(events[..], [Event::Purged { .. }]);
@@ -215,19 +208,62 @@ fn resume(found: &Tenant, tenant: &TenantId) -> Vec<Event> {
     vec![Event::Resumed { tenant }]
 }
 
-fn undelete(state: &State, tenant: &TenantId, if_match: Option<Revision>) -> DecideResult<Event> {
+fn delete(
+    state: &State,
+    tenant: &TenantId,
+    grace_period: Duration,
+    facts: &CommandContext,
+) -> DecideResult<crate::Event> {
+    if grace_period > MAX_GRACE_PERIOD {
+        return Err(TenantError::GracePeriodTooLong.into());
+    }
+
+    let deleted = Event::Deleted {
+        tenant: tenant.clone(),
+    };
+    let mut events = vec![deleted.into()];
+    events.extend(ledger::update_billing_end_date(state, tenant, None, facts));
+    // The job of an earlier, cancelled deletion would start at the wrong time.
+    events.extend(wrap_events(jobs::cancel_purge(state, tenant)));
+    if !grace_period.is_zero() {
+        events.push(jobs::schedule_purge(state, tenant, grace_period, facts)?.into());
+    }
+    Ok(events)
+}
+
+fn undelete(
+    state: &State,
+    tenant: &TenantId,
+    if_match: Option<Revision>,
+    facts: &CommandContext,
+) -> DecideResult<crate::Event> {
     let found = find_tenant(state, tenant)?;
     check_version(if_match, found.version)?;
-    match &found.status {
-        TenantStatus::Active | TenantStatus::Suspended { .. } => Ok(Vec::new()),
-        TenantStatus::Deleting(purge) if purge.blocks == 0 => {
-            let tenant = tenant.clone();
-            Ok(vec![Event::Undeleted { tenant }])
-        }
+    let purge = match &found.status {
+        TenantStatus::Active | TenantStatus::Suspended { .. } => return Ok(Vec::new()),
+        TenantStatus::Deleting(purge) if purge.blocks == 0 => purge,
         TenantStatus::Deleting(_) | TenantStatus::Deleted => {
-            Err(TenantError::PurgeBegan(tenant.clone()).into())
+            return Err(TenantError::PurgeBegan(tenant.clone()).into());
         }
-    }
+    };
+
+    // `Undeleted` makes the tenant active in every release, so a suspension needs its own event.
+    let undeleted = Event::Undeleted {
+        tenant: tenant.clone(),
+    };
+    let suspended = purge.suspension.clone().map(|reason| Event::Suspended {
+        tenant: tenant.clone(),
+        reason,
+    });
+    let mut events = vec![undeleted.into()];
+    events.extend(suspended.map(Into::into));
+
+    let deleted_at = Some(purge.deleted_at);
+    events.extend(ledger::update_billing_end_date(
+        state, tenant, deleted_at, facts,
+    ));
+    events.extend(wrap_events(jobs::cancel_purge(state, tenant)));
+    Ok(events)
 }
 
 fn record_purge_progress(
@@ -237,6 +273,10 @@ fn record_purge_progress(
 ) -> DecideResult<Event> {
     let found = find_tenant(state, tenant)?;
     let tenant = tenant.clone();
+    // The report comes from a worker that still runs the job of an earlier, cancelled deletion.
+    if state.jobs.scheduled_purge_time(&tenant).is_some() {
+        return Err(TenantError::InGracePeriod(tenant).into());
+    }
     match (&found.status, step) {
         (TenantStatus::Deleted, PurgeReport::Finished) => Ok(Vec::new()),
         (

@@ -147,7 +147,7 @@ fn command() -> impl Strategy<Value = Command> {
             tenants::Command::Resume { tenant, if_match: None }
         )),
         1 => tenant().prop_map(|tenant| Command::Tenant(
-            tenants::Command::Delete { tenant, if_match: None }
+            tenants::Command::Delete { tenant, grace_period: std::time::Duration::ZERO, if_match: None }
         )),
         4 => change(prop_oneof![Just(OverrideLayer::Defaults), tenant().prop_map(OverrideLayer::Tenant)]),
         1 => (tenant(), prop::collection::btree_map("forwarders", "[ab]", 0..2)).prop_map(

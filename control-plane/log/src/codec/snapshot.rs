@@ -22,12 +22,16 @@ const STATE: u32 = 5;
 /// Returns the SHA-256 digest of a state, which replicas compare to detect divergence.
 ///
 /// The digest excludes the fingerprints of recent commands (hashes of the caller and the request). Older versions do
-/// not store them, so during an upgrade they would make equal states look different.
+/// not store them, so during an upgrade they would make equal states look different. The same applies to the
+/// suspension of a deleted tenant.
 pub(crate) fn state_digest(state: &State) -> [u8; 32] {
     let mut digest = Sha256::new();
     for mut part in split_state(state) {
         for command in &mut part.seen {
             command.fingerprint.clear();
+        }
+        for purge in part.tenants.iter_mut().filter_map(|it| it.purge.as_mut()) {
+            purge.suspension = None;
         }
         digest.update(part.encode_to_vec());
     }

@@ -66,7 +66,7 @@ events! {
     Purged = TenantPurged { tenant }
 }
 
-message! { PurgeProgress = TenantPurge { deleted_at, blocks, bytes, last_failure } }
+message! { PurgeProgress = TenantPurge { deleted_at, blocks, bytes, last_failure, suspension } }
 names! { BlockFormat = BlockFormat { Native, Vparquet4, Vparquet5 } }
 
 impl Row<stored::Tenant> for Tenant {

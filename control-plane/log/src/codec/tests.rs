@@ -220,6 +220,34 @@ fn replicas_agree_whether_they_know_who_asked_or_not() {
     assert_eq!(state_digest(&knows), state_digest(&does_not));
 }
 
+/// A snapshot of an earlier release lacks the suspension of a deleted tenant.
+#[test]
+fn the_suspension_of_a_deleted_tenant_is_in_snapshots_but_not_in_the_digest() {
+    use takt_domain::tenants::Event as TenantEvent;
+
+    let tenant = || takt_model::TenantId::new("shop").unwrap();
+    let deleted_after = |second: TenantEvent| {
+        let created = TenantEvent::Created {
+            tenant: tenant(),
+            display_name: String::new(),
+        };
+        let events = [created, second, TenantEvent::Deleted { tenant: tenant() }];
+        let mut state = State::default();
+        fold(&mut state, 1, events.map(Event::from).to_vec());
+        state
+    };
+    let active = deleted_after(TenantEvent::Resumed { tenant: tenant() });
+    let suspended = deleted_after(TenantEvent::Suspended {
+        tenant: tenant(),
+        reason: String::new(),
+    });
+
+    assert_ne!(active, suspended);
+    assert_eq!(state_digest(&active), state_digest(&suspended));
+    let snapshot = encode_snapshot(&suspended, &AppliedRaftPosition::default());
+    assert_eq!(decode_snapshot(&snapshot).unwrap().0, suspended);
+}
+
 #[test]
 fn a_clock_that_is_ahead_survives_its_snapshot() {
     let mut state = sample();

@@ -3,6 +3,7 @@
 
 use takt_domain::State;
 use takt_domain::access::{AccessError, Command, Name, NewToken, Token};
+use takt_kit::token_use::FIRST_USE_DELAY;
 use takt_model::UnixNano;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -82,7 +83,10 @@ async fn create(
     };
     if changed.repeated && !call.dry_run && !is_ours(&changed.state) {
         // A retry means that the client missed the first response. Only the hash of the first secret is stored, so
-        // issue a new secret.
+        // issue a new secret. First let the other processes report a use that they could not report during an outage.
+        if find(&changed.state, &name).is_some_and(|token| token.last_used_at.is_none()) {
+            tokio::time::sleep(FIRST_USE_DELAY).await;
+        }
         let renew = Command::RenewSecret {
             name: name.clone(),
             made_by: call.command,

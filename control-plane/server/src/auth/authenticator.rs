@@ -9,6 +9,7 @@ use takt_domain::State;
 use takt_domain::access::{self, AccessState, Day, Name, PolicySpec};
 use takt_http::Peer;
 use takt_kit::Clock;
+use takt_kit::token_use::{TokenUseRecorder, UsedToken};
 use takt_model::UnixNano;
 use takt_oidc::KeyCache;
 use takt_policy::credentials::Credentials;
@@ -19,7 +20,6 @@ use takt_wire::takt::admin::v1::OidcIssuer;
 use super::Role;
 use super::caller::{Caller, Principal, RoleGrant};
 use super::settings::Settings;
-use super::token_usage::TokenLastUseRecorder;
 use crate::access::issuer_to_wire;
 
 /// Authenticates callers by token, JWT or client certificate, or accepts them anonymously if configured.
@@ -28,7 +28,7 @@ pub(super) struct ApiAuthenticator {
     pub(super) settings: Settings,
     pub(super) keys: KeyCache,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) uses: TokenLastUseRecorder,
+    pub(super) uses: TokenUseRecorder,
 }
 
 /// An authentication failure. The reason is recorded for operators, and is not revealed to the caller.
@@ -68,7 +68,7 @@ impl ApiAuthenticator {
                 .ok_or_else(|| unknown("CREDENTIALS_MISSING", None)),
             Ok(Credentials::Secret { secret, tenants }) => {
                 let found = self.authenticate_token(access, &secret, &tenants, address, now);
-                found.map_err(|(reason, who)| {
+                found.await.map_err(|(reason, who)| {
                     unknown(reason, who.map(|name| format!("token:{name}")))
                 })
             }
@@ -97,7 +97,7 @@ impl ApiAuthenticator {
         Some((Principal::Certificate(name.to_owned()), *role))
     }
 
-    fn authenticate_token(
+    async fn authenticate_token(
         &self,
         access: &AccessState,
         secret: &TokenSecret,
@@ -112,6 +112,15 @@ impl ApiAuthenticator {
         }
         let found = access::authenticate(access, &secret.hash(), now);
         let found = found.map_err(|error| (error.reason(), None))?;
+        if let Some(token) = access.tokens().get(found.token) {
+            let used = UsedToken {
+                hash: token.spec.hash.0,
+                created_at: token.created_at,
+                last_used_at: token.last_used.map(Day::start),
+            };
+            self.uses.record(used, self.clock.now()).await;
+        }
+
         let spec = &found.policy.spec;
         let named = || Some(found.token.clone());
         if !is_address_allowed(spec, address) {
@@ -119,10 +128,6 @@ impl ApiAuthenticator {
         }
         if !tenants.iter().all(|tenant| spec.includes_tenant(tenant)) {
             return Err(("TENANT_OUT_OF_REALM", named()));
-        }
-        if let Some(token) = access.tokens().get(found.token) {
-            self.uses
-                .record(found.token, token, Day::from_time(self.clock.now()));
         }
         let principal = Principal::Token(found.token.clone());
         Ok(new_caller(principal, address, RoleGrant::from_policy(spec)))

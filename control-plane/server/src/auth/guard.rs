@@ -16,6 +16,7 @@ use prometheus_client::registry::Registry;
 use takt_domain::State;
 use takt_domain::access::AccessState;
 use takt_http::{BodyError, Peer, read_body};
+use takt_kit::token_use::TokenUseRecorder;
 use takt_kit::{
     ApiError, BudgetExhausted, Clock, ErrorCode, MemoryBudget, MemoryReservation, Tasks,
 };
@@ -39,7 +40,7 @@ use super::rules::{
     MethodAccessRule, PermissionResource, PermissionVerb, RequiredAccess, permission_rule, rule_for,
 };
 use super::settings::Settings;
-use super::token_usage::TokenLastUseRecorder;
+use super::token_usage::store_report;
 use crate::forward::is_dry_run;
 use crate::overrides::touches_only_rules;
 use crate::request::{AuditActorName, RULES_ONLY, VisibleTenants};
@@ -128,12 +129,15 @@ impl AuthGuard {
         tasks: &Tasks,
         registry: &mut Registry,
     ) -> Result<Self, AuthGuardInitError> {
-        let uses = TokenLastUseRecorder::default();
-        let writing = uses.clone();
-        tasks.spawn(
-            "token_uses",
-            writing.run(log.clone(), Arc::clone(&clock), tasks.clone()),
-        );
+        let uses = TokenUseRecorder::default();
+        let store = {
+            let log = log.clone();
+            let clock = Arc::clone(&clock);
+            move |report| store_report(log.clone(), Arc::clone(&clock), report)
+        };
+        let reporting = uses.clone().report_periodically(store, tasks.clone());
+        tasks.spawn("admin_token_uses", reporting);
+
         let keys = KeyCache::new(Arc::clone(&fetch), Arc::clone(&clock));
         Ok(Self(Arc::new(AuthGuardInner {
             sign_ins: SignInFlow::new(fetch, settings.sign_in.clone()),

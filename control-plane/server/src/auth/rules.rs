@@ -100,6 +100,9 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         | M::OidcIssuerListOidcIssuers
         | M::TokenGetToken
         | M::TokenListTokens => read_permission_rule(PermissionResource::Access),
+        M::TokenUseReportTokenUse => {
+            permission_rule(PermissionVerb::Report, PermissionResource::Access)
+        }
 
         M::AuditListEntries => {
             read_permission_rule(PermissionResource::Audit).with_tenant_field("tenant")
@@ -181,6 +184,9 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
             .with_tenant_field("tenant")
             .with_global_field("card"),
         M::CostListCosts => read_permission_rule(PermissionResource::Ledger).filtered_by_tenant(),
+        M::TenantListTraffic => read_permission_rule(PermissionResource::Ledger)
+            .with_tenant_field("tenant")
+            .filtered_by_tenant(),
         M::UsagePostUsage => permission_rule(PermissionVerb::Report, PermissionResource::Ledger),
         M::PurgeRecordPurge => permission_rule(PermissionVerb::Report, PermissionResource::Tenant)
             .with_tenant_field("tenant"),

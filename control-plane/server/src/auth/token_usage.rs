@@ -1,108 +1,90 @@
-//! Records the day on which each token was last used.
-//!
-//! Uses are collected in memory and written to the control log periodically, about once per token and day. If the
-//! process is killed, unwritten uses are lost until the token is used again.
-//!
-//! A token's first use is written immediately. A retried `CreateToken` request replaces the secret of a token that
-//! appears unused, and must not do so to a token that a client already relies on.
+//! Stores the day on which each token was last used, from the reports of all processes.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-use parking_lot::Mutex;
-use takt_domain::CommandId;
-use takt_domain::access::{Command, Day, MAX_TOKENS_PER_USE_REPORT, Name, Token};
-use takt_kit::{Clock, Tasks};
-use takt_log::{LogHandle, Proposal};
-use tokio::sync::Notify;
+use takt_domain::access::{Command, Day, MAX_TOKENS_PER_USE_REPORT, TokenHash};
+use takt_domain::{CommandId, State};
+use takt_kit::Clock;
+use takt_kit::token_use::TokenUseReport;
+use takt_log::{Leader, LogHandle, Proposal};
+use takt_model::UnixNano;
+use takt_wire::takt::control::v1 as wire;
+use takt_wire::takt::control::v1::token_use_service_client::TokenUseServiceClient;
+use tonic::Status;
 
+use crate::call::HandlerRegistry;
+use crate::errors::{invalid_field, propose_error_status, read_error_status};
 use crate::request::new_uuid;
 
-const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of tokens waiting to be recorded. Further tokens are recorded on a later use.
-const MAX_PENDING: usize = 100_000;
-
-#[derive(Debug, Clone, Default)]
-pub(super) struct TokenLastUseRecorder {
-    pending: Arc<Mutex<BTreeMap<Name, Day>>>,
-    /// Signals that a token was used for the first time.
-    first: Arc<Notify>,
+/// Registers the handler for the reports of other processes.
+pub(crate) fn register_report_handler(methods: &mut HandlerRegistry) {
+    methods.add_unary(|call, request: wire::ReportTokenUseRequest| async move {
+        let report = parse_report(request)?;
+        let state = call.read_state().await?;
+        call.execute(record_use_command(&state, &report)).await?;
+        Ok(wire::ReportTokenUseResponse {})
+    });
 }
 
-impl TokenLastUseRecorder {
-    /// Queues a record that the token was used on `day`, unless its stored day of last use is `day` or the day after.
-    pub(super) fn record(&self, name: &Name, token: &Token, day: Day) {
-        // A recorded day later than tomorrow came from a wrong clock, and does not count.
-        let is_recorded = |last: Day| last >= day && last.0 - day.0 <= 1;
-        if token.last_used.is_some_and(is_recorded) {
-            return;
-        }
-        let mut gathered = self.pending.lock();
-        if gathered.len() < MAX_PENDING
-            && gathered.insert(name.clone(), day).is_none()
-            && token.last_used.is_none()
-        {
-            self.first.notify_one();
-        }
+/// Stores the uses of tokens that this process's admin API has authenticated. A follower sends them
+/// to the leader.
+pub(super) async fn store_report(
+    log: LogHandle,
+    clock: Arc<dyn Clock>,
+    report: TokenUseReport,
+) -> Result<(), Status> {
+    if let Leader::At { address, .. } = log.leader() {
+        let channel = log.channel_to(&address);
+        let channel = channel.map_err(|error| Status::internal(error.to_string()))?;
+        let request = wire::ReportTokenUseRequest {
+            command_id: String::new(),
+            used_at: report.used_at.0,
+            hashes: report.hashes.iter().map(Vec::from).collect(),
+        };
+        let mut client = TokenUseServiceClient::new(channel);
+        return client.report_token_use(request).await.map(drop);
     }
 
-    /// Writes the collected uses to the control log periodically, and once more when the tasks stop.
-    pub(super) async fn run(
-        self,
-        log: LogHandle,
-        clock: Arc<dyn Clock>,
-        tasks: Tasks,
-    ) -> Result<(), Infallible> {
-        loop {
-            let stopping = tokio::select! {
-                biased;
-                () = tasks.stopped() => true,
-                () = self.first.notified() => false,
-                () = tokio::time::sleep(FLUSH_INTERVAL) => false,
-            };
-            self.flush(&log, clock.as_ref()).await;
-            if stopping {
-                return Ok(());
-            }
-        }
+    let state = log.read_state().await;
+    let state = state.map_err(|error| read_error_status(&error))?;
+    let proposal = Proposal {
+        id: CommandId(new_uuid(clock.as_ref())),
+        actor: "takt".to_owned(),
+        fingerprint: None,
+        command: record_use_command(&state, &report).into(),
+        dry_run: false,
+    };
+    let stored = log.propose(proposal).await;
+    stored
+        .map(drop)
+        .map_err(|error| propose_error_status(&error))
+}
+
+fn parse_report(request: wire::ReportTokenUseRequest) -> Result<TokenUseReport, Status> {
+    let invalid = || {
+        let text = format!("a report has at most {MAX_TOKENS_PER_USE_REPORT} hashes of 32 bytes");
+        invalid_field("hashes", "VALUE_INVALID", text)
+    };
+    if request.hashes.len() > MAX_TOKENS_PER_USE_REPORT {
+        return Err(invalid());
     }
 
-    async fn flush(&self, log: &LogHandle, clock: &dyn Clock) {
-        while let Some((day, names)) = self.take_batch() {
-            let command = Command::RecordUse {
-                day,
-                names: names.clone(),
-            };
-            let proposal = Proposal {
-                id: CommandId(new_uuid(clock)),
-                actor: "takt".to_owned(),
-                fingerprint: None,
-                command: command.into(),
-                dry_run: false,
-            };
-            if let Err(error) = log.propose(proposal).await {
-                tracing::debug!(%error, "cannot record token usage in the control log right now");
-                let mut gathered = self.pending.lock();
-                for name in names {
-                    gathered.entry(name).or_insert(day);
-                }
-                return;
-            }
-        }
-    }
+    let hashes = request.hashes.into_iter().map(<[u8; 32]>::try_from);
+    Ok(TokenUseReport {
+        used_at: UnixNano(request.used_at),
+        hashes: hashes.collect::<Result<_, _>>().map_err(|_| invalid())?,
+    })
+}
 
-    /// Removes and returns tokens that were used on the same day, up to the number that fits in one event.
-    fn take_batch(&self) -> Option<(Day, BTreeSet<Name>)> {
-        let mut gathered = self.pending.lock();
-        let day = *gathered.values().next()?;
-        let of_day = gathered.iter().filter(|(_, other)| **other == day);
-        let names: BTreeSet<Name> = of_day
-            .map(|(name, _)| name.clone())
-            .take(MAX_TOKENS_PER_USE_REPORT)
-            .collect();
-        gathered.retain(|name, _| !names.contains(name));
-        Some((day, names))
+/// Returns the command that records a report. Skips the secrets of tokens that no longer exist.
+fn record_use_command(state: &State, report: &TokenUseReport) -> Command {
+    let hashes = report.hashes.iter();
+    let names: BTreeSet<_> = hashes
+        .filter_map(|hash| state.access.token_name(&TokenHash(*hash)).cloned())
+        .collect();
+    Command::RecordUse {
+        day: Day::from_time(report.used_at),
+        names,
     }
 }

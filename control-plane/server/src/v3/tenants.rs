@@ -88,6 +88,7 @@ pub(super) async fn replace(context: &HttpRequestContext<'_>) -> Result<JsonResp
 
 pub(super) async fn delete(context: &HttpRequestContext<'_>) -> Result<JsonResponse> {
     let request = wire::DeleteTenantRequest {
+        grace_period_ns: 0,
         tenant: context.resource_name().await?,
         change: Some(context.change_options(Some(context.precondition()?))?),
     };

@@ -89,6 +89,7 @@ async fn who_is_known_gets_no_further_than_allowed() {
         // These lists show each caller only its own tenants, or data that is the same for all tenants.
         let of_all = [
             AdminMethod::TenantListTenants,
+            AdminMethod::TenantListTraffic,
             AdminMethod::CostListCosts,
             AdminMethod::OverridesListOverrideFields,
             AdminMethod::PolicyListPolicyTypes,

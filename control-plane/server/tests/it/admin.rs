@@ -85,6 +85,7 @@ async fn a_tenant_lives_and_dies() {
         (TenantState::Active, "Team A", 4)
     );
     let delete = wire::DeleteTenantRequest {
+        grace_period_ns: 0,
         tenant: "a".into(),
         change: expecting(4),
     };

@@ -9,6 +9,7 @@
 mod metrics;
 mod owner;
 mod service;
+mod traffic;
 mod truncated;
 mod validation;
 
@@ -23,13 +24,14 @@ use takt_kit::{ApiError, Clock, ErrorCode};
 use takt_live::LiveStore;
 use takt_model::{Limits, TenantId};
 use takt_placement::{LONG_REQUEST_BYTES, PartialSuccess, Placement, RequestRouter, RouteError};
-use takt_recent::RejectedSpanLog;
+use takt_recent::{RejectedSpanLog, RejectionCounts};
 use takt_trace::filter::{original_size, record_original_size};
 use takt_trace::scan::{RequestScan, ScannedSpan, memory_budget, scan};
 use tokio::time::Instant;
 
 use crate::metrics::DistributorMetrics;
 pub use crate::service::IngestService;
+pub use crate::traffic::{AcceptedTraffic, TrafficLog};
 use crate::truncated::TruncatedAttributes;
 use crate::validation::SpanValidation;
 
@@ -64,6 +66,15 @@ pub struct PushError {
     pub spans: u64,
 }
 
+/// The number of spans in a request that was rejected as a whole.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RejectedSpanCount {
+    Exact(u64),
+    /// The request was not read, and the number is estimated from its size.
+    Estimated(u64),
+    Unknown,
+}
+
 /// A request whose spans have been validated.
 #[derive(Debug)]
 struct ValidatedRequest {
@@ -85,6 +96,7 @@ pub struct Distributor {
     span_rates: RateLimiter<TenantId>,
     metrics: DistributorMetrics,
     rejections: RejectedSpanLog,
+    traffic: TrafficLog,
     is_read_only: bool,
 }
 
@@ -97,6 +109,7 @@ impl Distributor {
     ) -> Self {
         Self {
             metrics: DistributorMetrics::register(registry, placement.discarded_spans_metric()),
+            traffic: TrafficLog::new(clock.now()),
             placement,
             view,
             first_view: FirstViewGate::default(),
@@ -135,28 +148,73 @@ impl Distributor {
         Ok(self.view.load())
     }
 
+    /// Returns a tenant's limits.
+    ///
+    /// # Errors
+    /// Fails if the process has not received them from the control plane yet.
+    pub fn limits(&self, tenant: &TenantId) -> Result<Arc<Limits>, ApiError> {
+        self.first_view.require_received()?;
+        Ok(Arc::clone(self.view.load().limits(tenant)))
+    }
+
     /// Returns the log of recently rejected spans, which the query API reports to users.
     #[must_use]
     pub fn rejections(&self) -> &RejectedSpanLog {
         &self.rejections
     }
 
-    /// Counts rejected spans and bytes. [`push`](Self::push) calls this for a partial success. Receivers call it for a
-    /// request that is rejected as a whole, because most of those never reach the distributor.
+    /// Returns the log of recently accepted traffic.
+    #[must_use]
+    pub fn traffic(&self) -> &TrafficLog {
+        &self.traffic
+    }
+
+    /// Counts the spans and bytes that were rejected from a request that was otherwise accepted.
     pub fn count_rejected(&self, tenant: &TenantId, reason: &str, (spans, bytes): (u64, u64)) {
+        let counts = RejectionCounts {
+            spans,
+            bytes,
+            ..RejectionCounts::default()
+        };
+        self.record_rejection(tenant, reason, counts);
+    }
+
+    /// Counts a request that was rejected as a whole. Receivers call this, because most such
+    /// requests never reach the distributor.
+    pub fn count_rejected_request(
+        &self,
+        tenant: &TenantId,
+        reason: &str,
+        spans: RejectedSpanCount,
+        bytes: u64,
+    ) {
+        let counts = RejectionCounts {
+            spans: match spans {
+                RejectedSpanCount::Exact(spans) | RejectedSpanCount::Estimated(spans) => spans,
+                RejectedSpanCount::Unknown => 0,
+            },
+            bytes,
+            requests: 1,
+            is_estimated: matches!(spans, RejectedSpanCount::Estimated(_)),
+            uncounted_requests: u64::from(spans == RejectedSpanCount::Unknown),
+            ..RejectionCounts::default()
+        };
+        self.record_rejection(tenant, reason, counts);
+    }
+
+    fn record_rejection(&self, tenant: &TenantId, reason: &str, counts: RejectionCounts) {
         // In lower case, the reasons match Tempo's label values.
         let reason = reason.to_ascii_lowercase();
-        // A request that was not read counts as one span.
-        self.metrics
-            .count_rejected_spans(tenant, &reason, (spans.max(1), bytes));
-        let (view, now) = (self.view.load(), self.clock.now());
+        self.metrics.count_rejection(tenant, &reason, counts);
+
+        let view = self.view.load();
+        let now = self.clock.now();
         // Track only admitted tenants, so that made-up tenant names cannot displace real ones.
         if view.ensure_tenant_may_read(tenant).is_ok() {
-            self.rejections
-                .record_counts(tenant, now, &reason, (spans.max(1), bytes));
+            self.rejections.record_counts(tenant, now, &reason, counts);
         }
         if let Some(meter) = self.placement.meter() {
-            meter.count_rejected(tenant, &view, now, (reason, bytes));
+            meter.count_rejected(tenant, &view, now, (reason, counts.bytes));
         }
     }
 
@@ -361,6 +419,10 @@ impl Distributor {
         let counters = self.metrics.for_tenant(tenant);
         counters.received_bytes.inc_by(kept);
         counters.received_spans.inc_by(accepted.accepted_spans);
+        let is_known = view.tenants.contains_key(tenant);
+        let now = self.clock.now();
+        self.traffic
+            .record(tenant, is_known, now, accepted.accepted_spans, kept);
         for (key, count) in &truncated.keys {
             self.metrics
                 .count_truncated_attributes(&counters, key, *count);

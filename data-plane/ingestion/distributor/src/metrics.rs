@@ -12,6 +12,7 @@ use prometheus_client::registry::Registry;
 use takt_kit::PerTenantMetrics;
 use takt_live::{DiscardedSpansMetric, TenantReasonLabels};
 use takt_model::TenantId;
+use takt_recent::RejectionCounts;
 
 use crate::truncated::{MAX_KEYS, OTHER_KEYS};
 
@@ -23,6 +24,13 @@ struct TenantLabel {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct TenantKeyLabels {
     key: String,
+    tenant: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct UnreadRequestLabels {
+    reason: String,
+    spans: &'static str,
     tenant: String,
 }
 
@@ -40,7 +48,7 @@ takt_kit::metrics! {
         received_spans: Family<TenantLabel, Counter>,
         #[metric(
             "tempo_discarded_spans",
-            "Spans rejected, by reason; if a request is rejected before its number of spans is known, it counts as one span"
+            "Spans rejected, by reason; for a request that is rejected unread, the number is estimated from its size, or is 1 if there is no estimate"
         )]
         rejected_spans: DiscardedSpansMetric,
         #[metric(
@@ -48,6 +56,11 @@ takt_kit::metrics! {
             "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size"
         )]
         rejected_bytes: Family<TenantReasonLabels, Counter>,
+        #[metric(
+            "takt_ingest_unread_requests",
+            "Requests rejected before their spans were counted, by reason and by whether the number of spans is `estimated` or `unknown`"
+        )]
+        unread_requests: Family<UnreadRequestLabels, Counter>,
         #[metric(
             "takt_distributor_truncated_attributes",
             "Attributes that exceeded max_attribute_bytes, by key; after 20 keys of a tenant, further ones count as __other__"
@@ -79,6 +92,7 @@ impl DistributorMetrics {
             received_spans: Family::default(),
             rejected_spans,
             rejected_bytes: Family::default(),
+            unread_requests: Family::default(),
             truncated_attributes: Family::default(),
             tenants: PerTenantMetrics::default(),
         };
@@ -130,18 +144,30 @@ impl DistributorMetrics {
         })
     }
 
-    pub(crate) fn count_rejected_spans(
-        &self,
-        tenant: &TenantId,
-        reason: &str,
-        (spans, bytes): (u64, u64),
-    ) {
+    pub(crate) fn count_rejection(&self, tenant: &TenantId, reason: &str, counts: RejectionCounts) {
         let labels = TenantReasonLabels {
             reason: reason.to_owned(),
             tenant: self.for_tenant(tenant).name.clone(),
         };
+        // Alerts on this counter must also fire if the number of spans is unknown.
+        let spans = counts.spans.max(1);
         self.rejected_spans.get_or_create(&labels).inc_by(spans);
-        self.rejected_bytes.get_or_create(&labels).inc_by(bytes);
+        self.rejected_bytes
+            .get_or_create(&labels)
+            .inc_by(counts.bytes);
+
+        if counts.is_estimated || counts.uncounted_requests > 0 {
+            let labels = UnreadRequestLabels {
+                reason: labels.reason,
+                spans: if counts.is_estimated {
+                    "estimated"
+                } else {
+                    "unknown"
+                },
+                tenant: labels.tenant,
+            };
+            self.unread_requests.get_or_create(&labels).inc();
+        }
     }
 }
 
@@ -154,7 +180,12 @@ mod tests {
         let mut registry = Registry::default();
         let metrics = DistributorMetrics::register(&mut registry, Family::default());
         let tenant = TenantId::for_single_tenant_mode();
-        metrics.count_rejected_spans(&tenant, "trace_too_large", (3, 70));
+        let counts = RejectionCounts {
+            spans: 3,
+            bytes: 70,
+            ..RejectionCounts::default()
+        };
+        metrics.count_rejection(&tenant, "trace_too_large", counts);
         metrics.for_tenant(&tenant).received_spans.inc_by(5);
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();

@@ -70,6 +70,9 @@ async fn handle_export(
     let sender = receiver
         .authenticate(&mut head.headers, peer, form, sent)
         .await?;
+    if let Ok(encoding) = request_encoding(&head.headers) {
+        sent.declare_body(form, encoding);
+    }
     // gRPC calls have no content length, and rejected bytes are counted, so read the body before checking the encoding.
     let (frame, reservation) = receiver.read_body(&sender, body, PREFIX, sent).await?;
     let named = request_encoding(&head.headers)?;

@@ -123,6 +123,7 @@ async fn handle_export(
         .authenticate(&mut head.headers, peer, form, sent)
         .await?;
     let encoding = request_encoding(&head.headers)?;
+    sent.declare_body(form, encoding);
     let (packed, reservation) = receiver.read_body(&sender, body, 0, sent).await?;
     let arrived = RawRequest {
         transport,

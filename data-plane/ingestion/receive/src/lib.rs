@@ -11,6 +11,7 @@
 //!
 //! Start reading at [`serve()`] and [`MessageReceiver`], then `receiver`, which handles the requests of all protocols.
 
+mod attribute_rules;
 mod encoding;
 mod error;
 mod forward;
@@ -24,6 +25,7 @@ mod receiver;
 mod route;
 mod serve;
 mod settings;
+mod span_estimate;
 mod stamps;
 mod tenant;
 mod transport;

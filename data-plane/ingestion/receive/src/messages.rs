@@ -136,6 +136,7 @@ impl MessageReceiver {
             let sender = receiver
                 .authenticate(&mut headers, &peer, self.form, &mut sent)
                 .await?;
+            sent.declare_body(self.form, Encoding::Identity);
             let (packed, reservation) = receiver.read_body(&sender, body, 0, &mut sent).await?;
             let arrived = RawRequest {
                 transport,

@@ -1,4 +1,5 @@
-//! The steps that all transports share: authenticate, read, decompress, convert to OTLP, and push the spans.
+//! The steps that all transports share: authenticate, read, decompress, convert to OTLP, apply attribute
+//! rules, and push the spans.
 //!
 //! For billing, the bytes of a request count as received or as rejected, and those of a partly
 //! accepted request are divided. A request does not count at all if it has no spans or an unknown
@@ -15,7 +16,7 @@ use http::HeaderMap;
 use http_body::Body;
 use prometheus_client::registry::Registry;
 use takt_cells::{CELL_REFUSED, CellRouter, FROM_CELL};
-use takt_distributor::{Distributor, PushError, PushResponse};
+use takt_distributor::{Distributor, PushError, PushResponse, RejectedSpanCount};
 use takt_formats::{Format, ZipkinOptions};
 use takt_gateway::{AuthorizedCaller, Gateway};
 use takt_http::{Acceptor, BodyError, Peer, read_body};
@@ -28,6 +29,7 @@ use takt_trace::encode::{from_otlp_json, repair_json};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::attribute_rules::{apply_rules, rewriter_for, without_quotes};
 use crate::encoding::Encoding;
 use crate::error::ReceiveError;
 use crate::forward::{FORWARDED, Forwarders};
@@ -35,6 +37,7 @@ use crate::metrics::Metrics;
 use crate::misdirected::RecentMisdirectedRequests;
 use crate::other_cells::CellSenders;
 use crate::settings::Settings;
+use crate::span_estimate::{SentBody, SpanEstimator};
 use crate::stamps::SenderAttributeKeys;
 use crate::tenant::tenant_from_headers;
 use crate::{BodyFormat, Transport};
@@ -73,6 +76,7 @@ struct Inner {
     conversions: Semaphore,
     metrics: Metrics,
     misdirections: RecentMisdirectedRequests,
+    span_estimator: SpanEstimator,
 }
 
 /// The dependencies of a receiver.
@@ -111,6 +115,8 @@ pub(crate) struct RequestAccounting {
     spans: u64,
     /// The best known size: first the declared length, then the bytes received, and finally the size as OTLP protobuf.
     bytes: u64,
+    /// The body as it was sent, or as its headers declare it.
+    body: Option<SentBody>,
     pub(crate) is_read: bool,
 }
 
@@ -121,6 +127,15 @@ impl RequestAccounting {
             is_read: body.is_end_stream(),
             ..Self::default()
         }
+    }
+
+    /// Records the format and compression that the headers declare, before the body is read.
+    pub(crate) fn declare_body(&mut self, format: BodyFormat, encoding: Encoding) {
+        self.body = Some(SentBody {
+            format,
+            encoding,
+            bytes: self.bytes,
+        });
     }
 }
 
@@ -156,6 +171,7 @@ impl Receiver {
             in_flight,
             conversions: Semaphore::new(MAX_CONVERSIONS),
             misdirections: RecentMisdirectedRequests::default(),
+            span_estimator: SpanEstimator::default(),
         }))
     }
 
@@ -316,6 +332,44 @@ impl Receiver {
     /// durable.
     pub(crate) async fn ingest(
         &self,
+        arrived: RawRequest,
+        sent: &mut RequestAccounting,
+    ) -> Result<PushResponse, ReceiveError> {
+        let tenant = arrived.sender.account.tenant().clone();
+        let body = SentBody {
+            format: arrived.sender.form,
+            encoding: arrived.encoding,
+            bytes: arrived.body.len() as u64,
+        };
+        sent.body = Some(body);
+
+        let pushed = self.convert_and_push(arrived, sent).await;
+        let spans = match &pushed {
+            Ok(response) => response.accepted_spans + response.rejected_spans,
+            Err(_) => sent.spans,
+        };
+        self.0.span_estimator.measure(&tenant, body, spans);
+        pushed
+    }
+
+    /// Converts a request to OTLP protobuf. An error quotes the request only if `may_quote` is set.
+    async fn convert(
+        &self,
+        arrived: RawRequest,
+        may_quote: bool,
+    ) -> Result<OtlpRequest, ReceiveError> {
+        let limit = self.max_decompressed_bytes(arrived.sender.form);
+        let options = ZipkinOptions {
+            now: self.0.deps.clock.now(),
+            parse_string_tags: self.settings().parse_string_tags,
+        };
+        let turn = (!arrived.transport.has_connections()).then(|| self.0.conversions.acquire());
+        let _turn = OptionFuture::from(turn).await;
+        decode_to_otlp(arrived, limit, options, may_quote).await
+    }
+
+    async fn convert_and_push(
+        &self,
         mut arrived: RawRequest,
         sent: &mut RequestAccounting,
     ) -> Result<PushResponse, ReceiveError> {
@@ -325,22 +379,19 @@ impl Receiver {
             is_cell, is_copy, ..
         } = arrived.sender;
         let is_other = matches!(arrived.sender.form, BodyFormat::Other(_));
-        let limit = self.max_decompressed_bytes(arrived.sender.form);
-        let options = ZipkinOptions {
-            now: self.0.deps.clock.now(),
-            parse_string_tags: self.settings().parse_string_tags,
-        };
         let mut admitted = std::mem::take(&mut arrived.sender.admitted);
         let stamps = std::mem::take(&mut admitted.stamps);
-        let unpacked = {
-            let turn = (!transport.has_connections()).then(|| self.0.conversions.acquire());
-            let _turn = OptionFuture::from(turn).await;
-            decode_to_otlp(arrived, limit, options).await?
-        };
+        let rewriter = rewriter_for(&self.0.deps.distributor, &tenant)?;
+        let unpacked = self.convert(arrived, rewriter.is_none()).await?;
         sent.bytes = unpacked.request.len() as u64;
-        let (request, left_out, _held) =
-            enforce_resource_attributes(unpacked, stamps, self.settings().max_decompressed_bytes)
-                .await?;
+        let max_bytes = self.settings().max_decompressed_bytes;
+        let (request, left_out, held) =
+            enforce_resource_attributes(unpacked, stamps, max_bytes).await?;
+        // The rules run last, because the sender's headers can become attributes too.
+        let (request, _held) = match rewriter {
+            Some(rewriter) => apply_rules(rewriter, request, held, max_bytes).await?,
+            None => (request, held),
+        };
         let bytes = request.len() as u64;
         let charged = self
             .0
@@ -381,7 +432,10 @@ impl Receiver {
                 }
             }
             Err(refused) => {
-                sent.spans = refused.spans + left_out.map_or(0, |left_out| left_out.amount.0);
+                // Without the distributor's count, the spans that were left out are only a part.
+                if refused.spans > 0 {
+                    sent.spans = refused.spans + left_out.map_or(0, |left_out| left_out.amount.0);
+                }
                 let error = ReceiveError::Rejected(refused.reject);
                 if !transport.should_retry(&error) {
                     spans(&tenant).rejected.inc_by(sent.spans);
@@ -405,12 +459,30 @@ impl Receiver {
         if let Some(tenant) = &sent.tenant
             && !matches!(reason, CELL_REFUSED | crate::error::CELL_RATE_LIMITED)
         {
-            let amount = (sent.spans, sent.bytes);
-            self.0
-                .deps
-                .distributor
-                .count_rejected(tenant, reason, amount);
+            let spans = self.rejected_span_count(tenant, refusal, sent);
+            let distributor = &self.0.deps.distributor;
+            distributor.count_rejected_request(tenant, reason, spans, sent.bytes);
         }
+    }
+
+    fn rejected_span_count(
+        &self,
+        tenant: &TenantId,
+        error: &ReceiveError,
+        sent: &RequestAccounting,
+    ) -> RejectedSpanCount {
+        if sent.spans > 0 {
+            return RejectedSpanCount::Exact(sent.spans);
+        }
+        // The size of an invalid or oversized request says little about its spans.
+        let may_be_valid = match error {
+            ReceiveError::Rejected(error) => error.reason != "REQUEST_MALFORMED",
+            ReceiveError::Busy(_) => true,
+            _ => false,
+        };
+        let body = sent.body.filter(|_| may_be_valid);
+        let estimate = body.and_then(|body| self.0.span_estimator.estimate(tenant, body));
+        estimate.map_or(RejectedSpanCount::Unknown, RejectedSpanCount::Estimated)
     }
 }
 
@@ -452,6 +524,7 @@ async fn decode_to_otlp(
     arrived: RawRequest,
     limit: usize,
     options: ZipkinOptions,
+    may_quote: bool,
 ) -> Result<OtlpRequest, ReceiveError> {
     let RawRequest {
         encoding,
@@ -471,9 +544,9 @@ async fn decode_to_otlp(
         shrink_reservation(&mut reservation, plain.len());
         let request = match form {
             BodyFormat::Protobuf => plain,
-            BodyFormat::Json => json_to_protobuf(plain, &mut reservation)?,
+            BodyFormat::Json => json_to_protobuf(plain, &mut reservation, may_quote)?,
             BodyFormat::Other(format) => {
-                convert_to_otlp(format, &plain, options, limit, &mut reservation)?
+                convert_to_otlp(format, &plain, options, limit, &mut reservation, may_quote)?
             }
         };
         shrink_reservation(&mut reservation, request.len());
@@ -548,7 +621,11 @@ fn resource_rejection_message(stamps: &[EnforcedAttribute], refused: u64) -> Str
 ///
 /// If the JSON has invalid text, the converter makes a repaired copy of the JSON. The reservation therefore also covers
 /// such a copy during the conversion.
-fn json_to_protobuf(mut json: Bytes, held: &mut FairReservation) -> Result<Bytes, ReceiveError> {
+fn json_to_protobuf(
+    mut json: Bytes,
+    held: &mut FairReservation,
+    may_quote: bool,
+) -> Result<Bytes, ReceiveError> {
     json = json.slice_ref(takt_formats::strip_bom(&json));
     // The protobuf is not longer than the JSON, unless invalid text has to be repaired.
     held.grow(json.len()).map_err(ReceiveError::Busy)?;
@@ -566,7 +643,10 @@ fn json_to_protobuf(mut json: Bytes, held: &mut FairReservation) -> Result<Bytes
     }
     from_otlp_json(&json)
         .map(Bytes::from)
-        .map_err(|error| ReceiveError::Json(error.to_string()))
+        .map_err(|error| match may_quote {
+            true => ReceiveError::Json(error.to_string()),
+            false => ReceiveError::Json(without_quotes(&error.to_string())),
+        })
 }
 
 /// Converts a Jaeger or Zipkin request to at most `limit` bytes of OTLP, and reserves memory as the result grows.
@@ -576,6 +656,7 @@ fn convert_to_otlp(
     options: ZipkinOptions,
     limit: usize,
     held: &mut FairReservation,
+    may_quote: bool,
 ) -> Result<Bytes, ReceiveError> {
     let (mut written, mut granted, mut rejection) =
         (0, 0, ReceiveError::DecompressedTooLarge { limit });
@@ -595,6 +676,12 @@ fn convert_to_otlp(
         Ok(request) => Ok(request.into()),
         Err(takt_formats::Error::OutOfMemory) => Err(rejection),
         Err(takt_formats::Error::Otlp) => Err(ReceiveError::Otlp),
+        Err(error @ (takt_formats::Error::Json(_) | takt_formats::Error::Thrift(_)))
+            if !may_quote =>
+        {
+            let why = without_quotes(&error.to_string());
+            Err(ReceiveError::Untranslatable(format.name(), why))
+        }
         Err(error) => {
             let why = error.to_string().chars().take(MAX_REASON_CHARS).collect();
             Err(ReceiveError::Untranslatable(format.name(), why))

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
 use takt_kit::{Clock, Tasks};
 use takt_model::{TenantId, TraceId, UnixNano};
@@ -32,12 +33,41 @@ const SAVE_EVERY: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Default)]
 pub struct RejectedSpanLog(Arc<Mutex<RejectedSpanLogState>>);
 
-/// Maps (minute since the Unix epoch, rejection reason) to (number of spans, number of bytes).
-type RejectionCounts = BTreeMap<(u64, String), (u64, u64)>;
+/// The amount of rejected data.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RejectionCounts {
+    /// Number of spans, except those of `uncounted_requests`.
+    pub spans: u64,
+    pub bytes: u64,
+    /// Number of requests that were rejected as a whole.
+    pub requests: u64,
+    /// Whether `spans` includes an estimate for requests that were rejected unread.
+    pub is_estimated: bool,
+    /// Number of requests whose spans could be neither counted nor estimated.
+    pub uncounted_requests: u64,
+    pub last_rejected_at: UnixNano,
+}
+
+impl RejectionCounts {
+    pub fn add(&mut self, other: Self) {
+        self.spans = self.spans.saturating_add(other.spans);
+        self.bytes = self.bytes.saturating_add(other.bytes);
+        self.requests = self.requests.saturating_add(other.requests);
+        self.is_estimated |= other.is_estimated;
+        self.uncounted_requests = self
+            .uncounted_requests
+            .saturating_add(other.uncounted_requests);
+        self.last_rejected_at = self.last_rejected_at.max(other.last_rejected_at);
+    }
+}
+
+/// Maps the minute since the Unix epoch and the rejection reason to the counts.
+type CountsByMinute = BTreeMap<(u64, String), RejectionCounts>;
 
 #[derive(Debug, Default)]
 struct RejectedSpanLogState {
-    sums: BTreeMap<TenantId, RejectionCounts>,
+    sums: BTreeMap<TenantId, CountsByMinute>,
     traces: BTreeMap<TenantId, HashMap<TraceId, TraceRejection>>,
     count: usize,
     /// The distinct reasons. A `TraceRejection` refers to one by its index.
@@ -116,7 +146,7 @@ impl RejectedSpanLog {
         tenant: &TenantId,
         now: UnixNano,
         reason: &str,
-        (spans, bytes): (u64, u64),
+        counts: RejectionCounts,
     ) {
         let sums = &mut self.0.lock().sums;
         if sums.len() >= MAX_TENANTS && !sums.contains_key(tenant) {
@@ -129,7 +159,10 @@ impl RejectedSpanLog {
         let sum = minutes
             .entry((unix_minute(now), reason.to_owned()))
             .or_default();
-        *sum = (sum.0 + spans, sum.1.saturating_add(bytes));
+        sum.add(RejectionCounts {
+            last_rejected_at: now,
+            ..counts
+        });
     }
 
     pub fn record_traces(
@@ -144,23 +177,30 @@ impl RejectedSpanLog {
         }
     }
 
-    /// Returns the numbers of spans and bytes that were rejected in the last hour, by reason. A request that was
-    /// rejected before its spans were counted counts as one span.
+    /// Returns a tenant's rejections in the last hour, by reason.
     #[must_use]
     pub fn last_hour_counts(
         &self,
         tenant: &TenantId,
         now: UnixNano,
-    ) -> BTreeMap<String, (u64, u64)> {
-        let (all, mut sums) = (self.0.lock(), BTreeMap::<String, (u64, u64)>::new());
-        let minutes = all.sums.get(tenant).into_iter().flatten();
-        for ((_, reason), (spans, bytes)) in
-            minutes.filter(|((at, _), _)| at.abs_diff(unix_minute(now)) < HOUR_MINUTES)
-        {
-            let sum = sums.entry(reason.clone()).or_default();
-            *sum = (sum.0 + spans, sum.1.saturating_add(*bytes));
-        }
-        sums
+    ) -> BTreeMap<String, RejectionCounts> {
+        let state = self.0.lock();
+        let minutes = state.sums.get(tenant);
+        minutes.map_or_else(BTreeMap::new, |minutes| sum_last_hour(minutes, now))
+    }
+
+    /// Returns all rejections in the last hour, by tenant and reason.
+    #[must_use]
+    pub fn last_hour_by_tenant(
+        &self,
+        now: UnixNano,
+    ) -> BTreeMap<TenantId, BTreeMap<String, RejectionCounts>> {
+        let state = self.0.lock();
+        let tenants = state.sums.iter();
+        tenants
+            .map(|(tenant, minutes)| (tenant.clone(), sum_last_hour(minutes, now)))
+            .filter(|(_, sums)| !sums.is_empty())
+            .collect()
     }
 
     /// Returns when and why spans of a trace were last rejected. A request that was rejected before its trace IDs were
@@ -262,6 +302,16 @@ impl RejectedSpanLog {
     }
 }
 
+fn sum_last_hour(minutes: &CountsByMinute, now: UnixNano) -> BTreeMap<String, RejectionCounts> {
+    let mut sums = BTreeMap::<String, RejectionCounts>::new();
+    for ((minute, reason), counts) in minutes {
+        if minute.abs_diff(unix_minute(now)) < HOUR_MINUTES {
+            sums.entry(reason.clone()).or_default().add(*counts);
+        }
+    }
+    sums
+}
+
 fn parse_saved_rejection(line: &str) -> Option<(TenantId, UnixNano, TraceId, &str)> {
     let [at, trace, reason, tenant] = Vec::from_iter(line.splitn(4, ' '))[..] else {
         return None;
@@ -287,12 +337,18 @@ mod tests {
     fn an_hour_is_summed_and_a_flood_makes_only_its_own_tenant_forget() {
         let (rejections, at) = (RejectedSpanLog::default(), UnixNano::from_secs);
         let [quiet, loud] = ["quiet", "loud"].map(|name| TenantId::new(name).unwrap());
+        let one_span = RejectionCounts {
+            spans: 1,
+            bytes: 10,
+            ..RejectionCounts::default()
+        };
         for second in [0, 60, 61, 3000] {
-            rejections.record_counts(&quiet, at(second), "why", (1, 10));
+            rejections.record_counts(&quiet, at(second), "why", one_span);
         }
+        let sum = rejections.last_hour_counts(&quiet, at(3600))["why"];
         assert_eq!(
-            rejections.last_hour_counts(&quiet, at(3600))["why"],
-            (3, 30)
+            (sum.spans, sum.bytes, sum.last_rejected_at),
+            (3, 30, at(3000))
         );
         let id = |number: usize| TraceId((number as u128 + 1).to_be_bytes());
         rejections.record_traces(&quiet, at(1), [(id(0), "WHY")]);
@@ -300,7 +356,7 @@ mod tests {
             rejections.record_traces(&loud, at(number as u64), [(id(number), "OTHER")]);
         }
         for other in (0..2 * MAX_TENANTS).map(|it| TenantId::new(&it.to_string()).unwrap()) {
-            rejections.record_counts(&other, at(4000), "why", (1, 10));
+            rejections.record_counts(&other, at(4000), "why", one_span);
             rejections.record_traces(&other, at(4000), [(id(0), "WHY")]);
         }
         assert_eq!(

@@ -189,18 +189,18 @@ pub async fn list_anomalies(
     Ok(found.collect())
 }
 
-/// Returns the spans and bytes that the distributors rejected in the last hour, by reason.
+/// Returns the rejections of all distributors in the last hour, by reason.
 ///
 /// # Errors
 /// Fails if the caller has a label policy.
 pub async fn recent_rejections(
     context: &RequestContext,
     tenants: &[TenantId],
-) -> Result<BTreeMap<String, (u64, u64)>, QueryError> {
+) -> Result<BTreeMap<String, takt_recent::RejectionCounts>, QueryError> {
     let tenant = single_tenant(context, tenants)?;
     Ok(collect_ingest_report(context.executor(), tenant, None)
         .await
-        .refusals)
+        .rejections)
 }
 
 fn trace_overview(columns: &SpanColumns) -> TraceOverview {

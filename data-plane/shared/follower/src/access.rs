@@ -9,6 +9,7 @@ use foldhash::fast::RandomState;
 use imbl::GenericHashMap;
 use imbl::shared_ptr::DefaultSharedPtr;
 use prost::Message as _;
+use takt_kit::token_use::UsedToken;
 use takt_model::{TenantId, UnixNano};
 use takt_policy::access_filter::{Redaction, RedactionLevel, VisibilityRule};
 use takt_policy::enforced_attribute::EnforcedAttribute;
@@ -42,7 +43,9 @@ struct Token {
     name: String,
     policy: String,
     is_revoked: bool,
+    created_at: UnixNano,
     expires_at: Option<UnixNano>,
+    last_used_at: Option<UnixNano>,
 }
 
 /// The permissions of a caller: its scopes, the tenants that it may access, and the networks that it may connect from.
@@ -88,6 +91,16 @@ impl AccessIndex {
     #[must_use]
     pub fn token_name(&self, hash: &TokenHash) -> Option<&str> {
         self.tokens.get(hash).map(|token| token.name.as_str())
+    }
+
+    /// Returns the details that are needed to record a use of the token with this hash.
+    #[must_use]
+    pub fn used_token(&self, hash: &TokenHash) -> Option<UsedToken> {
+        self.tokens.get(hash).map(|token| UsedToken {
+            hash: hash.0,
+            created_at: token.created_at,
+            last_used_at: token.last_used_at,
+        })
     }
 
     /// Returns the tenant of the token with this hash, if the token's policy names a single tenant. This also works for
@@ -216,7 +229,9 @@ fn decode_token(row: &Bytes) -> Result<Option<(TokenHash, Token)>, prost::Decode
         name: token.name,
         policy: token.policy,
         is_revoked: token.revoked_at.is_some(),
+        created_at: UnixNano(token.created_at),
         expires_at: token.expires_at.map(UnixNano),
+        last_used_at: token.last_used_at.map(UnixNano),
     };
     Ok(hash.map(|hash| (hash, token)))
 }

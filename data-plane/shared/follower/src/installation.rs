@@ -21,7 +21,8 @@ impl View {
         }
     }
 
-    /// Returns the jobs that are waiting or running.
+    /// Returns the jobs that are waiting or running, except purges that wait for the end of a grace
+    /// period.
     #[must_use]
     pub fn unfinished_jobs(&self) -> Vec<Job> {
         let job = |(_, row)| match decode_row(row) {
@@ -30,7 +31,19 @@ impl View {
         };
         let jobs = self.rows.by_resource(Resource::Job).filter_map(job);
         jobs.filter(|it| matches!(it.state(), JobState::Waiting | JobState::Leased))
+            .filter(|it| it.kind != "tenant_purge" || !self.is_in_grace_period(&it.tenant))
             .collect()
+    }
+
+    /// Returns whether a tenant is deleted, and its purge is queued for the end of a grace period.
+    #[must_use]
+    pub fn is_in_grace_period(&self, tenant: &str) -> bool {
+        match self.rows.get(Resource::Tenant, tenant, "").map(decode_row) {
+            Some(Ok(Some(Row::Tenant(tenant)))) => tenant
+                .purge
+                .is_some_and(|purge| purge.starts_at > self.decided_at.0),
+            _ => false,
+        }
     }
 
     /// Returns the redaction jobs that are waiting or running.

@@ -36,6 +36,13 @@ impl<S: ControlChannel> ReplicaSelector<S> {
         self.sources[at].clone()
     }
 
+    /// Returns the current replica, and switches to the next one.
+    #[must_use]
+    pub fn take_turn(&self) -> S {
+        let at = self.next.fetch_add(1, Ordering::Relaxed) % self.sources.len();
+        self.sources[at].clone()
+    }
+
     /// Returns the message of a response, and switches to the next replica if the status is `Unavailable`.
     ///
     /// # Errors

@@ -102,11 +102,14 @@ impl Gateway {
                 let hash = secret.hash();
                 let identity = identity(hasher.hash_one(hash), AuthMethod::Token(hash));
                 return match access.policy_for_token(&hash, now) {
-                    Ok(policy) => Ok(Caller {
-                        policies: vec![policy],
-                        named_tenants: tenants,
-                        identity,
-                    }),
+                    Ok(policy) => {
+                        self.record_token_use(access, &hash).await;
+                        Ok(Caller {
+                            policies: vec![policy],
+                            named_tenants: tenants,
+                            identity,
+                        })
+                    }
                     Err(refused) => Err(AuthenticationError {
                         reject: authentication_error(refused.reason()),
                         identity: access.token_name(&hash).map(|_| identity),
@@ -151,6 +154,14 @@ impl Gateway {
         let key = hasher.hash_one((&person, address.map(|peer| peer.address)));
         let identity = identity(key, AuthMethod::ForwardAuth(Arc::clone(&person)));
         Ok(in_force(&person.policies, identity))
+    }
+
+    async fn record_token_use(&self, access: &AccessIndex, hash: &TokenHash) {
+        if let Some(uses) = &self.0.settings.token_uses
+            && let Some(token) = access.used_token(hash)
+        {
+            uses.record(token, self.0.clock.now()).await;
+        }
     }
 
     /// Rejects a request if its credentials exceed the request rate or have too many connections.

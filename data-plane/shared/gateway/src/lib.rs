@@ -27,6 +27,7 @@ use prometheus_client::registry::Registry;
 use takt_follower::{AccessPolicy, FirstViewGate, ViewHandle};
 use takt_http::{CertificateNameRule, Peer};
 use takt_kit::rate::RateLimiter;
+use takt_kit::token_use::TokenUseRecorder;
 use takt_kit::{ApiError, Clock, CredentialKey, ErrorCode};
 use takt_model::TenantId;
 use takt_oidc::{KEYS_UNAVAILABLE, KeyCache, VerifiedToken};
@@ -77,6 +78,8 @@ pub struct Settings {
     pub requests_per_second: u64,
     /// Whether the process has received the tokens and access policies from the control plane.
     pub first_view: FirstViewGate,
+    /// The queue in which the use of tokens is recorded, if a task reports it to the control plane.
+    pub token_uses: Option<TokenUseRecorder>,
 }
 
 /// The restrictions and identity of a caller that the gateway has accepted.

@@ -298,8 +298,10 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         let view = self.parts.view.load();
         let state = view.tenants.get(tenant).map(|known| known.state);
         if state == Some(TenantState::Deleting) {
-            let purge = Kind::TenantPurge(log::TenantPurgeJob {});
-            self.submit_job(tenant, purge, 5).await?;
+            if !view.is_in_grace_period(tenant.as_str()) {
+                let purge = Kind::TenantPurge(log::TenantPurgeJob {});
+                self.submit_job(tenant, purge, 5).await?;
+            }
             return Ok((settings.busy_interval, CompactionBacklog::default()));
         }
         if state == Some(TenantState::Deleted) {

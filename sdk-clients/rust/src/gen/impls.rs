@@ -908,6 +908,22 @@ impl crate::Method for admin::v1::GetTenantShardRequest {
 }
 impl crate::Unary for admin::v1::GetTenantShardRequest {}
 
+impl crate::Method for admin::v1::ListCostsRequest {
+    type Response = admin::v1::ListCostsResponse;
+    const PATH: &'static str = "/takt.admin.v1.CostService/ListCosts";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListCostsRequest {}
+impl crate::Paged for admin::v1::ListCostsRequest {
+    type Item = admin::v1::Cost;
+    fn set_page_token(&mut self, token: String) {
+        self.page_token = token;
+    }
+    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
+        (page.costs, page.next_page_token)
+    }
+}
+
 impl crate::Method for admin::v1::CreateTenantRequest {
     type Response = admin::v1::CreateTenantResponse;
     const PATH: &'static str = "/takt.admin.v1.TenantService/CreateTenant";
@@ -932,6 +948,22 @@ impl crate::Method for admin::v1::ListTenantsRequest {
 impl crate::Unary for admin::v1::ListTenantsRequest {}
 impl crate::Paged for admin::v1::ListTenantsRequest {
     type Item = admin::v1::Tenant;
+    fn set_page_token(&mut self, token: String) {
+        self.page_token = token;
+    }
+    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
+        (page.tenants, page.next_page_token)
+    }
+}
+
+impl crate::Method for admin::v1::ListTrafficRequest {
+    type Response = admin::v1::ListTrafficResponse;
+    const PATH: &'static str = "/takt.admin.v1.TenantService/ListTraffic";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListTrafficRequest {}
+impl crate::Paged for admin::v1::ListTrafficRequest {
+    type Item = admin::v1::TenantTraffic;
     fn set_page_token(&mut self, token: String) {
         self.page_token = token;
     }
@@ -1066,22 +1098,6 @@ impl crate::Method for admin::v1::TransferLeaderRequest {
     const PATH: &'static str = "/takt.admin.v1.ClusterService/TransferLeader";
 }
 impl crate::Unary for admin::v1::TransferLeaderRequest {}
-
-impl crate::Method for admin::v1::ListCostsRequest {
-    type Response = admin::v1::ListCostsResponse;
-    const PATH: &'static str = "/takt.admin.v1.CostService/ListCosts";
-    const READS: bool = true;
-}
-impl crate::Unary for admin::v1::ListCostsRequest {}
-impl crate::Paged for admin::v1::ListCostsRequest {
-    type Item = admin::v1::Cost;
-    fn set_page_token(&mut self, token: String) {
-        self.page_token = token;
-    }
-    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
-        (page.costs, page.next_page_token)
-    }
-}
 
 impl crate::Method for admin::v1::ShowLogRequest {
     type Response = admin::v1::ShowLogResponse;

@@ -3379,6 +3379,74 @@ impl PartitionState {
         }
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListCostsRequest {
+    /// Maximum number of results per page. 0 means the default of 1000.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The `next_page_token` from the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Month in UTC, such as `2026-11`. Defaults to the current month.
+    #[prost(string, tag = "3")]
+    pub period: ::prost::alloc::string::String,
+    /// Include a breakdown by cost attribution labels, for tenants that use them.
+    #[prost(bool, tag = "4")]
+    pub parts: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListCostsResponse {
+    /// Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
+    #[prost(message, repeated, tag = "1")]
+    pub costs: ::prost::alloc::vec::Vec<Cost>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Cost {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Size of the acknowledged spans, in bytes.
+    #[prost(uint64, tag = "2")]
+    pub received_bytes: u64,
+    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
+    /// no amounts.
+    #[prost(string, tag = "3")]
+    pub currency: ::prost::alloc::string::String,
+    /// Invoice total, including credits and tax.
+    #[prost(int64, tag = "4")]
+    pub total: i64,
+    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
+    #[prost(int64, tag = "5")]
+    pub usage: i64,
+    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
+    /// Any cost that these parts do not cover is not attributed to a label.
+    #[prost(message, repeated, tag = "6")]
+    pub parts: ::prost::alloc::vec::Vec<CostPart>,
+    /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
+    #[prost(int64, optional, tag = "7")]
+    pub forecast: ::core::option::Option<i64>,
+    /// Whether the month's invoice was voided and has no replacement. Nothing is billed then, so `total` is 0.
+    #[prost(bool, tag = "8")]
+    pub invoice_voided: bool,
+}
+/// The cost of usage with one set of cost attribution labels.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CostPart {
+    /// Cost attribution labels and their values. Empty for unattributed usage.
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, tag = "2")]
+    pub received_bytes: u64,
+    /// Cost of this usage, in micro-units.
+    #[prost(int64, tag = "3")]
+    pub amount: i64,
+}
 /// A team or customer whose traces and settings are separate from those of others.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Tenant {
@@ -3431,6 +3499,10 @@ pub struct Purge {
     /// continued successfully since then.
     #[prost(string, tag = "4")]
     pub last_failure: ::prost::alloc::string::String,
+    /// End of the grace period, in Unix nanoseconds. Until then, no data is purged and you can undo the deletion. 0 if
+    /// there is no grace period, or if the purge has begun.
+    #[prost(fixed64, tag = "5")]
+    pub starts_at: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateTenantRequest {
@@ -3515,6 +3587,83 @@ pub struct ListTenantsResponse {
     #[prost(uint64, tag = "3")]
     pub total: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTrafficRequest {
+    /// Maximum number of results per page. 0 means the default of 1000.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The `next_page_token` from the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Return only this tenant.
+    #[prost(string, tag = "3")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTrafficResponse {
+    /// The tenants that exist or have sent spans in the last hour, sorted by ID.
+    #[prost(message, repeated, tag = "1")]
+    pub tenants: ::prost::alloc::vec::Vec<TenantTraffic>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Processes that did not respond. The traffic and rejections omit their part.
+    #[prost(string, repeated, tag = "3")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A tenant's recent traffic, and its cost and budgets. Each process counts traffic and rejections in memory, so a
+/// restart resets its part.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantTraffic {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Accepted spans per second, averaged over the last five minutes.
+    #[prost(double, tag = "2")]
+    pub spans_per_second: f64,
+    /// Accepted bytes per second, averaged over the last five minutes.
+    #[prost(double, tag = "3")]
+    pub bytes_per_second: f64,
+    /// Spans accepted in the last hour.
+    #[prost(uint64, tag = "4")]
+    pub received_spans: u64,
+    /// Bytes accepted in the last hour, as uncompressed OTLP.
+    #[prost(uint64, tag = "5")]
+    pub received_bytes: u64,
+    /// Rejections in the last hour, by reason.
+    #[prost(message, repeated, tag = "6")]
+    pub rejections: ::prost::alloc::vec::Vec<Rejection>,
+    /// Cost of the current month. Absent if the month has neither usage nor charges.
+    #[prost(message, optional, tag = "7")]
+    pub cost: ::core::option::Option<Cost>,
+    /// Budgets for the current month.
+    #[prost(message, repeated, tag = "8")]
+    pub budgets: ::prost::alloc::vec::Vec<Budget>,
+}
+/// The spans of a tenant that were rejected for one reason. Spans that a sender retries count each time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rejection {
+    /// Reason code in lower case, such as `rate_limited`.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// Number of rejected spans, except those of `uncounted_requests`.
+    #[prost(uint64, tag = "2")]
+    pub spans: u64,
+    /// Rejected bytes. A request that was rejected before decompression counts with its compressed size.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Number of requests that were rejected as a whole.
+    #[prost(uint64, tag = "4")]
+    pub requests: u64,
+    /// Whether `spans` includes an estimate for requests that were rejected unread.
+    #[prost(bool, tag = "5")]
+    pub estimated: bool,
+    /// Number of rejected requests whose spans could be neither counted nor estimated.
+    #[prost(uint64, tag = "6")]
+    pub uncounted_requests: u64,
+    /// Time of the last rejection, in Unix nanoseconds.
+    #[prost(fixed64, tag = "7")]
+    pub last_rejected_at: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateTenantRequest {
     #[prost(message, optional, tag = "1")]
@@ -3586,6 +3735,10 @@ pub struct DeleteTenantRequest {
     pub change: ::core::option::Option<Change>,
     #[prost(string, tag = "2")]
     pub tenant: ::prost::alloc::string::String,
+    /// How long to keep the tenant's data, so that you can undo the deletion. At most 90 days. By default, the purge
+    /// starts within minutes.
+    #[prost(uint64, tag = "3")]
+    pub grace_period_ns: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteTenantResponse {
@@ -4135,71 +4288,6 @@ impl ClusterRole {
             _ => None,
         }
     }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListCostsRequest {
-    /// Maximum number of results per page. 0 means the default of 1000.
-    #[prost(uint32, tag = "1")]
-    pub page_size: u32,
-    /// The `next_page_token` from the previous page.
-    #[prost(string, tag = "2")]
-    pub page_token: ::prost::alloc::string::String,
-    /// Month in UTC, such as `2026-11`. Defaults to the current month.
-    #[prost(string, tag = "3")]
-    pub period: ::prost::alloc::string::String,
-    /// Include a breakdown by cost attribution labels, for tenants that use them.
-    #[prost(bool, tag = "4")]
-    pub parts: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListCostsResponse {
-    /// Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
-    #[prost(message, repeated, tag = "1")]
-    pub costs: ::prost::alloc::vec::Vec<Cost>,
-    /// Token for the next page. Empty on the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-}
-/// A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Cost {
-    #[prost(string, tag = "1")]
-    pub tenant: ::prost::alloc::string::String,
-    /// Size of the acknowledged spans, in bytes.
-    #[prost(uint64, tag = "2")]
-    pub received_bytes: u64,
-    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
-    /// no amounts.
-    #[prost(string, tag = "3")]
-    pub currency: ::prost::alloc::string::String,
-    /// Invoice total, including credits and tax.
-    #[prost(int64, tag = "4")]
-    pub total: i64,
-    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
-    #[prost(int64, tag = "5")]
-    pub usage: i64,
-    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
-    /// Any cost that these parts do not cover is not attributed to a label.
-    #[prost(message, repeated, tag = "6")]
-    pub parts: ::prost::alloc::vec::Vec<CostPart>,
-    /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
-    #[prost(int64, optional, tag = "7")]
-    pub forecast: ::core::option::Option<i64>,
-}
-/// The cost of usage with one set of cost attribution labels.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CostPart {
-    /// Cost attribution labels and their values. Empty for unattributed usage.
-    #[prost(btree_map = "string, string", tag = "1")]
-    pub labels: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(uint64, tag = "2")]
-    pub received_bytes: u64,
-    /// Cost of this usage, in micro-units.
-    #[prost(int64, tag = "3")]
-    pub amount: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShowLogRequest {

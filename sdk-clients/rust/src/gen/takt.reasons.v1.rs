@@ -345,6 +345,8 @@ pub enum Reason {
     ZoneInvalid = 333,
     StoreReadOnly = 336,
     InternalError = 338,
+    GracePeriodTooLong = 339,
+    TenantInGracePeriod = 340,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -692,6 +694,8 @@ impl Reason {
             Self::ZoneInvalid => "REASON_ZONE_INVALID",
             Self::StoreReadOnly => "REASON_STORE_READ_ONLY",
             Self::InternalError => "REASON_INTERNAL_ERROR",
+            Self::GracePeriodTooLong => "REASON_GRACE_PERIOD_TOO_LONG",
+            Self::TenantInGracePeriod => "REASON_TENANT_IN_GRACE_PERIOD",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1042,6 +1046,8 @@ impl Reason {
             "REASON_ZONE_INVALID" => Some(Self::ZoneInvalid),
             "REASON_STORE_READ_ONLY" => Some(Self::StoreReadOnly),
             "REASON_INTERNAL_ERROR" => Some(Self::InternalError),
+            "REASON_GRACE_PERIOD_TOO_LONG" => Some(Self::GracePeriodTooLong),
+            "REASON_TENANT_IN_GRACE_PERIOD" => Some(Self::TenantInGracePeriod),
             _ => None,
         }
     }

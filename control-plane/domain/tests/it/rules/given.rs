@@ -79,6 +79,10 @@ impl When {
         self
     }
 
+    pub(crate) fn events(self) -> Vec<Event> {
+        self.decided.unwrap()
+    }
+
     /// Asserts that the command succeeded without producing events.
     pub(crate) fn nothing(self) -> Self {
         self.then(Vec::<Event>::new())

@@ -1,15 +1,16 @@
 //! Tests of the commands for tenants and their overrides.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use takt_domain::{
     ApplyOutcome, Command, CommandError, CommandId, Event, OverrideLayer, State, TenantStatus,
-    overrides, tenants,
+    jobs, overrides, tenants,
 };
 use takt_model::{Revision, TenantId, UnixNano};
 use uuid::Uuid;
 
-use crate::rules::given::{batch, given};
+use crate::rules::given::{ASKED, batch, given};
 
 const NOTHING: [Event; 0] = [];
 
@@ -210,6 +211,67 @@ fn a_deletion_is_taken_back_while_nothing_is_purged() {
 }
 
 #[test]
+fn undeleting_restores_a_suspension_with_an_event_of_its_own() {
+    let undeleted = || Event::from(tenants::Event::Undeleted { tenant: id("a") });
+    let history = || vec![created("a"), suspended("a", "unpaid"), deleted("a")];
+    given(history())
+        .when(undelete("a"))
+        .then([undeleted(), suspended("a", "unpaid")]);
+
+    // Earlier releases wrote only `Undeleted`, and the tenant was then active.
+    given([history(), vec![undeleted()]].concat())
+        .when(resume("a"))
+        .nothing();
+}
+
+#[test]
+fn a_grace_period_holds_back_the_purge() {
+    let week = Duration::from_hours(7 * 24);
+    let end = UnixNano(1).plus(week);
+    let deletion = given([created("a")]).when(delete_after("a", week)).events();
+    let in_grace_period = || given([created("a")]).and(7, deletion.clone());
+    let lease = || jobs::Command::Lease {
+        worker: takt_domain::nodes::NodeName::new("worker").unwrap(),
+        kinds: BTreeSet::new(),
+        count: 1,
+        ttl: Duration::from_secs(60),
+    };
+
+    let before_end = end.minus(Duration::from_secs(1));
+    in_grace_period().until(before_end).when(lease()).nothing();
+    assert_eq!(in_grace_period().until(end).when(lease()).events().len(), 1);
+
+    let job = jobs::JobId(ASKED.0);
+    let cancel = jobs::Command::Cancel {
+        job,
+        if_match: None,
+    };
+    let report = tenants::Command::RecordPurge {
+        tenant: id("a"),
+        step: tenants::PurgeReport::Finished,
+    };
+    for command in [Command::from(cancel), report.into()] {
+        let error = tenants::TenantError::InGracePeriod(id("a"));
+        in_grace_period().when(command).refused(error);
+    }
+
+    let undeleted = Event::from(tenants::Event::Undeleted { tenant: id("a") });
+    let cancelled = Event::from(jobs::Event::Cancelled { job });
+    in_grace_period()
+        .when(undelete("a"))
+        .then([undeleted.clone(), cancelled.clone()]);
+    // An earlier release undeletes a tenant without cancelling the job.
+    in_grace_period()
+        .and(8, vec![undeleted])
+        .when(delete("a"))
+        .then([deleted("a"), cancelled]);
+
+    given([created("a")])
+        .when(delete_after("a", 13 * week))
+        .refused(tenants::TenantError::GracePeriodTooLong);
+}
+
+#[test]
 fn a_layer_goes_back_to_what_it_was() {
     let roll_back = |fields: BTreeMap<String, String>| overrides::Command {
         layer: tenant("a"),
@@ -407,6 +469,7 @@ fn a_change_on_an_old_version_is_refused() {
     let delete = |if_match| {
         Command::Tenant(tenants::Command::Delete {
             tenant: id("a"),
+            grace_period: Duration::ZERO,
             if_match: Some(Revision(if_match)),
         })
     };
@@ -549,8 +612,20 @@ fn resume(tenant: &str) -> Command {
 }
 
 fn delete(tenant: &str) -> Command {
+    delete_after(tenant, Duration::ZERO)
+}
+
+fn undelete(tenant: &str) -> Command {
+    Command::Tenant(tenants::Command::Undelete {
+        tenant: id(tenant),
+        if_match: None,
+    })
+}
+
+fn delete_after(tenant: &str, grace_period: Duration) -> Command {
     Command::Tenant(tenants::Command::Delete {
         tenant: id(tenant),
+        grace_period,
         if_match: None,
     })
 }
@@ -588,7 +663,7 @@ fn clear(name: &str) -> Command {
     })
 }
 
-fn created(tenant: &str) -> Event {
+pub(crate) fn created(tenant: &str) -> Event {
     tenants::Event::Created {
         tenant: id(tenant),
         display_name: String::new(),

@@ -171,6 +171,7 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
             ..wire::CreateTenantRequest::default()
         }),
         M::TenantDeleteTenant => mismatched(&wire::DeleteTenantRequest {
+            grace_period_ns: 0,
             change,
             tenant: tenant(),
         }),
@@ -406,6 +407,7 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
         | M::LeaseAcquireLease
         | M::LeaseReleaseLease
         | M::PurgeRecordPurge
+        | M::TokenUseReportTokenUse
         | M::UsagePostUsage => Asked::Never,
 
         other => {

@@ -152,9 +152,15 @@ async fn list_rejections(query: IncomingQuery) -> Response {
     query
         .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
             let mut refusals = Vec::new();
-            for (reason, sum) in recent_rejections(&call.context, &call.tenants).await? {
-                let (spans, bytes) = sum;
-                refusals.push(json!({ "reason": reason, "spans": spans, "bytes": bytes }));
+            for (reason, counts) in recent_rejections(&call.context, &call.tenants).await? {
+                refusals.push(json!({
+                    "reason": reason,
+                    "spans": counts.spans,
+                    "bytes": counts.bytes,
+                    "requests": counts.requests,
+                    "estimated": counts.is_estimated,
+                    "uncountedRequests": counts.uncounted_requests,
+                }));
             }
             respond_json(&call, &json!({ "refusals": refusals })).await
         })

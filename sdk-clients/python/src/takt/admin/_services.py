@@ -411,6 +411,9 @@ class TenantService:
         """Returns one tenant."""
         self.list_tenants = Paged(caller, "/takt.admin.v1.TenantService/ListTenants", takt.admin.v1.tenants_pb2.ListTenantsRequest, takt.admin.v1.tenants_pb2.ListTenantsResponse, takt.admin.v1.tenants_pb2.Tenant)
         """Lists tenants, optionally filtered."""
+        self.list_traffic = Paged(caller, "/takt.admin.v1.TenantService/ListTraffic", takt.admin.v1.tenants_pb2.ListTrafficRequest, takt.admin.v1.tenants_pb2.ListTrafficResponse, takt.admin.v1.tenants_pb2.TenantTraffic)
+        """Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
+        to read usage, but not to read traces."""
         self.update_tenant = Unary(caller, "/takt.admin.v1.TenantService/UpdateTenant", takt.admin.v1.tenants_pb2.UpdateTenantRequest, takt.admin.v1.tenants_pb2.UpdateTenantResponse)
         """Updates the fields that the request sets. Other fields stay unchanged."""
         self.suspend_tenant = Unary(caller, "/takt.admin.v1.TenantService/SuspendTenant", takt.admin.v1.tenants_pb2.SuspendTenantRequest, takt.admin.v1.tenants_pb2.SuspendTenantResponse)
@@ -418,11 +421,11 @@ class TenantService:
         self.resume_tenant = Unary(caller, "/takt.admin.v1.TenantService/ResumeTenant", takt.admin.v1.tenants_pb2.ResumeTenantRequest, takt.admin.v1.tenants_pb2.ResumeTenantResponse)
         """Resumes a suspended tenant, so that it can write again."""
         self.delete_tenant = Unary(caller, "/takt.admin.v1.TenantService/DeleteTenant", takt.admin.v1.tenants_pb2.DeleteTenantRequest, takt.admin.v1.tenants_pb2.DeleteTenantResponse)
-        """Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
-        are removed when the purge ends. Its ID cannot be reused."""
+        """Deletes a tenant. It can no longer write or read, and workers purge its blocks after the grace period. Its overrides
+        and sampling policies are removed when the purge ends. Its ID cannot be reused."""
         self.undelete_tenant = Unary(caller, "/takt.admin.v1.TenantService/UndeleteTenant", takt.admin.v1.tenants_pb2.UndeleteTenantRequest, takt.admin.v1.tenants_pb2.UndeleteTenantResponse)
-        """Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
-        and is active even if it was suspended before."""
+        """Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies.
+        If it was suspended before, it is suspended again."""
 
 
 class Services:

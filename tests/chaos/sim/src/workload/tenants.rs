@@ -54,7 +54,11 @@ pub(crate) fn tenant_command(rng: &mut SmallRng, known: &State) -> Command {
         },
         9..11 => tenants::Command::Resume { tenant, if_match },
         11..13 => tenants::Command::Undelete { tenant, if_match },
-        _ => tenants::Command::Delete { tenant, if_match },
+        _ => tenants::Command::Delete {
+            tenant,
+            grace_period: std::time::Duration::ZERO,
+            if_match,
+        },
     };
     command.into()
 }

@@ -456,6 +456,7 @@ fn who_leaves_owes_the_minimum_of_the_days_before() {
     };
     let delete = tenants::Command::Delete {
         tenant: tenant.clone(),
+        grace_period: std::time::Duration::ZERO,
         if_match,
     };
     ask(&mut office, delete.clone());

@@ -382,6 +382,7 @@ fn every_invoice_of_a_year_is_what_the_raw_usage_comes_to() {
         if day == 171 {
             office.quickly(tenants::Command::Delete {
                 tenant: name(LEAVES),
+                grace_period: std::time::Duration::ZERO,
                 if_match: None,
             });
         }

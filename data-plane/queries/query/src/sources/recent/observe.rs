@@ -7,7 +7,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_peers::{LocalOrPeer, Peer};
-use takt_recent::SamplerReader;
+use takt_recent::{RejectionCounts, SamplerReader};
 use takt_sampling::{Anomaly, SamplerCounts};
 use takt_wire::takt::query::v1::ObserveRequest;
 use tokio::time::timeout;
@@ -23,8 +23,10 @@ pub struct IngestReport {
     pub days: Vec<SamplerCounts>,
     /// The detected anomalies, newest first, each with the ID of the policy that found it.
     pub anomalies: Vec<(u32, Anomaly)>,
-    /// The spans and bytes rejected in the last hour, by reason.
-    pub refusals: BTreeMap<String, (u64, u64)>,
+    /// The rejections in the last hour, by reason.
+    pub rejections: BTreeMap<String, RejectionCounts>,
+    /// The spans and bytes of `rejections`, for exchange with earlier releases. It is not merged.
+    refusals: BTreeMap<String, (u64, u64)>,
     /// The time (Unix seconds) and reason of the last rejection of the trace's spans.
     pub refused: Option<(u64, String)>,
     pub standing: Option<SamplerTraceStatus>,
@@ -63,9 +65,16 @@ impl IngestReport {
             }
         }
         self.anomalies.sort_by_key(|(_, it)| Reverse(it.since));
+        let mut rejections = other.rejections;
         for (reason, (spans, bytes)) in other.refusals {
-            let sum = self.refusals.entry(reason).or_default();
-            *sum = (sum.0.saturating_add(spans), sum.1.saturating_add(bytes));
+            rejections.entry(reason).or_insert_with(|| RejectionCounts {
+                spans,
+                bytes,
+                ..RejectionCounts::default()
+            });
+        }
+        for (reason, counts) in rejections {
+            self.rejections.entry(reason).or_default().add(counts);
         }
         self.refused = self.refused.take().max(other.refused);
         self.standing = self.standing.or(other.standing);
@@ -139,7 +148,13 @@ pub(crate) async fn local_ingest_report(
 ) -> IngestReport {
     let (mut all, now) = (IngestReport::default(), executor.now());
     match (executor.rejections(), trace_id) {
-        (Some(refusals), None) => all.refusals = refusals.last_hour_counts(tenant, now),
+        (Some(refusals), None) => {
+            all.rejections = refusals.last_hour_counts(tenant, now);
+            for (reason, counts) in &all.rejections {
+                all.refusals
+                    .insert(reason.clone(), (counts.spans, counts.bytes));
+            }
+        }
         (Some(refusals), Some(id)) => {
             all.refused = refusals
                 .last_rejection(tenant, id)

@@ -164,7 +164,9 @@ type Cost struct {
 	// Any cost that these parts do not cover is not attributed to a label.
 	Parts []*CostPart `protobuf:"bytes,6,rep,name=parts,proto3" json:"parts,omitempty"`
 	// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
-	Forecast      *int64 `protobuf:"varint,7,opt,name=forecast,proto3,oneof" json:"forecast,omitempty"`
+	Forecast *int64 `protobuf:"varint,7,opt,name=forecast,proto3,oneof" json:"forecast,omitempty"`
+	// Whether the month's invoice was voided and has no replacement. Nothing is billed then, so `total` is 0.
+	InvoiceVoided bool `protobuf:"varint,8,opt,name=invoice_voided,json=invoiceVoided,proto3" json:"invoice_voided,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -248,6 +250,13 @@ func (x *Cost) GetForecast() int64 {
 	return 0
 }
 
+func (x *Cost) GetInvoiceVoided() bool {
+	if x != nil {
+		return x.InvoiceVoided
+	}
+	return false
+}
+
 // The cost of usage with one set of cost attribution labels.
 type CostPart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -324,7 +333,7 @@ const file_takt_admin_v1_costs_proto_rawDesc = "" +
 	"\x05parts\x18\x04 \x01(\bR\x05parts\"f\n" +
 	"\x11ListCostsResponse\x12)\n" +
 	"\x05costs\x18\x01 \x03(\v2\x13.takt.admin.v1.CostR\x05costs\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xea\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x91\x02\n" +
 	"\x04Cost\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12%\n" +
 	"\x0ereceived_bytes\x18\x02 \x01(\x04R\rreceivedBytes\x12\x1a\n" +
@@ -332,7 +341,8 @@ const file_takt_admin_v1_costs_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x14\n" +
 	"\x05usage\x18\x05 \x01(\x03R\x05usage\x12-\n" +
 	"\x05parts\x18\x06 \x03(\v2\x17.takt.admin.v1.CostPartR\x05parts\x12\x1f\n" +
-	"\bforecast\x18\a \x01(\x03H\x00R\bforecast\x88\x01\x01B\v\n" +
+	"\bforecast\x18\a \x01(\x03H\x00R\bforecast\x88\x01\x01\x12%\n" +
+	"\x0einvoice_voided\x18\b \x01(\bR\rinvoiceVoidedB\v\n" +
 	"\t_forecast\"\xc1\x01\n" +
 	"\bCostPart\x12;\n" +
 	"\x06labels\x18\x01 \x03(\v2#.takt.admin.v1.CostPart.LabelsEntryR\x06labels\x12%\n" +

@@ -22,6 +22,7 @@ const (
 	TenantService_CreateTenant_FullMethodName   = "/takt.admin.v1.TenantService/CreateTenant"
 	TenantService_GetTenant_FullMethodName      = "/takt.admin.v1.TenantService/GetTenant"
 	TenantService_ListTenants_FullMethodName    = "/takt.admin.v1.TenantService/ListTenants"
+	TenantService_ListTraffic_FullMethodName    = "/takt.admin.v1.TenantService/ListTraffic"
 	TenantService_UpdateTenant_FullMethodName   = "/takt.admin.v1.TenantService/UpdateTenant"
 	TenantService_SuspendTenant_FullMethodName  = "/takt.admin.v1.TenantService/SuspendTenant"
 	TenantService_ResumeTenant_FullMethodName   = "/takt.admin.v1.TenantService/ResumeTenant"
@@ -43,17 +44,20 @@ type TenantServiceClient interface {
 	GetTenant(ctx context.Context, in *GetTenantRequest, opts ...grpc.CallOption) (*GetTenantResponse, error)
 	// Lists tenants, optionally filtered.
 	ListTenants(ctx context.Context, in *ListTenantsRequest, opts ...grpc.CallOption) (*ListTenantsResponse, error)
+	// Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
+	// to read usage, but not to read traces.
+	ListTraffic(ctx context.Context, in *ListTrafficRequest, opts ...grpc.CallOption) (*ListTrafficResponse, error)
 	// Updates the fields that the request sets. Other fields stay unchanged.
 	UpdateTenant(ctx context.Context, in *UpdateTenantRequest, opts ...grpc.CallOption) (*UpdateTenantResponse, error)
 	// Suspends a tenant: it can still read but cannot write.
 	SuspendTenant(ctx context.Context, in *SuspendTenantRequest, opts ...grpc.CallOption) (*SuspendTenantResponse, error)
 	// Resumes a suspended tenant, so that it can write again.
 	ResumeTenant(ctx context.Context, in *ResumeTenantRequest, opts ...grpc.CallOption) (*ResumeTenantResponse, error)
-	// Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
-	// are removed when the purge ends. Its ID cannot be reused.
+	// Deletes a tenant. It can no longer write or read, and workers purge its blocks after the grace period. Its overrides
+	// and sampling policies are removed when the purge ends. Its ID cannot be reused.
 	DeleteTenant(ctx context.Context, in *DeleteTenantRequest, opts ...grpc.CallOption) (*DeleteTenantResponse, error)
-	// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
-	// and is active even if it was suspended before.
+	// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies.
+	// If it was suspended before, it is suspended again.
 	UndeleteTenant(ctx context.Context, in *UndeleteTenantRequest, opts ...grpc.CallOption) (*UndeleteTenantResponse, error)
 }
 
@@ -89,6 +93,16 @@ func (c *tenantServiceClient) ListTenants(ctx context.Context, in *ListTenantsRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListTenantsResponse)
 	err := c.cc.Invoke(ctx, TenantService_ListTenants_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *tenantServiceClient) ListTraffic(ctx context.Context, in *ListTrafficRequest, opts ...grpc.CallOption) (*ListTrafficResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListTrafficResponse)
+	err := c.cc.Invoke(ctx, TenantService_ListTraffic_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -159,17 +173,20 @@ type TenantServiceServer interface {
 	GetTenant(context.Context, *GetTenantRequest) (*GetTenantResponse, error)
 	// Lists tenants, optionally filtered.
 	ListTenants(context.Context, *ListTenantsRequest) (*ListTenantsResponse, error)
+	// Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
+	// to read usage, but not to read traces.
+	ListTraffic(context.Context, *ListTrafficRequest) (*ListTrafficResponse, error)
 	// Updates the fields that the request sets. Other fields stay unchanged.
 	UpdateTenant(context.Context, *UpdateTenantRequest) (*UpdateTenantResponse, error)
 	// Suspends a tenant: it can still read but cannot write.
 	SuspendTenant(context.Context, *SuspendTenantRequest) (*SuspendTenantResponse, error)
 	// Resumes a suspended tenant, so that it can write again.
 	ResumeTenant(context.Context, *ResumeTenantRequest) (*ResumeTenantResponse, error)
-	// Deletes a tenant. It can no longer write or read, and workers purge its blocks. Its overrides and sampling policies
-	// are removed when the purge ends. Its ID cannot be reused.
+	// Deletes a tenant. It can no longer write or read, and workers purge its blocks after the grace period. Its overrides
+	// and sampling policies are removed when the purge ends. Its ID cannot be reused.
 	DeleteTenant(context.Context, *DeleteTenantRequest) (*DeleteTenantResponse, error)
-	// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies,
-	// and is active even if it was suspended before.
+	// Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies.
+	// If it was suspended before, it is suspended again.
 	UndeleteTenant(context.Context, *UndeleteTenantRequest) (*UndeleteTenantResponse, error)
 	mustEmbedUnimplementedTenantServiceServer()
 }
@@ -189,6 +206,9 @@ func (UnimplementedTenantServiceServer) GetTenant(context.Context, *GetTenantReq
 }
 func (UnimplementedTenantServiceServer) ListTenants(context.Context, *ListTenantsRequest) (*ListTenantsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTenants not implemented")
+}
+func (UnimplementedTenantServiceServer) ListTraffic(context.Context, *ListTrafficRequest) (*ListTrafficResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListTraffic not implemented")
 }
 func (UnimplementedTenantServiceServer) UpdateTenant(context.Context, *UpdateTenantRequest) (*UpdateTenantResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateTenant not implemented")
@@ -276,6 +296,24 @@ func _TenantService_ListTenants_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TenantServiceServer).ListTenants(ctx, req.(*ListTenantsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TenantService_ListTraffic_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListTrafficRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TenantServiceServer).ListTraffic(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TenantService_ListTraffic_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TenantServiceServer).ListTraffic(ctx, req.(*ListTrafficRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -388,6 +426,10 @@ var TenantService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListTenants",
 			Handler:    _TenantService_ListTenants_Handler,
+		},
+		{
+			MethodName: "ListTraffic",
+			Handler:    _TenantService_ListTraffic_Handler,
 		},
 		{
 			MethodName: "UpdateTenant",

@@ -345,6 +345,10 @@ from takt.admin.v1.tenants_pb2 import GetTenantRequest as GetTenantRequest
 from takt.admin.v1.tenants_pb2 import GetTenantResponse as GetTenantResponse
 from takt.admin.v1.tenants_pb2 import ListTenantsRequest as ListTenantsRequest
 from takt.admin.v1.tenants_pb2 import ListTenantsResponse as ListTenantsResponse
+from takt.admin.v1.tenants_pb2 import ListTrafficRequest as ListTrafficRequest
+from takt.admin.v1.tenants_pb2 import ListTrafficResponse as ListTrafficResponse
+from takt.admin.v1.tenants_pb2 import TenantTraffic as TenantTraffic
+from takt.admin.v1.tenants_pb2 import Rejection as Rejection
 from takt.admin.v1.tenants_pb2 import UpdateTenantRequest as UpdateTenantRequest
 from takt.admin.v1.tenants_pb2 import UpdateTenantResponse as UpdateTenantResponse
 from takt.admin.v1.tenants_pb2 import SuspendTenantRequest as SuspendTenantRequest

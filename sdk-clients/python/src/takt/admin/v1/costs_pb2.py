@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\"X\n\x10ListCostsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06period\x18\x03 \x01(\t\x12\r\n\x05parts\x18\x04 \x01(\x08\"P\n\x11ListCostsResponse\x12\"\n\x05\x63osts\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Cost\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xaa\x01\n\x04\x43ost\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x10\n\x08\x63urrency\x18\x03 \x01(\t\x12\r\n\x05total\x18\x04 \x01(\x03\x12\r\n\x05usage\x18\x05 \x01(\x03\x12&\n\x05parts\x18\x06 \x03(\x0b\x32\x17.takt.admin.v1.CostPart\x12\x15\n\x08\x66orecast\x18\x07 \x01(\x03H\x00\x88\x01\x01\x42\x0b\n\t_forecast\"\x96\x01\n\x08\x43ostPart\x12\x33\n\x06labels\x18\x01 \x03(\x0b\x32#.takt.admin.v1.CostPart.LabelsEntry\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x0e\n\x06\x61mount\x18\x03 \x01(\x03\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32]\n\x0b\x43ostService\x12N\n\tListCosts\x12\x1f.takt.admin.v1.ListCostsRequest\x1a .takt.admin.v1.ListCostsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\"X\n\x10ListCostsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06period\x18\x03 \x01(\t\x12\r\n\x05parts\x18\x04 \x01(\x08\"P\n\x11ListCostsResponse\x12\"\n\x05\x63osts\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Cost\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xc2\x01\n\x04\x43ost\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x10\n\x08\x63urrency\x18\x03 \x01(\t\x12\r\n\x05total\x18\x04 \x01(\x03\x12\r\n\x05usage\x18\x05 \x01(\x03\x12&\n\x05parts\x18\x06 \x03(\x0b\x32\x17.takt.admin.v1.CostPart\x12\x15\n\x08\x66orecast\x18\x07 \x01(\x03H\x00\x88\x01\x01\x12\x16\n\x0einvoice_voided\x18\x08 \x01(\x08\x42\x0b\n\t_forecast\"\x96\x01\n\x08\x43ostPart\x12\x33\n\x06labels\x18\x01 \x03(\x0b\x32#.takt.admin.v1.CostPart.LabelsEntry\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x0e\n\x06\x61mount\x18\x03 \x01(\x03\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32]\n\x0b\x43ostService\x12N\n\tListCosts\x12\x1f.takt.admin.v1.ListCostsRequest\x1a .takt.admin.v1.ListCostsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,11 +38,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTCOSTSRESPONSE']._serialized_start=134
   _globals['_LISTCOSTSRESPONSE']._serialized_end=214
   _globals['_COST']._serialized_start=217
-  _globals['_COST']._serialized_end=387
-  _globals['_COSTPART']._serialized_start=390
-  _globals['_COSTPART']._serialized_end=540
-  _globals['_COSTPART_LABELSENTRY']._serialized_start=495
-  _globals['_COSTPART_LABELSENTRY']._serialized_end=540
-  _globals['_COSTSERVICE']._serialized_start=542
-  _globals['_COSTSERVICE']._serialized_end=635
+  _globals['_COST']._serialized_end=411
+  _globals['_COSTPART']._serialized_start=414
+  _globals['_COSTPART']._serialized_end=564
+  _globals['_COSTPART_LABELSENTRY']._serialized_start=519
+  _globals['_COSTPART_LABELSENTRY']._serialized_end=564
+  _globals['_COSTSERVICE']._serialized_start=566
+  _globals['_COSTSERVICE']._serialized_end=659
 # @@protoc_insertion_point(module_scope)

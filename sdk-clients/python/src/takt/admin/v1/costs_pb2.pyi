@@ -27,7 +27,7 @@ class ListCostsResponse(_message.Message):
     def __init__(self, costs: _Optional[_Iterable[_Union[Cost, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class Cost(_message.Message):
-    __slots__ = ("tenant", "received_bytes", "currency", "total", "usage", "parts", "forecast")
+    __slots__ = ("tenant", "received_bytes", "currency", "total", "usage", "parts", "forecast", "invoice_voided")
     TENANT_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     CURRENCY_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,7 @@ class Cost(_message.Message):
     USAGE_FIELD_NUMBER: _ClassVar[int]
     PARTS_FIELD_NUMBER: _ClassVar[int]
     FORECAST_FIELD_NUMBER: _ClassVar[int]
+    INVOICE_VOIDED_FIELD_NUMBER: _ClassVar[int]
     tenant: str
     received_bytes: int
     currency: str
@@ -42,7 +43,8 @@ class Cost(_message.Message):
     usage: int
     parts: _containers.RepeatedCompositeFieldContainer[CostPart]
     forecast: int
-    def __init__(self, tenant: _Optional[str] = ..., received_bytes: _Optional[int] = ..., currency: _Optional[str] = ..., total: _Optional[int] = ..., usage: _Optional[int] = ..., parts: _Optional[_Iterable[_Union[CostPart, _Mapping]]] = ..., forecast: _Optional[int] = ...) -> None: ...
+    invoice_voided: bool
+    def __init__(self, tenant: _Optional[str] = ..., received_bytes: _Optional[int] = ..., currency: _Optional[str] = ..., total: _Optional[int] = ..., usage: _Optional[int] = ..., parts: _Optional[_Iterable[_Union[CostPart, _Mapping]]] = ..., forecast: _Optional[int] = ..., invoice_voided: _Optional[bool] = ...) -> None: ...
 
 class CostPart(_message.Message):
     __slots__ = ("labels", "received_bytes", "amount")

@@ -1093,10 +1093,12 @@ func (x *Tenant) GetPurge() *TenantPurge {
 type TenantPurge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unix nanoseconds.
-	DeletedAt     uint64 `protobuf:"fixed64,1,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
-	Blocks        uint64 `protobuf:"varint,2,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	Bytes         uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	LastFailure   string `protobuf:"bytes,4,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
+	DeletedAt   uint64 `protobuf:"fixed64,1,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
+	Blocks      uint64 `protobuf:"varint,2,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	Bytes       uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	LastFailure string `protobuf:"bytes,4,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
+	// The reason for the tenant's suspension, if it was suspended when it was deleted. Not part of the state's digest.
+	Suspension    *string `protobuf:"bytes,5,opt,name=suspension,proto3,oneof" json:"suspension,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1155,6 +1157,13 @@ func (x *TenantPurge) GetBytes() uint64 {
 func (x *TenantPurge) GetLastFailure() string {
 	if x != nil {
 		return x.LastFailure
+	}
+	return ""
+}
+
+func (x *TenantPurge) GetSuspension() string {
+	if x != nil && x.Suspension != nil {
+		return *x.Suspension
 	}
 	return ""
 }
@@ -1226,13 +1235,17 @@ const file_takt_control_log_v1_tenants_proto_rawDesc = "" +
 	" \x01(\v2 .takt.control.log.v1.TenantPurgeR\x05purge\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"}\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb1\x01\n" +
 	"\vTenantPurge\x12\x1d\n" +
 	"\n" +
 	"deleted_at\x18\x01 \x01(\x06R\tdeletedAt\x12\x16\n" +
 	"\x06blocks\x18\x02 \x01(\x04R\x06blocks\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x12!\n" +
-	"\flast_failure\x18\x04 \x01(\tR\vlastFailure*|\n" +
+	"\flast_failure\x18\x04 \x01(\tR\vlastFailure\x12#\n" +
+	"\n" +
+	"suspension\x18\x05 \x01(\tH\x00R\n" +
+	"suspension\x88\x01\x01B\r\n" +
+	"\v_suspension*|\n" +
 	"\vBlockFormat\x12\x1c\n" +
 	"\x18BLOCK_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13BLOCK_FORMAT_NATIVE\x10\x01\x12\x1a\n" +
@@ -1317,6 +1330,7 @@ func file_takt_control_log_v1_tenants_proto_init() {
 		(*TenantEvent_PurgeFailed)(nil),
 		(*TenantEvent_Purged)(nil),
 	}
+	file_takt_control_log_v1_tenants_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -183,13 +183,15 @@ class Tenant(_message.Message):
     def __init__(self, tenant: _Optional[str] = ..., display_name: _Optional[str] = ..., standing: _Optional[_Union[TenantStanding, str]] = ..., suspend_reason: _Optional[str] = ..., created_at: _Optional[int] = ..., version: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., block_format: _Optional[_Union[BlockFormat, str]] = ..., cell: _Optional[str] = ..., purge: _Optional[_Union[TenantPurge, _Mapping]] = ...) -> None: ...
 
 class TenantPurge(_message.Message):
-    __slots__ = ("deleted_at", "blocks", "bytes", "last_failure")
+    __slots__ = ("deleted_at", "blocks", "bytes", "last_failure", "suspension")
     DELETED_AT_FIELD_NUMBER: _ClassVar[int]
     BLOCKS_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     LAST_FAILURE_FIELD_NUMBER: _ClassVar[int]
+    SUSPENSION_FIELD_NUMBER: _ClassVar[int]
     deleted_at: int
     blocks: int
     bytes: int
     last_failure: str
-    def __init__(self, deleted_at: _Optional[int] = ..., blocks: _Optional[int] = ..., bytes: _Optional[int] = ..., last_failure: _Optional[str] = ...) -> None: ...
+    suspension: str
+    def __init__(self, deleted_at: _Optional[int] = ..., blocks: _Optional[int] = ..., bytes: _Optional[int] = ..., last_failure: _Optional[str] = ..., suspension: _Optional[str] = ...) -> None: ...

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/costs.proto.
  */
 export const file_takt_admin_v1_costs: GenFile = /*@__PURE__*/
-  fileDesc("Chl0YWt0L2FkbWluL3YxL2Nvc3RzLnByb3RvEg10YWt0LmFkbWluLnYxIlgKEExpc3RDb3N0c1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDgoGcGVyaW9kGAMgASgJEg0KBXBhcnRzGAQgASgIIlAKEUxpc3RDb3N0c1Jlc3BvbnNlEiIKBWNvc3RzGAEgAygLMhMudGFrdC5hZG1pbi52MS5Db3N0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSKqAQoEQ29zdBIOCgZ0ZW5hbnQYASABKAkSFgoOcmVjZWl2ZWRfYnl0ZXMYAiABKAQSEAoIY3VycmVuY3kYAyABKAkSDQoFdG90YWwYBCABKAMSDQoFdXNhZ2UYBSABKAMSJgoFcGFydHMYBiADKAsyFy50YWt0LmFkbWluLnYxLkNvc3RQYXJ0EhUKCGZvcmVjYXN0GAcgASgDSACIAQFCCwoJX2ZvcmVjYXN0IpYBCghDb3N0UGFydBIzCgZsYWJlbHMYASADKAsyIy50YWt0LmFkbWluLnYxLkNvc3RQYXJ0LkxhYmVsc0VudHJ5EhYKDnJlY2VpdmVkX2J5dGVzGAIgASgEEg4KBmFtb3VudBgDIAEoAxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBMl0KC0Nvc3RTZXJ2aWNlEk4KCUxpc3RDb3N0cxIfLnRha3QuYWRtaW4udjEuTGlzdENvc3RzUmVxdWVzdBogLnRha3QuYWRtaW4udjEuTGlzdENvc3RzUmVzcG9uc2ViBnByb3RvMw");
+  fileDesc("Chl0YWt0L2FkbWluL3YxL2Nvc3RzLnByb3RvEg10YWt0LmFkbWluLnYxIlgKEExpc3RDb3N0c1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDgoGcGVyaW9kGAMgASgJEg0KBXBhcnRzGAQgASgIIlAKEUxpc3RDb3N0c1Jlc3BvbnNlEiIKBWNvc3RzGAEgAygLMhMudGFrdC5hZG1pbi52MS5Db3N0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSLCAQoEQ29zdBIOCgZ0ZW5hbnQYASABKAkSFgoOcmVjZWl2ZWRfYnl0ZXMYAiABKAQSEAoIY3VycmVuY3kYAyABKAkSDQoFdG90YWwYBCABKAMSDQoFdXNhZ2UYBSABKAMSJgoFcGFydHMYBiADKAsyFy50YWt0LmFkbWluLnYxLkNvc3RQYXJ0EhUKCGZvcmVjYXN0GAcgASgDSACIAQESFgoOaW52b2ljZV92b2lkZWQYCCABKAhCCwoJX2ZvcmVjYXN0IpYBCghDb3N0UGFydBIzCgZsYWJlbHMYASADKAsyIy50YWt0LmFkbWluLnYxLkNvc3RQYXJ0LkxhYmVsc0VudHJ5EhYKDnJlY2VpdmVkX2J5dGVzGAIgASgEEg4KBmFtb3VudBgDIAEoAxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBMl0KC0Nvc3RTZXJ2aWNlEk4KCUxpc3RDb3N0cxIfLnRha3QuYWRtaW4udjEuTGlzdENvc3RzUmVxdWVzdBogLnRha3QuYWRtaW4udjEuTGlzdENvc3RzUmVzcG9uc2ViBnByb3RvMw");
 
 /**
  * @generated from message takt.admin.v1.ListCostsRequest
@@ -132,6 +132,13 @@ export type Cost = Message<"takt.admin.v1.Cost"> & {
    * @generated from field: optional int64 forecast = 7;
    */
   forecast?: bigint | undefined;
+
+  /**
+   * Whether the month's invoice was voided and has no replacement. Nothing is billed then, so `total` is 0.
+   *
+   * @generated from field: bool invoice_voided = 8;
+   */
+  invoiceVoided: boolean;
 };
 
 /**

@@ -1,0 +1,290 @@
+//! Finds the tenants that are throttled, or that are near or over a monthly budget.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use takt_domain::ledger::budget::{BudgetKind, MonthlyBudget, monthly_budgets};
+use takt_domain::{ResourceKey, ResourceKind, State, TenantStatus, overrides};
+use takt_model::{TenantId, UnixNano};
+use takt_wire::takt::admin::v1 as wire;
+use tonic::Status;
+
+use super::critical_problem;
+use crate::RecentTraffic;
+use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};
+use crate::call::AdminCallContext;
+
+/// Maximum number of tenants that are listed for one kind of problem. One more entry counts the rest.
+const MAX_LISTED_TENANTS: usize = 20;
+/// How long after its last rejection a tenant counts as throttled.
+const THROTTLED_FOR: Duration = Duration::from_mins(10);
+/// Percentage of a tenant's bytes from which rejections are critical. Exporters retry, so a brief
+/// burst above a limit loses nothing.
+const CRITICAL_REJECTED_PERCENT: u64 = 1;
+/// Percentage of a budget from which a tenant is listed.
+const NEAR_BUDGET_PERCENT: u64 = 80;
+
+/// The rejection reasons that mean throttling, each with the overrides that set its limit.
+const THROTTLING_REASONS: [(&str, &str); 3] = [
+    (
+        "rate_limited",
+        "`ingestion.rate_limit_bytes` or `ingestion.rate_limit_spans`",
+    ),
+    (
+        "credential_rate_limited",
+        "`ingestion.credential_rate_limit_bytes`",
+    ),
+    ("live_traces_exceeded", "`ingestion.max_traces_per_user`"),
+];
+
+/// A problem of one tenant, and the percentage by which it is ranked.
+struct RankedProblem {
+    percent: u64,
+    need: wire::Need,
+}
+
+/// Returns the problems with limits and budgets of the tenants whose usage the caller may read.
+pub(super) fn tenant_limit_problems(
+    call: &AdminCallContext,
+    guard: &AuthGuard,
+    state: &State,
+    traffic: &RecentTraffic,
+) -> Result<Vec<wire::Need>, Status> {
+    let Some(caller) = &call.caller else {
+        return Ok(Vec::new());
+    };
+    let is_listed = |tenant: &TenantId| {
+        let status = state.tenants.get(tenant).map(|found| &found.status);
+        if matches!(
+            status,
+            Some(TenantStatus::Deleting(_) | TenantStatus::Deleted)
+        ) {
+            return Ok(false);
+        }
+        let resource = PermissionResource::Ledger;
+        guard.has_permission(caller, PermissionVerb::Read, resource, Some(tenant))
+    };
+
+    let mut throttled = Vec::new();
+    for (tenant, traffic) in &traffic.tenants {
+        if let Some(problem) = throttling_problem(tenant, traffic, call.now())
+            && is_listed(tenant)?
+        {
+            throttled.push(problem);
+        }
+    }
+
+    let mut near_budget = Vec::new();
+    for tenant in state.ledger.books.keys() {
+        let limits = overrides::effective_limits(state, &call.shared.base_limits, tenant);
+        let budgets = monthly_budgets(&state.ledger, tenant, &limits, call.now());
+        if let Some(problem) = budget_problem(tenant, &budgets)
+            && is_listed(tenant)?
+        {
+            near_budget.push(problem);
+        }
+    }
+
+    let mut needs = list_worst_first(throttled, ResourceKind::Tenant, "throttled");
+    let condition = "near or over their budget";
+    needs.extend(list_worst_first(
+        near_budget,
+        ResourceKind::Account,
+        condition,
+    ));
+    Ok(needs)
+}
+
+fn throttling_problem(
+    tenant: &TenantId,
+    traffic: &wire::TenantTraffic,
+    now: UnixNano,
+) -> Option<RankedProblem> {
+    let mut requests: u64 = 0;
+    let mut bytes: u64 = 0;
+    let mut limits = Vec::new();
+    for (reason, limit) in THROTTLING_REASONS {
+        let is_current = |rejection: &&wire::Rejection| {
+            rejection.reason == reason
+                && now.since(UnixNano(rejection.last_rejected_at)) < THROTTLED_FOR
+        };
+        if let Some(rejection) = traffic.rejections.iter().find(is_current) {
+            requests = requests.saturating_add(rejection.requests);
+            bytes = bytes.saturating_add(rejection.bytes);
+            limits.push(limit);
+        }
+    }
+    if limits.is_empty() {
+        return None;
+    }
+
+    let percent = percent_of(bytes, bytes.saturating_add(traffic.received_bytes));
+    let subject = ResourceKey::for_tenant(ResourceKind::Tenant, tenant);
+    let what = format!("Spans of {tenant} are rejected by a limit");
+    let why = format!(
+        "In the last hour, Takt rejected {} in {requests} {}, and accepted {}. Send less, or raise {}.",
+        format_bytes(bytes),
+        if requests == 1 { "request" } else { "requests" },
+        format_bytes(traffic.received_bytes),
+        limits.join(" and "),
+    );
+    let need = wire::Need {
+        grave: percent >= CRITICAL_REJECTED_PERCENT,
+        ..critical_problem(&subject, what, why)
+    };
+    Some(RankedProblem { percent, need })
+}
+
+/// Returns a problem for the budget of which the tenant has used the most, if that is nearly all.
+fn budget_problem(tenant: &TenantId, budgets: &[MonthlyBudget]) -> Option<RankedProblem> {
+    let used_percent = |budget: &MonthlyBudget| percent_of(budget.used, budget.budget);
+    let budget = budgets.iter().max_by_key(|budget| used_percent(budget))?;
+    let percent = used_percent(budget);
+    if percent < NEAR_BUDGET_PERCENT {
+        return None;
+    }
+
+    let format = |quantity: u64| match budget.kind {
+        BudgetKind::ReceivedBytes => format_bytes(quantity),
+        BudgetKind::Amount(currency) => {
+            let hundredths = quantity.saturating_add(5_000) / 10_000;
+            format!("{currency} {}.{:02}", hundredths / 100, hundredths % 100)
+        }
+    };
+    let forecast = budget.forecast.map_or_else(String::new, |forecast| {
+        format!(" The forecast for the month is {}.", format(forecast))
+    });
+    let subject = ResourceKey::for_tenant(ResourceKind::Account, tenant);
+    let what = format!("{tenant} has used {percent}% of its monthly budget");
+    let why = format!(
+        "It has used {} of {}.{forecast}",
+        format(budget.used),
+        format(budget.budget)
+    );
+    let need = wire::Need {
+        grave: false,
+        ..critical_problem(&subject, what, why)
+    };
+    Some(RankedProblem { percent, need })
+}
+
+/// Sorts the problems, and replaces those beyond `MAX_LISTED_TENANTS` with their count.
+fn list_worst_first(
+    mut problems: Vec<RankedProblem>,
+    resource: ResourceKind,
+    condition: &str,
+) -> Vec<wire::Need> {
+    problems.sort_by_key(|problem| Reverse(problem.percent));
+    let mut needs: Vec<_> = problems.into_iter().map(|problem| problem.need).collect();
+    // A summary of one tenant would be no shorter than its entry.
+    if needs.len() <= MAX_LISTED_TENANTS + 1 {
+        return needs;
+    }
+
+    let rest = needs.split_off(MAX_LISTED_TENANTS);
+    let what = format!("{} more tenants are {condition}", rest.len());
+    let why = "`takt ctl tenant list-traffic` lists all tenants.";
+    needs.push(wire::Need {
+        grave: rest.iter().any(|need| need.grave),
+        ..critical_problem(&ResourceKey::named(resource, ""), what, why)
+    });
+    needs
+}
+
+fn percent_of(part: u64, whole: u64) -> u64 {
+    let percent = u128::from(part) * 100 / u128::from(whole.max(1));
+    u64::try_from(percent).unwrap_or(u64::MAX)
+}
+
+/// Formats a size with one decimal place, such as `1.9 GB`.
+fn format_bytes(bytes: u64) -> String {
+    let units = [("TB", 12), ("GB", 9), ("MB", 6), ("kB", 3)];
+    let Some((unit, digits)) = units
+        .into_iter()
+        .find(|(_, digits)| bytes >= 10_u64.pow(*digits))
+    else {
+        return format!("{bytes} bytes");
+    };
+    let tenths = bytes / 10_u64.pow(digits - 1);
+    format!("{}.{} {unit}", tenths / 10, tenths % 10)
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_domain::ledger::Currency;
+
+    use super::*;
+
+    fn shop() -> TenantId {
+        TenantId::new("shop").unwrap()
+    }
+
+    #[test]
+    fn only_recent_throttling_is_listed_and_only_heavy_throttling_is_critical() {
+        let problem = |reason: &str, bytes, minutes_ago: u64| {
+            let rejection = wire::Rejection {
+                reason: reason.to_owned(),
+                bytes,
+                requests: 2,
+                ..wire::Rejection::default()
+            };
+            let traffic = wire::TenantTraffic {
+                received_bytes: 1_000_000,
+                rejections: vec![rejection],
+                ..wire::TenantTraffic::default()
+            };
+            let now = UnixNano::from_secs(minutes_ago * 60);
+            throttling_problem(&shop(), &traffic, now).map(|problem| problem.need)
+        };
+
+        let heavy = problem("rate_limited", 2_500_000, 9).unwrap();
+        assert!(heavy.grave);
+        assert!(
+            heavy
+                .why
+                .contains("rejected 2.5 MB in 2 requests, and accepted 1.0 MB")
+        );
+        assert!(!problem("live_traces_exceeded", 900, 0).unwrap().grave);
+        assert_eq!(problem("rate_limited", 2_500_000, 10), None);
+        assert_eq!(problem("tenant_suspended", 2_500_000, 0), None);
+    }
+
+    #[test]
+    fn the_fullest_budget_is_listed_from_80_percent() {
+        let bytes = |used| MonthlyBudget {
+            kind: BudgetKind::ReceivedBytes,
+            budget: 1000,
+            used,
+            forecast: None,
+        };
+        assert!(budget_problem(&shop(), &[bytes(799)]).is_none());
+        assert!(budget_problem(&shop(), &[bytes(800)]).is_some());
+
+        let amount = MonthlyBudget {
+            kind: BudgetKind::Amount(Currency::new("EUR").unwrap()),
+            budget: 200_000_000,
+            used: 384_000_000,
+            forecast: Some(900_049_999),
+        };
+        let need = budget_problem(&shop(), &[bytes(900), amount]).unwrap().need;
+        assert_eq!(need.what, "shop has used 192% of its monthly budget");
+        let why = "It has used EUR 384.00 of EUR 200.00. The forecast for the month is EUR 900.05.";
+        assert_eq!(need.why, why);
+    }
+
+    #[test]
+    fn a_long_list_keeps_the_worst_tenants_and_counts_the_others() {
+        let problems = (0..30).map(|percent| RankedProblem {
+            percent,
+            need: wire::Need {
+                what: percent.to_string(),
+                ..wire::Need::default()
+            },
+        });
+        let needs = list_worst_first(problems.collect(), ResourceKind::Tenant, "throttled");
+
+        let titles: Vec<&str> = needs.iter().map(|need| need.what.as_str()).collect();
+        assert_eq!(titles[0], "29");
+        assert_eq!(titles[19..], ["10", "10 more tenants are throttled"]);
+    }
+}
