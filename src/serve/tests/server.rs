@@ -285,7 +285,7 @@ async fn build_api(
     storage: &SpanStorage,
     distributor: &Distributor,
 ) -> Router {
-    let gateway = server.start_gateway(&storage.view).unwrap();
+    let gateway = server.start_gateway(control).unwrap();
     let cells = server.build_cell_router(&storage.view).unwrap();
     let executor = server.build_executor(storage, distributor, cells).unwrap();
     let restorer = server.start_dropped_trace_restorer(storage, &executor);

@@ -28,6 +28,7 @@ enum Tenant {
     /// Nothing of it was purged yet.
     Deleted {
         name: String,
+        suspended: bool,
     },
 }
 
@@ -118,7 +119,7 @@ fn apply_command(
         (Tenant::Deleted { .. } | Tenant::Present { .. }, C::Undelete { .. }) if conditional => {
             return (Outcome::Mismatch, same);
         }
-        (Tenant::Deleted { name }, C::Undelete { .. }) => present(name, false),
+        (Tenant::Deleted { name, suspended }, C::Undelete { .. }) => present(name, *suspended),
         (Tenant::Deleted { .. }, _) => return (Outcome::Deleted, same),
         (Tenant::Present { .. }, C::Create { .. }) => return (Outcome::Exists, same),
         (Tenant::Present { .. }, _) if conditional => return (Outcome::Mismatch, same),
@@ -127,7 +128,10 @@ fn apply_command(
         }
         (Tenant::Present { name, .. }, C::Suspend { .. }) => present(name, true),
         (Tenant::Present { name, .. }, C::Resume { .. }) => present(name, false),
-        (Tenant::Present { name, .. }, C::Delete { .. }) => Tenant::Deleted { name: name.clone() },
+        (Tenant::Present { name, suspended }, C::Delete { .. }) => Tenant::Deleted {
+            name: name.clone(),
+            suspended: *suspended,
+        },
         (Tenant::Present { .. }, C::Undelete { .. } | C::RecordPurge { .. }) => same,
     };
     (Outcome::Done, then)
@@ -216,8 +220,13 @@ fn to_tenant_operation(
         (Call::Read, Some(Reply::State(state))) => {
             TenantOperation::Read(state.tenants.get(tenant).map_or(Tenant::Absent, |row| {
                 match &row.status {
-                    TenantStatus::Deleting(_) | TenantStatus::Deleted => Tenant::Deleted {
+                    TenantStatus::Deleting(purge) => Tenant::Deleted {
                         name: row.display_name.clone(),
+                        suspended: purge.suspension.is_some(),
+                    },
+                    TenantStatus::Deleted => Tenant::Deleted {
+                        name: row.display_name.clone(),
+                        suspended: false,
                     },
                     status => Tenant::Present {
                         name: row.display_name.clone(),

@@ -366,20 +366,22 @@ async fn stopping_closes_idle_connections_and_takes_no_new_ones() {
     assert!(TcpStream::connect(world.http).await.is_err());
 }
 
-/// A clock that panics the first time it is read.
+/// A clock that panics once, when it is read after its flag was set.
 #[derive(Debug, Default)]
 struct Startled(AtomicBool);
 
 impl Clock for Startled {
     fn now(&self) -> UnixNano {
-        assert!(self.0.swap(true, Ordering::Relaxed), "on purpose");
+        assert!(!self.0.swap(false, Ordering::Relaxed), "on purpose");
         SystemClock.now()
     }
 }
 
 #[tokio::test]
 async fn a_panic_is_an_internal_error_and_does_not_stop_the_receivers() {
-    let world = World::at(Arc::new(Startled::default()), |_| {}).await;
+    let clock = Arc::new(Startled::default());
+    let world = World::at(Arc::<Startled>::clone(&clock), |_| {}).await;
+    clock.0.store(true, Ordering::Relaxed);
     let spans = encoded(vec![numbered_span(1)]);
     let response = world.post(spans.clone()).send().await.unwrap();
     assert_eq!(response.status(), 500);
