@@ -1,10 +1,11 @@
 //! `takt ctl apply`: makes the server's resources match the YAML documents in a file.
 //!
 //! A document has a `kind` (a `takt ctl` command such as `tenant`) and the fields of that resource. The client does
-//! not compute the changes. It first sends each request with `dry_run`, and shows the events in the response as the
-//! difference.
+//! not compute the changes. It first sends each request with `dry_run`, and describes the result.
 
 mod documents;
+mod kinds;
+pub(super) mod plan;
 mod prune;
 
 use std::collections::HashMap;
@@ -12,14 +13,14 @@ use std::io::{BufRead as _, Write as _};
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _};
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use documents::ResourceDocument;
 
 use super::call::{AdminClient, reason_code};
 use super::schema::{AdminSchema, CHANGE, MethodCommand, ServiceCommand};
-use super::{flags, show, text, update, warnings};
+use super::{flags, show, warnings};
 
 /// A prepared request that creates, changes or deletes one resource.
 struct ApplyStep<'a> {
@@ -29,7 +30,10 @@ struct ApplyStep<'a> {
     /// Location of the document that the step comes from, for messages. `None` for a deletion.
     location: Option<&'a str>,
     json: Value,
-    events: Vec<String>,
+    /// The resource on the server. `None` if the step creates or deletes it.
+    current: Option<DynamicMessage>,
+    /// The lines that describe the step's effect. Empty if it has none.
+    plan: Vec<String>,
 }
 
 pub(super) fn command() -> Command {
@@ -44,7 +48,11 @@ pub(super) fn command() -> Command {
              \x20   kind: overrides\n    scope: { tenant: shop }\n\
              \x20   fields: { ingestion.rate_limit_bytes: 5MB }\n    ---\n\
              \x20   kind: policy\n    tenant: shop\n\
-             \x20   spec: { name: slow, rule: { latency: { above_ns: 500ms } } }",
+             \x20   spec: { name: slow, rule: { latency: { above_ns: 500ms } } }\n    ---\n\
+             \x20   kind: rate-card\n    card: standard\n    currency: EUR\n    from: 2027-01\n\
+             \x20   list: { minimum: 4.50 }\n    ---\n\
+             \x20   kind: terms\n    tenant: shop\n    from: 2027-01\n\
+             \x20   terms: { card: standard, tax_ppm: 19% }",
         )
         .arg(
             Arg::new("file")
@@ -73,30 +81,25 @@ pub(super) async fn run(
     let file = matches
         .get_one::<String>("file")
         .context("`--file` is required")?;
-    let documents = documents::read_documents(schema, file)?;
-    let mut steps = plan_steps(schema, client, &documents, emit).await?;
+    let kinds = kinds::supported_kinds(schema)?;
+    let documents = documents::read_documents(&kinds, file)?;
+    let mut steps = plan_steps(client, &documents, emit).await?;
     if matches.get_flag("prune") {
-        steps.extend(prune::plan_deletions(schema, client, &documents).await?);
+        steps.extend(prune::plan_deletions(client, &documents).await?);
     }
-    let mut made = Vec::new();
-    for step in &mut steps {
-        step.events = match dry_run_step(client, step).await {
-            Ok(events) => events,
-            Err(error) => vec![
-                explain_missing_dependency(&made, &error)
-                    .ok_or_else(|| step.annotate_error(error))?,
-            ],
-        };
-        made.extend((step.verb.name == "create").then(|| step.title.clone()));
+    for index in 0..steps.len() {
+        let step = &steps[index];
+        let plan = preview_step(client, step, &steps[..index]).await;
+        steps[index].plan = plan.map_err(|error| step.annotate_error(error))?;
     }
-    steps.retain(|step| !step.events.is_empty());
+    steps.retain(|step| !step.plan.is_empty());
     if steps.is_empty() {
         return emit("nothing to do\n");
     }
     for step in &steps {
         emit(&format!("{} {}\n", step.title, step.verb.name))?;
-        for event in &step.events {
-            emit(&format!("  {event}\n"))?;
+        for line in &step.plan {
+            emit(&format!("  {line}\n"))?;
         }
     }
     if matches.get_flag("dry-run") {
@@ -116,20 +119,17 @@ pub(super) async fn run(
 
 /// Returns one step for each document. Fails if two documents describe the same resource.
 async fn plan_steps<'a>(
-    schema: &'a AdminSchema,
     client: &AdminClient,
-    documents: &'a [ResourceDocument],
+    documents: &'a [ResourceDocument<'a>],
     emit: &mut dyn FnMut(&str) -> Result<()>,
 ) -> Result<Vec<ApplyStep<'a>>> {
     let (mut steps, mut first_lines) = (Vec::new(), HashMap::new());
     for document in documents {
         let in_document = |error| with_location(error, &document.location);
-        let noun = schema
-            .find_service(&document.noun)
-            .context("the kind was checked")?;
+        let noun = document.noun;
         let found = fetch_resource(client, noun, &document.fields).await;
         let FetchedResource { key, current } = found.map_err(in_document)?;
-        let (step, left_out) = build_step(noun, document, current.as_ref()).map_err(in_document)?;
+        let (step, left_out) = build_step(document, current).map_err(in_document)?;
         if let Some(line) = first_lines.insert((&noun.name, key), document.line) {
             bail!(
                 "{}: the document at line {line} describes the same resource; merge the two documents",
@@ -180,14 +180,18 @@ fn find_write_method(noun: &ServiceCommand, exists: bool) -> Option<&MethodComma
 }
 
 fn build_step<'a>(
-    noun: &'a ServiceCommand,
-    document: &'a ResourceDocument,
-    current: Option<&Map<String, Value>>,
+    document: &'a ResourceDocument<'a>,
+    resource: Option<DynamicMessage>,
 ) -> Result<(ApplyStep<'a>, Vec<String>)> {
-    let Some(verb) = find_write_method(noun, current.is_some()) else {
+    let noun = document.noun;
+    let current = resource.as_ref().and_then(resource_to_json);
+    let current = current.as_ref();
+    let is_dated = kinds::is_dated(noun);
+    let Some(verb) = find_write_method(noun, current.is_some() || is_dated) else {
         bail!("a `{}` cannot be changed after it is created", noun.name);
     };
-    let mut json = build_request(verb, &document.fields, current);
+    // Dated documents get no version precondition, because each step would invalidate that of the next.
+    let mut json = build_request(verb, &document.fields, current.filter(|_| !is_dated));
     // Overrides that were never set have version 0, which responses omit. Guard against concurrent changes here too.
     if noun.name == "overrides" && current.is_some() && !json.contains_key("change") {
         json.insert("change".to_owned(), serde_json::json!({ "if_match": 0 }));
@@ -201,7 +205,8 @@ fn build_step<'a>(
         title,
         location: Some(&document.location),
         json: Value::Object(json),
-        events: Vec::new(),
+        current: resource,
+        plan: Vec::new(),
     };
     // Validate the request before any dry run is sent.
     flags::message_from_json(verb.method.input(), step.json.clone())?;
@@ -213,8 +218,8 @@ fn build_step<'a>(
 struct FetchedResource {
     /// Identifies the resource within its kind. Documents that refer to the same resource get the same key.
     key: Value,
-    /// The resource's fields on the server, or `None` if the resource does not exist.
-    current: Option<Map<String, Value>>,
+    /// The resource on the server, or `None` if it does not exist.
+    current: Option<DynamicMessage>,
 }
 
 async fn fetch_resource(
@@ -239,20 +244,30 @@ async fn fetch_resource(
         },
     };
     // A policy can be named by its name or by its ID.
-    if let Some(id) = current.as_ref().and_then(|current| current.get("id"))
+    let current_fields = current.as_ref().and_then(resource_to_json);
+    if let Some(id) = current_fields
+        .as_ref()
+        .and_then(|current| current.get("id"))
         && let Some(name) = key.get_mut(&noun.name)
     {
         name.clone_from(id);
     }
+    if kinds::is_dated(noun) {
+        key["from"] = fields.get("from").cloned().unwrap_or_default();
+    }
     Ok(FetchedResource { key, current })
 }
 
-/// Returns the resource in a response, which is its first message field, as JSON.
-fn extract_resource(response: &DynamicMessage) -> Option<Map<String, Value>> {
-    let resource = response
+/// Returns the resource in a response, which is its first message field other than the outcome.
+fn extract_resource(response: &DynamicMessage) -> Option<DynamicMessage> {
+    let mut fields = response
         .fields()
-        .find_map(|(_, value)| value.as_message().cloned())?;
-    match show::message_to_json(&resource).ok()? {
+        .filter(|(field, _)| field.name() != "outcome");
+    fields.find_map(|(_, value)| value.as_message().cloned())
+}
+
+fn resource_to_json(resource: &DynamicMessage) -> Option<Map<String, Value>> {
+    match show::message_to_json(resource).ok()? {
         Value::Object(map) => Some(map),
         _ => None,
     }
@@ -322,9 +337,23 @@ fn resource_title(noun: &ServiceCommand, fields: &Map<String, Value>) -> String 
     let names: Vec<String> = identity_fields(noun)
         .iter()
         .filter_map(|name| fields.get(name))
-        .map(prune::format_unquoted)
+        .map(format_identifier)
         .collect();
-    format!("{} {}", noun.name, names.join(" "))
+    let title = format!("{} {}", noun.name, names.join(" "));
+    match fields.get("from").filter(|_| kinds::is_dated(noun)) {
+        Some(from) => format!("{title} from {}", prune::format_unquoted(from)),
+        None => title,
+    }
+}
+
+/// Formats the value of an identifying field. A scope of overrides becomes `tenant=shop`, for example.
+fn format_identifier(value: &Value) -> String {
+    let Value::Object(fields) = value else {
+        return prune::format_unquoted(value);
+    };
+    let pairs = fields.iter();
+    let pairs = pairs.map(|(name, value)| format!("{name}={}", prune::format_unquoted(value)));
+    pairs.collect::<Vec<_>>().join(" ")
 }
 
 fn identity_fields(noun: &ServiceCommand) -> Vec<String> {
@@ -337,57 +366,68 @@ fn identity_fields(noun: &ServiceCommand) -> Vec<String> {
 
 /// Sends a step as a dry run, and returns the lines that describe its effect. Returns no lines if the step deletes a
 /// resource that is already deleted, which happens because lists can include deleted resources.
-async fn dry_run_step(client: &AdminClient, step: &ApplyStep<'_>) -> Result<Vec<String>> {
+async fn preview_step(
+    client: &AdminClient,
+    step: &ApplyStep<'_>,
+    earlier: &[ApplyStep<'_>],
+) -> Result<Vec<String>> {
     let mut request = flags::message_from_json(step.verb.method.input(), step.json.clone())?;
     let change = request.get_field_by_name_mut("change");
     let change = change.and_then(prost_reflect::Value::as_message_mut);
     let change = change.context("this request does not support a dry run")?;
     change.set_field_by_name("dry_run", prost_reflect::Value::Bool(true));
-    let response = match client.unary(step.verb, request).await {
-        Ok(response) => response,
+
+    let (mut lines, result) = match client.unary(step.verb, request.clone()).await {
+        Ok(response) => (
+            plan::describe_dry_run(&response)?,
+            extract_resource(&response),
+        ),
         Err(error) if step.verb.name == "delete" && is_already_deleted(&error) => {
             return Ok(Vec::new());
         }
-        Err(error) => return Err(error),
-    };
-    describe_dry_run(&response)
-}
-
-/// Returns the lines that describe a dry run: its events, then its warnings.
-pub(super) fn describe_dry_run(response: &DynamicMessage) -> Result<Vec<String>> {
-    let Some(outcome) = update::get_nested_message(response, "outcome") else {
-        return Ok(Vec::new());
-    };
-    let mut json = show::message_to_json(&outcome)?;
-    text::for_each_leaf(&outcome.descriptor(), &mut json, &mut |leaf, value| {
-        if let Some(number) = value.as_u64()
-            && let Some(with_unit) = text::format_with_unit(leaf.field.name(), number)
-        {
-            *value = with_unit.into();
+        Err(error) => {
+            let Some(needed) = find_missing_dependency(earlier, &error) else {
+                return Err(error);
+            };
+            let note =
+                format!("(not validated: it depends on {needed}, which will be applied first)");
+            (vec![note], None)
         }
-        Ok(())
-    })?;
-    let events = json["events"].as_array().into_iter().flatten();
-    let events = events.map(Value::to_string);
-    let warnings = show::format_warnings(&outcome.transcode_to()?);
-    Ok(events.chain(warnings).collect())
+    };
+    if !lines.is_empty() && step.verb.name != "delete" {
+        let current = step.current.as_ref();
+        lines.extend(plan::describe_changed_settings(
+            &request,
+            current,
+            result.as_ref(),
+        ));
+    }
+    Ok(lines)
 }
 
-/// Returns a note for the user if a dry run failed because it needs a resource that an earlier step will create.
-/// `made` has the kind and name of each such resource. Returns `None` for other errors.
+/// Returns the title of the step among `earlier` that provides what a dry run has missed, if there is one.
 ///
-/// Such a failure is expected: the earlier step was also only a dry run, so the resource does not exist yet.
-fn explain_missing_dependency(made: &[String], error: &anyhow::Error) -> Option<String> {
-    let status = error.downcast_ref::<tonic::Status>()?;
-    let is_missed = |title: &&String| {
-        let (noun, name) = title.split_once(' ').unwrap_or_default();
-        let missed = format!("{} `{name}` is unknown", noun.replace('-', " "));
-        status.message().contains(&missed)
+/// Such a failure is expected: the earlier step was also only a dry run, so it has changed nothing yet.
+fn find_missing_dependency<'a>(
+    earlier: &'a [ApplyStep<'_>],
+    error: &anyhow::Error,
+) -> Option<&'a str> {
+    let message = error.downcast_ref::<tonic::Status>()?.message();
+    let provides_it = |step: &&ApplyStep<'_>| {
+        let (kind, name) = step.title.split_once(' ').unwrap_or_default();
+        if kind == kinds::RATE_CARD && !step.plan.is_empty() {
+            let card = step.json["card"].as_str().unwrap_or_default();
+            return ["is unknown", "has no prices"]
+                .iter()
+                .any(|cause| message.contains(&format!("rate card `{card}` {cause}")));
+        }
+        let missed = format!("{} `{name}` is unknown", kind.replace('-', " "));
+        step.verb.name == "create" && message.contains(&missed)
     };
-    let missed = made.iter().find(is_missed)?;
-    Some(format!(
-        "(not validated: it depends on {missed}, which will be created first)"
-    ))
+    earlier
+        .iter()
+        .find(provides_it)
+        .map(|step| step.title.as_str())
 }
 
 fn is_already_deleted(error: &anyhow::Error) -> bool {

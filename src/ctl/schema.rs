@@ -24,7 +24,7 @@ pub(super) struct AdminSchema {
 }
 
 /// An API service, as a command of `takt ctl`.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct ServiceCommand {
     /// Command name, such as `access-policy` for `AccessPolicyService`.
     pub(super) name: String,

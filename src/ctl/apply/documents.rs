@@ -6,18 +6,18 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use prost_reflect::{FieldDescriptor, Kind};
 use serde_json::{Map, Value};
 
-use super::find_write_method;
+use super::kinds;
 use crate::ctl::from_yaml;
-use crate::ctl::schema::{AdminSchema, MethodCommand, ServiceCommand};
+use crate::ctl::schema::{MethodCommand, ServiceCommand};
 use crate::input::encoding::read_file_or_stdin;
 use crate::input::yaml::{self, YamlEntry, YamlNode};
 
 /// The desired state of one resource.
-pub(super) struct ResourceDocument {
+pub(super) struct ResourceDocument<'a> {
     /// Where the document is, for messages: its file, its position among the file's documents, its kind and its line.
     pub(super) location: String,
     pub(super) line: usize,
-    pub(super) noun: String,
+    pub(super) noun: &'a ServiceCommand,
     pub(super) fields: Map<String, Value>,
 }
 
@@ -25,17 +25,25 @@ pub(super) struct ResourceDocument {
 ///
 /// # Errors
 /// Fails if the file cannot be read or parsed, or if a document has an unsupported kind or an invalid field.
-pub(super) fn read_documents(schema: &AdminSchema, file: &str) -> Result<Vec<ResourceDocument>> {
+pub(super) fn read_documents<'a>(
+    kinds: &'a [ServiceCommand],
+    file: &str,
+) -> Result<Vec<ResourceDocument<'a>>> {
     let nodes = yaml::parse_documents(&read_file_or_stdin(file)?)
         .with_context(|| format!("`{file}` is not valid YAML"))?;
     let numbered = nodes.iter().zip(1..);
     numbered
-        .map(|(node, number)| ResourceDocument::read(schema, file, node, number))
+        .map(|(node, number)| ResourceDocument::read(kinds, file, node, number))
         .collect()
 }
 
-impl ResourceDocument {
-    fn read(schema: &AdminSchema, file: &str, node: &YamlNode, number: usize) -> Result<Self> {
+impl<'a> ResourceDocument<'a> {
+    fn read(
+        kinds: &'a [ServiceCommand],
+        file: &str,
+        node: &YamlNode,
+        number: usize,
+    ) -> Result<Self> {
         let (location, line) = (format!("`{file}`, document {number}"), node.position.line);
         let yaml::YamlValue::Map(pairs) = &node.kind else {
             bail!("{location}: line {line}: expected a YAML mapping");
@@ -43,7 +51,7 @@ impl ResourceDocument {
         let Some(yaml::YamlValue::Text(kind)) = node.get("kind").map(|kind| &kind.kind) else {
             bail!("{location}: line {line}: the document has no `kind`");
         };
-        let noun = find_service_by_kind(schema, kind)
+        let noun = find_service_by_kind(kinds, kind)
             .map_err(|error| anyhow!("{location}: line {line}: {error}"))?;
         let (location, known) = (
             format!("{location} (`{}`)", noun.name),
@@ -53,7 +61,12 @@ impl ResourceDocument {
         for pair in pairs.iter().filter(|pair| pair.key != "kind") {
             let value = convert_field(pair, &known).map_err(|error| {
                 let name = &noun.name;
-                anyhow!("{location}: {error}; `takt ctl explain {name}` lists the fields")
+                match kinds::is_dated(noun) {
+                    true => anyhow!("{location}: {error}; `takt ctl apply --help` has examples"),
+                    false => {
+                        anyhow!("{location}: {error}; `takt ctl explain {name}` lists the fields")
+                    }
+                }
             })?;
             fields.insert(pair.key.clone(), value);
         }
@@ -62,7 +75,7 @@ impl ResourceDocument {
         Ok(Self {
             location: format!("{location} at line {line}"),
             line,
-            noun: noun.name.clone(),
+            noun,
             fields,
         })
     }
@@ -112,10 +125,9 @@ pub(super) fn identifying_field_values(
 }
 
 /// Finds the `takt ctl` command for a document's `kind`, ignoring case, hyphens and underscores.
-fn find_service_by_kind<'a>(schema: &'a AdminSchema, kind: &str) -> Result<&'a ServiceCommand> {
+fn find_service_by_kind<'a>(kinds: &'a [ServiceCommand], kind: &str) -> Result<&'a ServiceCommand> {
     let letters = |name: &str| name.replace(['-', '_'], "").to_lowercase();
-    let nouns = schema.nouns.iter();
-    let nouns = nouns.filter(|noun| find_write_method(noun, true).is_some());
+    let nouns = kinds.iter();
     let found = nouns
         .clone()
         .find(|noun| letters(&noun.name) == letters(kind));
@@ -149,7 +161,7 @@ fn allowed_fields(noun: &ServiceCommand) -> Vec<(String, FieldDescriptor)> {
     let verbs = ["get", "create", "update", "replace"];
     let verbs = verbs.iter().filter_map(|name| noun.find_method(name));
     let mut known: Vec<_> = verbs.flat_map(request_fields).collect();
-    if let Some(get) = noun.find_method("get") {
+    if let Some(get) = noun.find_method("get").filter(|_| !kinds::is_dated(noun)) {
         let answer = get.method.output();
         let resource = answer.fields().find_map(|field| match field.kind() {
             Kind::Message(resource) if !field.is_list() => Some(resource),

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 use serde_json::{Map, Value};
 
 use super::documents::{ResourceDocument, identifying_field_values};
 use super::{ApplyStep, build_request, identity_fields, resource_title};
 use crate::ctl::call::AdminClient;
-use crate::ctl::schema::{AdminSchema, MethodCommand, ServiceCommand};
+use crate::ctl::schema::{MethodCommand, ServiceCommand};
 use crate::ctl::{fetch_all_pages, flags, show};
 
 /// Returns a deletion step for each resource on the server that has no document. Only the resource kinds that occur
@@ -18,17 +18,19 @@ use crate::ctl::{fetch_all_pages, flags, show};
 /// # Errors
 /// Fails if a kind cannot be listed and deleted, or if a list request fails.
 pub(super) async fn plan_deletions<'a>(
-    schema: &'a AdminSchema,
     client: &AdminClient,
-    documents: &[ResourceDocument],
+    documents: &[ResourceDocument<'a>],
 ) -> Result<Vec<ApplyStep<'a>>> {
-    let mut by_noun: BTreeMap<&str, Vec<&ResourceDocument>> = BTreeMap::new();
+    let mut by_noun: BTreeMap<&str, Vec<&ResourceDocument<'a>>> = BTreeMap::new();
     for document in documents {
-        by_noun.entry(&document.noun).or_default().push(document);
+        by_noun
+            .entry(&document.noun.name)
+            .or_default()
+            .push(document);
     }
     let mut steps = Vec::new();
     for (name, documents) in by_noun {
-        let noun = schema.find_service(name).context("the kind was checked")?;
+        let noun = documents[0].noun;
         let (Some(list), Some(delete)) = (noun.find_method("list"), noun.find_method("delete"))
         else {
             bail!("`{name}` cannot be pruned: this kind does not support both `list` and `delete`");
@@ -54,7 +56,8 @@ pub(super) async fn plan_deletions<'a>(
                     title: resource_title(noun, &named),
                     location: None,
                     json: Value::Object(build_request(delete, &named, Some(&resource))),
-                    events: Vec::new(),
+                    current: None,
+                    plan: Vec::new(),
                 });
             }
         }

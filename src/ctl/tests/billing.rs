@@ -128,3 +128,54 @@ async fn concurrent_partial_updates_keep_each_others_values() {
     assert!(stale.unwrap_err().to_string().contains("VERSION_MISMATCH"));
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apply_plans_and_sets_rate_cards_and_terms() {
+    let server = Server::start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let apply = |flag: &str| format!("apply -f {} {flag}", file.path().display());
+    let write_file = |december_price: &str, tax: &str| {
+        let card = |from: &str, price: &str| {
+            format!(
+                "kind: rate-card\ncard: standard\ncurrency: EUR\nfrom: {from}\n\
+                 list: {{ prices: {{ ingest: {{ dimension: received_bytes, unit: 1000, \
+                 scheme: GRADUATED, tiers: [{{ unit_price: {price} }}] }} }} }}\n"
+            )
+        };
+        let documents = [
+            "kind: tenant\ntenant: shop\n".to_owned(),
+            card("2023-10", "0.40"),
+            card("2023-12", december_price),
+            format!(
+                "kind: terms\ntenant: shop\nfrom: 2023-10\nterms: {{ card: standard, tax_ppm: {tax} }}\n"
+            ),
+        ];
+        std::fs::write(&file, documents.join("---\n")).unwrap();
+    };
+
+    write_file("0.35", "19%");
+    let plan = server.ctl(&apply("--yes")).await;
+    assert!(plan.contains("it depends on tenant shop"), "{plan}");
+    assert_eq!(server.ctl(&apply("--yes")).await, "nothing to do\n");
+
+    write_file("0.25", "7%");
+    expect_test::expect![[r#"
+        rate-card standard from 2023-12 update
+          Rate card standard has new prices starting 2023-12
+            prices.ingest.tiers[0].unit_price  0.35 → 0.25
+        terms shop from 2023-10 update
+          shop is billed with rate card standard starting 2023-10, with 7 % tax
+          Takt will invoice these past months: 2023-10
+            tax_ppm  19% → 7%
+    "#]]
+    .assert_eq(&server.ctl(&apply("--dry-run")).await);
+    server.ctl(&apply("--yes")).await;
+    let terms = last(&server, "ledger get-account shop", "account.terms").await;
+    assert_eq!(terms["terms"]["tax_ppm"], 70_000);
+    let prices = last(&server, "billing get-rate-card standard", "card.prices").await;
+    assert_eq!(
+        prices["list"]["prices"]["ingest"]["tiers"][0]["unit_price"],
+        250_000
+    );
+    server.stop().await;
+}

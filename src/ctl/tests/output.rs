@@ -91,7 +91,10 @@ fn the_warnings_of_a_dry_run_are_shown_by_commands_and_by_apply() {
         table(&dry_run),
         format!("1 event would be written:\n  set\n{warning}\n")
     );
-    assert_eq!(apply::describe_dry_run(&dry_run).unwrap(), [warning]);
+    assert_eq!(
+        apply::plan::describe_dry_run(&dry_run).unwrap(),
+        ["set", warning]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,140 @@
+//! Describes what a step of `takt ctl apply` would change.
+//!
+//! The server's sentences say what happens. They omit most settings of policies, prices and terms,
+//! so a line for each changed setting follows them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use prost_reflect::{DynamicMessage, FieldDescriptor, Value};
+use takt_wire::takt::admin::v1::Outcome;
+
+use crate::ctl::show;
+use crate::ctl::table::format_table;
+use crate::ctl::update::get_nested_message;
+use crate::terminal::escape_for_terminal;
+
+/// Names of the fields that contain the settings, in both a request and its resource.
+const SETTINGS_FIELDS: [&str; 3] = ["spec", "list", "terms"];
+/// Names of the fields in which a rate card and an account list their settings by start date.
+const DATED_FIELDS: [&str; 2] = ["prices", "terms"];
+
+/// Formatted values by their dotted path.
+type Settings = BTreeMap<String, String>;
+
+/// Returns the lines that describe a dry run: its events, any months that it would invoice, and its
+/// warnings.
+///
+/// # Errors
+/// Fails if the response has an invalid outcome.
+pub(in crate::ctl) fn describe_dry_run(response: &DynamicMessage) -> Result<Vec<String>> {
+    let Some(outcome) = get_nested_message(response, "outcome") else {
+        return Ok(Vec::new());
+    };
+    let outcome: Outcome = outcome.transcode_to()?;
+    let sentences = outcome.sentences.iter();
+    let mut lines: Vec<String> = sentences
+        .map(|it| escape_for_terminal(it, "").into_owned())
+        .collect();
+
+    let to_bill = response.get_field_by_name("to_bill");
+    let months = to_bill.iter().filter_map(|it| it.as_list()).flatten();
+    let months: Vec<&str> = months.filter_map(Value::as_str).collect();
+    if !lines.is_empty() && !months.is_empty() {
+        lines.push(format!(
+            "Takt will invoice these past months: {}",
+            months.join(", ")
+        ));
+    }
+
+    lines.extend(show::format_warnings(&outcome));
+    Ok(lines)
+}
+
+/// Returns a line for each setting that `request` changes in the resource `current`. `result` is the
+/// resource after a dry run, in which the server has filled in defaults.
+pub(super) fn describe_changed_settings(
+    request: &DynamicMessage,
+    current: Option<&DynamicMessage>,
+    result: Option<&DynamicMessage>,
+) -> Vec<String> {
+    let from = request.get_field_by_name("from");
+    let from = from.as_ref().and_then(|from| from.as_str());
+    let old = current.and_then(|resource| settings_of(resource, from));
+    let new = result.and_then(|resource| settings_of(resource, from));
+    let Some(new) = new.or_else(|| settings_of(request, None)) else {
+        return Vec::new();
+    };
+
+    let rows: Vec<[String; 2]> = match old {
+        None => new.into_iter().map(<[String; 2]>::from).collect(),
+        Some(old) => {
+            let paths: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+            let changed = paths
+                .into_iter()
+                .filter(|path| old.get(*path) != new.get(*path));
+            let row = |path: &String| {
+                let [old, new] =
+                    [&old, &new].map(|side| side.get(path).map_or("-", String::as_str));
+                [path.clone(), format!("{old} → {new}")]
+            };
+            changed.map(row).collect()
+        }
+    };
+    let table = format_table(&rows);
+    table.lines().map(|line| format!("  {line}")).collect()
+}
+
+/// Returns the settings in a request or resource. With a date, returns those that apply on it.
+fn settings_of(message: &DynamicMessage, date: Option<&str>) -> Option<Settings> {
+    if let Some(date) = date {
+        let entries = DATED_FIELDS
+            .iter()
+            .find_map(|name| message.get_field_by_name(name))?;
+        let has_started = |entry: &&DynamicMessage| {
+            let from = entry.get_field_by_name("from");
+            from.is_some_and(|from| from.as_str().is_some_and(|from| from <= date))
+        };
+        let mut entries = entries.as_list()?.iter().filter_map(Value::as_message);
+        return settings_of(entries.rfind(has_started)?, None);
+    }
+
+    let found = SETTINGS_FIELDS
+        .iter()
+        .find_map(|name| get_nested_message(message, name))?;
+    let mut settings = Settings::new();
+    for (field, value) in found.fields() {
+        flatten(field.name().to_owned(), &field, value, &mut settings);
+    }
+    Some(settings)
+}
+
+/// Adds the scalar values within `value`, which belongs to `field` and is at `path`.
+fn flatten(path: String, field: &FieldDescriptor, value: &Value, settings: &mut Settings) {
+    match value {
+        Value::Message(message) if message.fields().next().is_none() => {
+            settings.insert(path, "{}".to_owned());
+        }
+        Value::Message(message) => {
+            for (field, value) in message.fields() {
+                flatten(format!("{path}.{}", field.name()), &field, value, settings);
+            }
+        }
+        Value::List(items) if items.iter().any(|item| item.as_message().is_some()) => {
+            for (index, item) in items.iter().enumerate() {
+                flatten(format!("{path}[{index}]"), field, item, settings);
+            }
+        }
+        Value::Map(entries) => {
+            for (key, value) in entries {
+                let key = show::key_text(key);
+                let path = format!("{path}.{}", escape_for_terminal(&key, ""));
+                flatten(path, field, value, settings);
+            }
+        }
+        scalar => {
+            let text = show::format_value(field, scalar);
+            settings.insert(path, escape_for_terminal(&text, "").into_owned());
+        }
+    }
+}
