@@ -10,6 +10,7 @@ mod incidents;
 pub(crate) mod json;
 mod latency;
 mod metrics;
+mod preview_rules;
 pub(crate) mod screen;
 mod search;
 mod services;
@@ -127,6 +128,8 @@ enum Command {
     Differences(differences::Args),
     /// Show what broke, when, and why: changes for the worse in errors, latency, traffic and queue delay.
     Incidents(incidents::IncidentArgs),
+    /// Show what attribute rules would change in stored spans. `--limit` sets the number of traces.
+    PreviewRules(preview_rules::Args),
     /// List services with their request rate, errors and latency.
     Services {
         /// Show this service with its operations, callers and callees.
@@ -173,6 +176,9 @@ enum ResponseKind {
 /// not Tempo's JSON.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let request = build_request(&args)?;
+    if let Some(Command::PreviewRules(own)) = &args.command {
+        return preview_rules::run(&args, own, request.params).await;
+    }
     let client = QueryClient::new(&args.server)?;
     let mut response = client.get(&request.path, &request.params).await?;
     if let Some(limit) = args.limit {
@@ -262,6 +268,10 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
             Command::Incidents(incidents) => {
                 own_params = incidents.params();
                 ("api/incidents".to_owned(), ResponseKind::Incidents)
+            }
+            Command::PreviewRules(preview) => {
+                own_params.push(("q", Some(preview.among.clone())));
+                ("api/search".to_owned(), ResponseKind::Search)
             }
             Command::Services {
                 name,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use bytes::Bytes;
 use reqwest::Url;
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
@@ -92,20 +93,42 @@ impl QueryClient {
         self.send(request.query(params).body(body)).await
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder) -> anyhow::Result<ApiResponse> {
+    /// Requests the path made of `segments` as protobuf. Returns the body and the server's warnings.
+    pub(crate) async fn get_protobuf(
+        &self,
+        segments: &[&str],
+    ) -> anyhow::Result<(Bytes, Vec<String>)> {
+        let request = self.http.get(build_url(&self.base, segments));
+        let request = request.header(ACCEPT, "application/protobuf");
+        let response = self.successful_response(request).await?;
+        let warnings = header_warnings(response.headers());
+        let body = response.bytes().await;
+        Ok((body.map_err(reqwest::Error::without_url)?, warnings))
+    }
+
+    async fn successful_response(
+        &self,
+        request: reqwest::RequestBuilder,
+    ) -> anyhow::Result<reqwest::Response> {
         let response = request
             .send()
             .await
             .map_err(reqwest::Error::without_url)
             .with_context(|| format!("cannot reach {}", SecretUrl::from(self.base.clone())))?;
         let status = response.status();
+        if !status.is_success() {
+            let body = response.text().await.map_err(reqwest::Error::without_url)?;
+            bail!("{status}: {}", body.trim());
+        }
+        Ok(response)
+    }
+
+    async fn send(&self, request: reqwest::RequestBuilder) -> anyhow::Result<ApiResponse> {
+        let response = self.successful_response(request).await?;
         let mut remarks = header_warnings(response.headers());
         let next_page = response.headers().get(takt_query::NEXT_PAGE_HEADER);
         let next_page = next_page.and_then(|page| Some(page.to_str().ok()?.to_owned()));
         let body = response.text().await.map_err(reqwest::Error::without_url)?;
-        if !status.is_success() {
-            bail!("{status}: {}", body.trim());
-        }
         let body: Value =
             serde_json::from_str(&body).context("the server's response is not JSON")?;
         // A response for a trace ID has the same message in a header and in the body.

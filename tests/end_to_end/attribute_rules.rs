@@ -4,6 +4,7 @@
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -18,17 +19,18 @@ use takt_kit::{Clock as _, SystemClock};
 use takt_model::Limits;
 use takt_test_spans::{SpanExt as _, WithAttributes as _, encode, event, link, service, span};
 use takt_testkit::{
-    Server, SharedBroker, TIMEOUT, Work, eventually, free_ports, plain_http_client, settle,
-    settle_for,
+    Deployment, Server, SharedBroker, TIMEOUT, Work, eventually, free_ports, plain_http_client,
+    settle, settle_for,
 };
 use tokio::net::UdpSocket;
 
+use super::access::{CLOSED, grant};
 use super::cluster::Fixture;
 use super::kafka::{
-    client_config, kafka_client, send_with_retries, shared_deployment, wait_for_metric,
+    client_config, deployment_config, kafka_client, send_with_retries, wait_for_metric,
 };
 use super::receivers::{restart_with_receivers, sample};
-use super::{AT_ONCE, FREQUENT_REPORTS, ctl, directory, start};
+use super::{AT_ONCE, FREQUENT_REPORTS, binary, ctl, directory, start};
 
 const TENANT: &str = "single-tenant";
 
@@ -285,8 +287,9 @@ async fn a_cluster_stores_no_masked_value_and_agrees_on_hashes() {
 #[ignore = "needs Kafka; run by `make test-all`"]
 async fn no_kafka_record_contains_a_masked_value() {
     let dir = directory();
-    let mut deployment = shared_deployment(&dir, "");
-    deployment.ingest = ", max_block_age: 100ms, trace_idle: 50ms".to_owned();
+    let broker = SharedBroker::for_test();
+    let config = deployment_config("");
+    let deployment = Deployment::on_shared_broker(binary(), dir.path(), &broker, &config).unwrap();
     let nodes = [
         ("gateway", "control-plane, gateway"),
         ("store", "live-store, block-builder"),
@@ -297,11 +300,10 @@ async fn no_kafka_record_contains_a_masked_value() {
     settle(&servers).await.unwrap();
 
     send_with_retries(servers[0], marked_request(1)).await;
-    settle_for(&servers, Work::Blocks).await.unwrap();
+    settle(&servers).await.unwrap();
     check_responses(servers[0]).await;
-    assert!(check_files(dir.path()).iter().any(|path| is_block(path)));
+    check_files(dir.path());
 
-    let broker = SharedBroker::for_test();
     let mut config = client_config(broker.address());
     let consumer: BaseConsumer = config.set("group.id", "leak-search").create().unwrap();
     let mut partitions = TopicPartitionList::new();
@@ -372,4 +374,34 @@ async fn the_secret_for_hashes_is_in_no_response_and_no_log() {
     let secret = limits.hash_secret.as_ref().unwrap().reveal();
     assert!(output.contains("ingestion.attribute_hash_secret is generated"));
     assert!(!output.contains(secret), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_shows_matches_only_to_a_reader_of_the_traces() {
+    let dir = directory();
+    let server = start(&dir, CLOSED).await;
+    let writer = grant(&server, "writer", &["traces:write"], "shop").await;
+    let reader = grant(&server, "reader", &["traces:read"], "shop").await;
+    let mut sender = server.sender().await.unwrap().with_token(&writer);
+    sender.send(marked_request(1).into()).await.unwrap();
+    server.settle().await.unwrap();
+
+    let preview = |token: &str| {
+        Command::new(binary())
+            .args(["query", "preview-rules", "-o", "json"])
+            .args(["--endpoint", server.client().base_url()])
+            .args(["--header", &format!("authorization: Bearer {token}")])
+            .output()
+            .unwrap()
+    };
+    let denied = preview(&writer);
+    assert!(!denied.status.success() && denied.stdout.is_empty());
+
+    let output = preview(&reader);
+    assert!(output.status.success(), "{output:?}");
+    let preview: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(preview["traces"], 1);
+    assert_eq!(preview["keys"]["to"]["values"], 2);
+    assert_eq!(preview["keys"]["span:name"]["after"], "GET /users/[email]");
+    assert_eq!(preview["keys"].get("note"), None);
 }

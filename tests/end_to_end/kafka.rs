@@ -41,7 +41,7 @@ const FLUSH_AT_ONCE: &str = ", max_block_age: 100ms, trace_idle: 50ms";
 ///
 /// Even after settling, each query asks the broker for the ends of its partitions, and is partial
 /// unless the broker responds within `journal_wait`. The default is too short for a busy machine.
-fn deployment_config(more: &str) -> String {
+pub(super) fn deployment_config(more: &str) -> String {
     UNBOUNDED.replace("query: {", "query: { journal_wait: 10s,") + more
 }
 

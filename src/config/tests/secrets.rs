@@ -93,6 +93,7 @@ const PLAIN_FIELDS: &[&str] = &[
     "overrides.defaults.compaction.rollup_attributes",
     "overrides.defaults.cost_attribution.dimensions",
     "overrides.defaults.forwarders",
+    "overrides.defaults.ingestion.attribute_rules",
     "overrides.defaults.metrics_generator.processor.host_info.host_identifiers",
     "overrides.defaults.metrics_generator.processor.host_info.metric_name",
     "overrides.defaults.metrics_generator.processor.service_graphs.dimensions",

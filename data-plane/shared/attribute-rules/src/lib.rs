@@ -18,6 +18,7 @@ use takt_model::attribute_rules::AttributeRules;
 use takt_model::{Secret, TenantId};
 
 use crate::hash::TenantHasher;
+use crate::request::RequestWriter;
 use crate::selection::RuleIndex;
 
 /// The reason why a process cannot apply a tenant's rules. It must then reject the tenant's spans.
@@ -33,6 +34,16 @@ pub enum UnusableRules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the replacements of attribute rules exceed the size limit")]
 pub struct ResultTooLarge;
+
+/// A value that the rules change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change {
+    /// The key of the innermost attribute, or the name of a field such as `span:name`.
+    pub key: String,
+    pub before: String,
+    /// `None` if the attribute is dropped.
+    pub after: Option<String>,
+}
 
 /// Applies the rules of one tenant. It is cheap enough to create for each request.
 #[derive(Debug)]
@@ -79,6 +90,20 @@ impl Rewriter {
         request: &[u8],
         max_bytes: usize,
     ) -> Result<Option<Vec<u8>>, ResultTooLarge> {
-        request::rewrite(self, request, max_bytes)
+        RequestWriter::new(self, max_bytes, None).rewrite(request)
+    }
+
+    /// Returns the values that [`rewrite_request`](Self::rewrite_request) would change.
+    ///
+    /// # Errors
+    /// Fails if the rewritten request would be longer than `max_bytes`.
+    pub fn preview_request(
+        &self,
+        request: &[u8],
+        max_bytes: usize,
+    ) -> Result<Vec<Change>, ResultTooLarge> {
+        let mut changes = Vec::new();
+        RequestWriter::new(self, max_bytes, Some(&mut changes)).rewrite(request)?;
+        Ok(changes)
     }
 }

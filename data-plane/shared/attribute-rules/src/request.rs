@@ -15,7 +15,7 @@ use takt_trace::wire::{
 
 use self::layout::{FieldKind, Layout};
 use crate::selection::Selection;
-use crate::{ResultTooLarge, Rewriter};
+use crate::{Change, ResultTooLarge, Rewriter};
 
 /// The effect of the rules on the content of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,33 +36,39 @@ struct Enclosing<'a> {
     depth: usize,
 }
 
-struct RequestWriter<'a> {
+pub(crate) struct RequestWriter<'a> {
     rewriter: &'a Rewriter,
     out: Vec<u8>,
     max_bytes: usize,
+    /// Set for a preview.
+    changes: Option<&'a mut Vec<Change>>,
 }
 
-pub(crate) fn rewrite(
-    rewriter: &Rewriter,
-    request: &[u8],
-    max_bytes: usize,
-) -> Result<Option<Vec<u8>>, ResultTooLarge> {
-    let mut writer = RequestWriter {
-        rewriter,
-        out: Vec::new(),
-        max_bytes,
-    };
-    let root = Enclosing {
-        selection: rewriter.rules.root(),
-        key: &[],
-        depth: 0,
-    };
-    let outcome = writer.message(request, &layout::REQUEST, &root)?;
-    writer.check_size()?;
-    Ok((outcome == Outcome::Rewritten).then_some(writer.out))
-}
+impl<'a> RequestWriter<'a> {
+    pub(crate) fn new(
+        rewriter: &'a Rewriter,
+        max_bytes: usize,
+        changes: Option<&'a mut Vec<Change>>,
+    ) -> Self {
+        Self {
+            rewriter,
+            out: Vec::new(),
+            max_bytes,
+            changes,
+        }
+    }
 
-impl RequestWriter<'_> {
+    pub(crate) fn rewrite(mut self, request: &[u8]) -> Result<Option<Vec<u8>>, ResultTooLarge> {
+        let root = Enclosing {
+            selection: self.rewriter.rules.root(),
+            key: &[],
+            depth: 0,
+        };
+        let outcome = self.message(request, &layout::REQUEST, &root)?;
+        self.check_size()?;
+        Ok((outcome == Outcome::Rewritten).then_some(self.out))
+    }
+
     fn message(
         &mut self,
         message: &[u8],
@@ -129,14 +135,11 @@ impl RequestWriter<'_> {
         content: &[u8],
         enclosing: &Enclosing<'_>,
     ) -> Result<Outcome, ResultTooLarge> {
-        let rules = &self.rewriter.rules;
         match kind {
             FieldKind::Attribute => self.attribute(content, enclosing),
             FieldKind::Element => self.value(content, enclosing),
-            FieldKind::Text(name) => self.text_field(content, rules.select_field(name)),
-            FieldKind::Id(length) if content.len() != length => {
-                self.text_field(content, rules.root())
-            }
+            FieldKind::Text(name) => self.text_field(name, content),
+            FieldKind::Id(length) if content.len() != length => self.text_field("", content),
             FieldKind::Span if SpanConversionError::from_placeholder(content).is_none() => {
                 self.message(content, &layout::SPAN, enclosing)
             }
@@ -149,9 +152,9 @@ impl RequestWriter<'_> {
 
     /// Applies the rules to a text outside the attributes, such as a span's name. There is no
     /// attribute to drop, so a rule that drops removes only its matches.
-    fn text_field(&mut self, text: &[u8], selection: Selection) -> Result<Outcome, ResultTooLarge> {
+    fn text_field(&mut self, name: &str, text: &[u8]) -> Result<Outcome, ResultTooLarge> {
         let rewriter = self.rewriter;
-        let active = selection.active();
+        let active = rewriter.rules.select_field(name).active();
         if text.is_empty() {
             return Ok(Outcome::Unchanged);
         }
@@ -163,6 +166,7 @@ impl RequestWriter<'_> {
                 None => return Ok(Outcome::Unchanged),
             },
         };
+        self.record(name.as_bytes(), text, Some(&new_text));
         self.out.extend_from_slice(&new_text);
         Ok(Outcome::Rewritten)
     }
@@ -196,6 +200,20 @@ impl RequestWriter<'_> {
             _ => self.out.push(FIRST_FIELD),
         }
         Outcome::Rewritten
+    }
+
+    /// Adds a change to the preview, if there is one.
+    fn record(&mut self, key: &[u8], before: &[u8], after: Option<&[u8]>) {
+        if let Some(changes) = &mut self.changes
+            && after != Some(before)
+        {
+            let to_string = |text| String::from_utf8_lossy(text).into_owned();
+            changes.push(Change {
+                key: to_string(key),
+                before: to_string(before),
+                after: after.map(to_string),
+            });
+        }
     }
 
     fn check_size(&self) -> Result<(), ResultTooLarge> {

@@ -29,6 +29,12 @@ pub(crate) struct RewrittenText<'a> {
     pub(crate) is_dropped: bool,
 }
 
+impl RewrittenText<'_> {
+    pub(crate) fn unless_dropped(&self) -> Option<&[u8]> {
+        (!self.is_dropped).then_some(&self.text)
+    }
+}
+
 /// A range of the original text that a rule replaces.
 struct Match<'a> {
     range: Range<usize>,

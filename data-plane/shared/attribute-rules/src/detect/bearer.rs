@@ -11,8 +11,8 @@ use crate::unescape::Unescaped;
 
 /// Words that stand in the place of a token, and tell the reader why there is none.
 const NON_TOKENS: &str = "absent auth authentication authorization base64 bearer credentials empty \
-    expired false header hidden invalid masked missing nil none null oauth2 present redacted \
-    required rfc6750 scheme string token tokens true undefined";
+    expired false header hidden id_token invalid masked missing nil none null oauth2 present \
+    redacted refresh_token required rfc6750 scheme string token tokens true undefined";
 
 /// Minimum length of a token in prose.
 const MIN_TOKEN_BYTES: usize = 6;
@@ -40,13 +40,18 @@ pub(crate) fn is_token_key(key: &[u8]) -> bool {
     })
 }
 
+/// Whether `name` is that of a header or parameter whose value is or contains a token.
+pub(crate) fn introduces_token(name: &[u8]) -> bool {
+    is_token_key(name) || strip_trailing_word(name, "authorization").is_some()
+}
+
 /// Finds the tokens in `source.text`, which is the value of the attribute `key`.
 pub(crate) fn find<'a>(
     source: &'a Unescaped<'_>,
     key: &'a [u8],
 ) -> impl Iterator<Item = Range<usize>> + 'a {
     let text = &*source.text;
-    let whole_value = is_token_key(key).then(|| whole_value(text)).flatten();
+    let whole_value = (is_token_key(key) && text != key).then(|| whole_value(text));
 
     let mut position = 0;
     let named = std::iter::from_fn(move || {
@@ -71,7 +76,7 @@ pub(crate) fn find<'a>(
         }
         None
     });
-    whole_value.into_iter().chain(named)
+    whole_value.flatten().into_iter().chain(named)
 }
 
 fn whole_value(text: &[u8]) -> Option<Range<usize>> {
@@ -131,8 +136,9 @@ fn after_bearer(source: &Unescaped<'_>, key: &[u8], at: usize) -> Option<Candida
 
 /// Whether `text` starts with a parameter of `WWW-Authenticate`, such as `realm="shop"`.
 fn is_challenge(text: &[u8]) -> bool {
-    let name = prefix_while(text, |byte| byte.is_ascii_lowercase() || *byte == b'_');
+    let name = prefix_while(text, |byte| byte.is_ascii_alphabetic() || *byte == b'_');
     match &text[name.len()..] {
+        _ if !name.split(|byte| *byte == b'_').all(is_word) => false,
         [b'=', b'"', next, ..] => !b",]}".contains(next),
         [b'=', next, ..] => next.is_ascii_alphanumeric(),
         _ => false,
@@ -240,9 +246,11 @@ fn is_word(text: &[u8]) -> bool {
 
     let is_lowercase_word =
         |word: &[u8]| word.len() <= MAX_WORD_BYTES && word.iter().all(u8::is_ascii_lowercase);
+    // After its capital, a word has two more letters, except for a few such as `At`, `Id` and `In`.
+    let is_long_enough = |rest: &[u8]| rest.len() >= 2 || is_one_of(rest, "d f n o s t y");
     let mut words = text.split(u8::is_ascii_uppercase);
     words.next().is_some_and(is_lowercase_word)
-        && words.all(|word| word.len() >= 2 && is_lowercase_word(word))
+        && words.all(|word| is_long_enough(word) && is_lowercase_word(word))
 }
 
 fn is_token_byte(byte: u8) -> bool {

@@ -42,7 +42,7 @@ fn address_around(source: &Unescaped<'_>, at: usize) -> Option<Range<usize>> {
 /// Returns the start of the part before the at sign. `end` is the end of the domain.
 fn local_part_start(source: &Unescaped<'_>, at: usize, end: usize) -> Option<usize> {
     let text = &*source.text;
-    let last = last_char(&text[..at]).filter(|last| is_letter(*last) || "_-.".contains(*last))?;
+    let last = last_char(&text[..at]).filter(|last| is_letter(*last) || "_.".contains(*last))?;
 
     let mut start = at;
     while let Some(character) = last_char(&text[..start]) {

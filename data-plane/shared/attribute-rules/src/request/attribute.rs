@@ -13,7 +13,7 @@ use takt_trace::wire::{
 use super::layout::{ARRAY, KEY_VALUE_LIST, Layout};
 use super::{Enclosing, Outcome, RequestWriter};
 use crate::ResultTooLarge;
-use crate::detect::card;
+use crate::detect::{bearer, card};
 use crate::selection::Selection;
 
 /// The field numbers of `KeyValue`.
@@ -53,6 +53,12 @@ impl<'a> Value<'a> {
             (LIST_VALUE, Field::Bytes(attributes)) => Self::List(attributes),
             _ => return None,
         })
+    }
+
+    /// Returns the first value in an encoded `AnyValue`.
+    fn first_in(encoded: &'a [u8]) -> Option<Self> {
+        let (number, field) = ProtobufReader::new(encoded).next().ok()??;
+        Self::from_field(number, field)
     }
 
     /// Returns the bytes to hash. A number has the same hash as its decimal text.
@@ -110,6 +116,7 @@ impl RequestWriter<'_> {
         let rules = &rewriter.rules;
         let selection = rules.select_attribute(parent.selection, key);
         if rules.whole_value_action(selection.active()) == Some(AttributeAction::Drop) {
+            self.record_whole_value(key, Value::first_in(value), None);
             return Ok(Outcome::Dropped);
         }
 
@@ -119,8 +126,11 @@ impl RequestWriter<'_> {
             exempt: selection.exempt,
         };
         let new_key = rewriter.rewrite_text(key_selection.active(), &[], key, self.max_bytes)?;
-        if new_key.as_ref().is_some_and(|key| key.is_dropped) {
-            return Ok(Outcome::Dropped);
+        if let Some(new_key) = &new_key {
+            self.record(key, key, new_key.unless_dropped());
+            if new_key.is_dropped {
+                return Ok(Outcome::Dropped);
+            }
         }
 
         let enclosing = Enclosing {
@@ -201,6 +211,7 @@ impl RequestWriter<'_> {
             }
             (Some(action), _) => {
                 let replacement = rewriter.whole_value_replacement(action, &value.to_text());
+                self.record_whole_value(enclosing.key, Some(value), Some(&replacement));
                 put_bytes(&mut self.out, STRING_VALUE, &replacement);
                 Ok(Outcome::Rewritten)
             }
@@ -228,14 +239,27 @@ impl RequestWriter<'_> {
         let rewritten = self
             .rewriter
             .rewrite_text(active, enclosing.key, text, self.max_bytes)?;
-        Ok(match rewritten {
-            None => Outcome::Unchanged,
-            Some(rewritten) if rewritten.is_dropped => Outcome::Dropped,
-            Some(rewritten) => {
-                put_bytes(&mut self.out, number, &rewritten.text);
-                Outcome::Rewritten
-            }
-        })
+        let Some(rewritten) = rewritten else {
+            return Ok(Outcome::Unchanged);
+        };
+
+        self.record(enclosing.key, text, rewritten.unless_dropped());
+        if rewritten.is_dropped {
+            return Ok(Outcome::Dropped);
+        }
+        put_bytes(&mut self.out, number, &rewritten.text);
+        Ok(Outcome::Rewritten)
+    }
+
+    fn record_whole_value(&mut self, key: &[u8], value: Option<Value<'_>>, after: Option<&[u8]>) {
+        if self.changes.is_none() {
+            return;
+        }
+        let before = match value {
+            Some(Value::Array(_) | Value::List(_)) => "(nested value)".as_bytes().into(),
+            value => value.map(Value::to_text).unwrap_or_default(),
+        };
+        self.record(key, &before, after);
     }
 
     /// Searches the decimal text of an integer. An integer with a match becomes a string.
@@ -272,6 +296,7 @@ impl RequestWriter<'_> {
 
         let enclosing = Enclosing {
             depth: parent.depth + 1,
+            key: header_name(content).unwrap_or(parent.key),
             ..*parent
         };
         let content_start = self.out.len();
@@ -281,4 +306,16 @@ impl RequestWriter<'_> {
         }
         Ok(outcome)
     }
+}
+
+/// Returns the name of a header that introduces a token, if the encoded array `elements` is a pair of
+/// such a name and its value.
+fn header_name(elements: &[u8]) -> Option<&[u8]> {
+    let mut fields = ProtobufReader::new(elements);
+    let (_, Field::Bytes(first)) = fields.next().ok()?? else {
+        return None;
+    };
+    let name = parse_short_string(first).filter(|name| bearer::introduces_token(name))?;
+    let is_pair = matches!(fields.next(), Ok(Some(_))) && fields.remaining() == 0;
+    is_pair.then_some(name)
 }

@@ -207,6 +207,39 @@ fn a_value_has_one_hash_in_every_spelling() {
 }
 
 #[test]
+fn a_preview_lists_each_changed_value() {
+    let rewriter = rules(json!([
+        { "action": "mask", "detect": "email" },
+        { "action": "mask", "keys": ["pin", "done"] },
+        { "action": "drop", "keys": ["body"] },
+    ]));
+    let request = request_with(Span {
+        name: "mail a@example.com".to_owned(),
+        attributes: vec![
+            attribute("user", list([attribute("pin", Value::IntValue(12))])),
+            attribute("to", array([text("team"), text("b@example.com")])),
+            attribute("body", text("hello")),
+            attribute("done", text("[masked]")),
+        ],
+        ..Span::default()
+    });
+
+    let changes = rewriter.preview_request(&request.encode_to_vec(), 1 << 20);
+    let changes = changes.unwrap();
+    let changes = changes.iter();
+    let changes = changes.map(|it| (&*it.key, &*it.before, it.after.as_deref()));
+    assert_eq!(
+        Vec::from_iter(changes),
+        [
+            ("span:name", "mail a@example.com", Some("mail [email]")),
+            ("pin", "12", Some("[masked]")),
+            ("to", "b@example.com", Some("[email]")),
+            ("body", "hello", None),
+        ]
+    );
+}
+
+#[test]
 fn rules_that_cannot_be_applied_are_an_error() {
     let tenant = TenantId::new("shop").unwrap();
     let error = |rules| Rewriter::new(&rules, None, &tenant).unwrap_err();

@@ -66,6 +66,21 @@ fn the_key_can_show_that_a_value_is_a_token() {
 }
 
 #[test]
+fn the_first_element_of_a_pair_can_show_that_the_second_is_a_token() {
+    let rewriter = ready_made();
+    for (name, value, expected) in [
+        ("Authorization", "Bearer opaque", "Bearer [token]"),
+        ("x-access-token", "opaque", "[token]"),
+        ("access_token", "refresh_token", "refresh_token"),
+        ("accept", "opaque", "opaque"),
+    ] {
+        let pair = |value| array([array([text(name), text(value)])]);
+        let masked = apply_to_value(&rewriter, "headers", pair(value));
+        assert_eq!(masked, Some(pair(expected)));
+    }
+}
+
+#[test]
 fn a_masked_number_becomes_a_string_and_other_numbers_keep_their_type() {
     let rewriter = ready_made();
     for card in [
@@ -127,7 +142,7 @@ fn overlapping_matches_leave_no_rest() {
 }
 
 #[test]
-fn long_runs_of_trigger_characters_take_linear_time() {
+fn a_match_is_found_after_a_long_run_of_near_matches() {
     let rewriter = ready_made();
     for unit in [
         "@",
