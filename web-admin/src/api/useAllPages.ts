@@ -1,8 +1,28 @@
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import type { ConnectError } from "@connectrpc/connect";
+import type { ConnectError, Transport } from "@connectrpc/connect";
 import { callUnaryMethod, createConnectQueryKey, useTransport } from "@connectrpc/connect-query";
 import { keepPreviousData, useInfiniteQuery } from "@tanstack/react-query";
 import { useEffect, useMemo } from "react";
+
+type PageOptions = { pageToken?: string; maxPages?: number; signal?: AbortSignal };
+
+/** Reads the pages of a list from `pageToken` on. */
+export async function readPages<I extends DescMessage, O extends DescMessage>(
+  transport: Transport,
+  method: DescMethodUnary<I, O>,
+  request: MessageInitShape<I>,
+  { pageToken = "", maxPages = Number.POSITIVE_INFINITY, signal }: PageOptions = {},
+) {
+  // Every list method has the paging fields, but the generic type does not declare them.
+  const pages: (MessageShape<O> & { nextPageToken: string })[] = [];
+  do {
+    const input = { pageSize: 1000, ...(request as object), pageToken } as never;
+    const page = (await callUnaryMethod(transport, method, input, signal && { signal })) as (typeof pages)[number];
+    pages.push(page);
+    pageToken = page.nextPageToken;
+  } while (pageToken && pages.length < maxPages);
+  return pages;
+}
 
 /**
  * Loads all pages of a list. Returns the first page immediately and all others in one update, because rendering after
@@ -12,10 +32,12 @@ export function useAllPages<I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
   request: MessageInitShape<I>,
   enabled = true,
+  refetchInterval: number | false = false,
 ) {
   const transport = useTransport();
   const { data, hasNextPage, isFetching, fetchNextPage, error } = useInfiniteQuery({
     enabled,
+    refetchInterval,
     queryKey: createConnectQueryKey({
       schema: method,
       transport,
@@ -24,20 +46,9 @@ export function useAllPages<I extends DescMessage, O extends DescMessage>(
     }) as unknown[],
     initialPageParam: "",
     queryFn: async ({ pageParam, signal }) => {
-      const pages: MessageShape<O>[] = [];
-      let pageToken = pageParam;
-      do {
-        // Every list method has these paging fields, but the generic type does not declare them.
-        const page = await callUnaryMethod(
-          transport,
-          method,
-          { pageSize: 1000, ...(request as object), pageToken } as never,
-          { signal },
-        );
-        pages.push(page);
-        pageToken = (page as unknown as { nextPageToken: string }).nextPageToken;
-      } while (pageParam && pageToken);
-      return { pages, pageToken };
+      const range = pageParam ? { pageToken: pageParam } : { maxPages: 1 };
+      const pages = await readPages(transport, method, request, { ...range, signal });
+      return { pages, pageToken: pages.at(-1)?.nextPageToken };
     },
     getNextPageParam: ({ pageToken }) => pageToken || undefined,
     placeholderData: keepPreviousData,

@@ -12,6 +12,7 @@ import { keepPreviousData, useQueryClient } from "@tanstack/react-query";
 import { type ReactNode, useDeferredValue, useState } from "react";
 import type { ChangeSchema, Outcome } from "takt-admin/gen/takt/admin/v1/common_pb";
 import { newCommandId } from "../api/command";
+import { readableSentence } from "../format/sentence";
 import css from "./ChangeForm.module.css";
 import { Button } from "./controls";
 import { Dialog } from "./Dialog";
@@ -99,7 +100,9 @@ export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: 
             Planned changes:
             <ul>
               {sentences.map((sentence) => (
-                <li key={sentence}>{sentence}</li>
+                <li key={sentence}>
+                  <TextWithCode>{readableSentence(sentence)}</TextWithCode>
+                </li>
               ))}
             </ul>
           </>

@@ -94,7 +94,7 @@ test("a tenant's own people see its limits and its past, and leave nothing behin
   // As it comes out of a chat.
   await page.getByLabel("Token", { exact: true }).fill(`${secret}\u200B`);
   await page.getByRole("button", { name: "Sign in" }).click();
-  await expect(page.getByText("96h (in effect)")).toBeAttached();
+  await expect(page.getByText("4 days (in effect)", { exact: true })).toBeAttached();
   await page.goto(`${takt.console}tenants/shop/history?at=${outcome?.revision}`);
   await expect(page.getByRole("heading", { name: "The Shop" })).toBeVisible();
   await page.getByRole("button", { name: "Sign out" }).click();

@@ -5,6 +5,15 @@ import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { adminTransport } from "./admin";
 import { createIncidents, createVendorKey } from "./incidents";
+import {
+  createToken,
+  createTrouble,
+  sendBatch,
+  setLimits,
+  settleSettings,
+  signIn,
+  WITH_AUTHENTICATION,
+} from "./platformTeam";
 import { createSampleSetup } from "./sampleSetup";
 import { seed } from "./seed";
 import { test } from "./server";
@@ -252,6 +261,48 @@ control: { node: takt-1, auth: { anonymous: admin }, ${createVendorKey(key)} }`)
     await page.getByRole("button", { name: "Finalise invoice" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Finalise invoice" }).click();
     await page.getByRole("button", { name: "Record payment" }).waitFor();
+  });
+});
+
+test("pictures of a platform team", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  await seed(takt.url, takt.token, 30);
+  await createTrouble(takt);
+  await createToken(takt, "delta-app", ["traces:write"], "delta-retail");
+  const rules = [
+    { name: "email", action: "mask", detect: "email", except_keys: ["support.*"] },
+    { name: "bodies", action: "drop", keys: ["http.request.body", "http.response.body"] },
+    { name: "sql", action: "truncate", keys: ["db.query.text"], max_bytes: 1024 },
+  ];
+  await setLimits(takt, "alder-bank", { "ingestion.attribute_rules": JSON.stringify(rules) });
+  await signIn(page, takt, "tenants");
+
+  const take = (name: string, path: string, then?: () => Promise<void>) =>
+    picture(page, `team-${name}`, takt.console + path, then);
+  const click = (name: string) => page.getByRole("button", { name }).first().click();
+  await take("list", "tenants");
+  await take("attention", "attention");
+  await take("overview", "tenants/delta-retail");
+  await take("usage", "tenants/alder-bank/usage");
+  await take("history", "history");
+  await take("delete", "tenants/delta-retail", () => click("Delete tenant"));
+  await take("rules", "tenants/alder-bank/attribute-rules");
+  await take("rule", "tenants/alder-bank/attribute-rules", () =>
+    page.getByRole("row", { name: /^sql/ }).getByRole("button", { name: "Edit" }).click(),
+  );
+  await take("form", "onboard?tenant=payments", async () => {
+    await page.getByLabel("Rate card").selectOption("standard-eu");
+    await page.getByLabel("Monthly budget").fill("200");
+  });
+  await take("first-span", "onboard?tenant=payments", async () => {
+    await click("Onboard team");
+    const token = await page
+      .getByRole("region", { name: "New token" })
+      .getByText(/^takt_/)
+      .innerText();
+    await settleSettings(takt);
+    await sendBatch(takt, "payments", token, 12);
+    await page.getByText("are arriving").waitFor();
   });
 });
 

@@ -14,11 +14,14 @@ function startAllocator() {
 
 let allocator: ReturnType<typeof startAllocator> | undefined;
 
+/** Browsers and `fetch` refuse to connect to this port. It is the only such port in the allocator's range. */
+const BLOCKED_PORT = 10_080;
+
 /** Returns an unused port, which stays reserved until this process ends. */
 export async function freePort(): Promise<number> {
   allocator ??= startAllocator();
   allocator.requests.write("\n");
   const { done, value } = await allocator.ports.next();
   if (done) throw new Error("the port allocator has exited; see its error above");
-  return Number(value);
+  return Number(value) === BLOCKED_PORT ? freePort() : Number(value);
 }

@@ -22,8 +22,11 @@ export type Takt = {
   console: string;
   /** The admin token of the control plane. */
   token: string;
-  /** Waits until the server has done this kind of work for everything that it has acknowledged. */
-  settle: (work?: Work) => Promise<void>;
+  /**
+   * Waits until the server has done this kind of work for everything that it has acknowledged. With
+   * `auth: required`, it needs a token with the scope `control:read`.
+   */
+  settle: (work?: Work, statusToken?: string) => Promise<void>;
   /** Stops the server, and starts it again over the same data after `meanwhile`. */
   away: (meanwhile: () => Promise<void>) => Promise<void>;
   /** Kills the server, and starts it again as another node: the one that it was is lost. */
@@ -70,8 +73,8 @@ ${more}
     otlp: `http://127.0.0.1:${otlpHttp}`,
     console: `${pages?.url ?? url}/console/`,
     token,
-    async settle(work = "decisions") {
-      const headers = { authorization: `Bearer ${token}` };
+    async settle(work = "decisions", statusToken = token) {
+      const headers = { authorization: `Bearer ${statusToken}` };
       const response = await fetch(`${url}/status/settled?work=${work}&timeout=60s`, { headers });
       const body = await response.text();
       if (!response.ok) throw new Error(`the server has not settled: ${response.status} ${body}`);

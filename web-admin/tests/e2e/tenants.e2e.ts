@@ -89,7 +89,7 @@ test("a limit goes back to what it was, and its past is seen on the page itself"
   expect(await accessibilityViolations(page)).toEqual([]);
 
   await page.getByRole("link", { name: "Limit history" }).click();
-  const first = page.getByRole("row", { name: /80,000,000 bytes per second/ });
+  const first = page.getByRole("row", { name: /80 MB per second/ });
   await first.getByRole("link").click();
   await expect(page.getByRole("complementary", { name: "Revision" })).toContainText("Viewing revision");
   await page.getByRole("link", { name: "Limits", exact: true }).click();
@@ -140,6 +140,8 @@ test("limits are typed and read in their usual units, and survive being opened",
     await form.getByRole("button", { name: "Cancel" }).click();
   }
 
+  await page.getByRole("link", { name: "Limit history" }).click();
+  await expect(page.getByText(/^budget.amount is (EUR )?200.00 per month/)).toBeVisible();
   await page.goto(`${takt.console}history?from=1&tenant=${tenant}`);
   await expect(page.getByRole("table", { name: "Differences" })).toContainText("budget.amount: 200.00/month");
 });
@@ -200,8 +202,14 @@ test("more tenants than one answer holds are found as one types, and walked from
     const labels = { team: n % 2 ? "core" : "growth" };
     await tenants.createTenant({ tenant: `t${n}`, displayName: `Shipping ${n % 3 ? "EU" : "US"} ${n}`, labels });
   });
-  await page.goto(`${takt.console}tenants`);
+  const requests: string[] = [];
+  page.on("request", (request) => request.method() === "POST" && requests.push(request.url()));
+  await page.goto(`${takt.console}tenants?order=-name`);
   await expect(page.getByText("1,100 tenants")).toBeVisible();
+  // This tenant is on the second page of both the tenants and their traffic.
+  await expect(page.getByRole("row", { name: /Shipping US 999/ })).toContainText("None");
+  expect(requests.length).toBeLessThan(30);
+  await page.getByRole("button", { name: "Traffic now" }).click();
   const head = page.getByRole("columnheader", { name: "Tenant" });
   for (const way of ["ascending", "descending"]) {
     await head.getByRole("button").click();

@@ -14,7 +14,7 @@ import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import css from "./Access.module.css";
 import { CreateTokenForm, NewTokenSecret } from "./CreateToken";
-import { chooseTraceReadersPolicy, TRACE_READERS_SPEC } from "./traceReaders";
+import { choosePolicy, TRACE_READERS, toPolicySpec } from "./choosePolicy";
 
 const { createAccessPolicy, listAccessPolicies } = AccessPolicyService.method;
 
@@ -88,7 +88,7 @@ export function TraceTokenPrompt({ onDone }: { onDone?: () => void }) {
 /** Creates the access policy if it is missing, then the token. Each step previews its change. */
 function CreateTraceToken({ onCreated }: { onCreated: (created: CreateTokenResponse) => void }) {
   const { pages, more, error } = useAllPages(listAccessPolicies, {});
-  const [policy, setPolicy] = useState<ReturnType<typeof chooseTraceReadersPolicy>>();
+  const [policy, setPolicy] = useState<ReturnType<typeof choosePolicy>>();
   const [name] = useState(() => `console-${newCommandId().slice(0, 8)}`);
   if (error) return <ErrorMessage error={error} />;
   return (
@@ -96,7 +96,7 @@ function CreateTraceToken({ onCreated }: { onCreated: (created: CreateTokenRespo
       <Button
         main
         disabled={!pages || more}
-        onClick={() => setPolicy(chooseTraceReadersPolicy(pages?.flatMap((one) => one.accessPolicies) ?? []))}
+        onClick={() => setPolicy(choosePolicy(pages?.flatMap((one) => one.accessPolicies) ?? [], TRACE_READERS))}
       >
         Create a token for traces
       </Button>
@@ -104,7 +104,7 @@ function CreateTraceToken({ onCreated }: { onCreated: (created: CreateTokenRespo
         <ChangeForm
           title="Create an access policy"
           method={createAccessPolicy}
-          request={{ name: policy.name, spec: TRACE_READERS_SPEC }}
+          request={{ name: policy.name, spec: toPolicySpec(TRACE_READERS) }}
           action="Create policy"
           onDone={() => setPolicy({ ...policy, exists: true })}
           // This also runs after `onDone`, when the next step must stay open.

@@ -7,7 +7,7 @@ import { isRingSlug } from "../cluster/purposes";
 import css from "./Attention.module.css";
 
 /** The action for an item on the Attention page: a form, or a link to the relevant page. */
-export function AttentionAction({ need: { subject, why } }: { need: Need }) {
+export function AttentionAction({ need: { subject, what, why } }: { need: Need }) {
   const { resource, tenant = "", name = "" } = subject ?? {};
   switch (resource) {
     case Resource.CLUSTER:
@@ -44,8 +44,8 @@ export function AttentionAction({ need: { subject, why } }: { need: Need }) {
           Open tenant
         </ActionLink>
       ) : (
-        <ActionLink to="/tenants" search={{ state: "deleting" }}>
-          Deletions
+        <ActionLink to="/tenants" search={what.endsWith("throttled") ? { order: "rejected" } : { state: "deleting" }}>
+          View tenants
         </ActionLink>
       );
     case Resource.POLICY_SET:
@@ -59,6 +59,7 @@ export function AttentionAction({ need: { subject, why } }: { need: Need }) {
     case Resource.LICENCE:
       return <ActionLink to="/licences">Licences</ActionLink>;
     case Resource.ACCOUNT:
+      if (/ budgets?$/.test(what)) return <BudgetLink tenant={tenant} />;
       return tenant ? (
         <ActionLink to="/accounts/$tenant" params={{ tenant }}>
           Open account
@@ -76,6 +77,17 @@ export function AttentionAction({ need: { subject, why } }: { need: Need }) {
       return null;
   }
 }
+
+const BudgetLink = ({ tenant }: { tenant: string }) =>
+  tenant ? (
+    <ActionLink to="/tenants/$tenant/usage" params={{ tenant }}>
+      View usage
+    </ActionLink>
+  ) : (
+    <ActionLink to="/tenants" search={{ order: "budget" }}>
+      View tenants
+    </ActionLink>
+  );
 
 const ActionLink = ({ children, ...to }: { children: string } & LinkProps) => (
   <Link {...to} className={css.go}>

@@ -2,40 +2,62 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { useInfiniteQuery } from "@connectrpc/connect-query";
 import { keepPreviousData } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { type ReactNode, useMemo } from "react";
+import { type ReactNode, useEffect, useMemo } from "react";
 import {
   type AuditEntry,
   type ListHistoryRequestSchema,
   ResourceService,
 } from "takt-admin/gen/takt/admin/v1/resources_pb";
 import { formatCount } from "../../format/quantity";
+import { readableSentence } from "../../format/sentence";
 import { formatDate, formatTime } from "../../format/time";
 import { Button } from "../../ui/controls";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
+import { TextWithCode } from "../../ui/TextWithCode";
 import css from "./AuditLog.module.css";
 
 type Props = {
   label: string;
   /** The filters of the `ListHistory` request. */
   filters: MessageInitShape<typeof ListHistoryRequestSchema>;
+  /** Shows only the changes whose author contains this text. The server has no such filter. */
+  by?: string | undefined;
+  /** Omits automatic changes, which have no network address. */
+  onlyUsers?: boolean;
   /** Renders the actions for an entry. */
   renderActions?: (entry: AuditEntry) => ReactNode;
   empty: ReactNode;
 };
 
+// A page can have few matches or none. The table reads on by itself until it has enough rows, up to a limit.
+const MIN_ROWS = 20;
+const MAX_AUTOMATIC_PAGES = 10;
+
 /** Lists control log entries with their author and time, newest first. Loads older entries on request. */
-export function AuditLogTable({ label, filters, renderActions, empty }: Props) {
-  const { data, error, hasNextPage, isFetchingNextPage, fetchNextPage } = useInfiniteQuery(
+export function AuditLogTable({ label, filters, by = "", onlyUsers, renderActions, empty }: Props) {
+  const { data, error, hasNextPage, isFetching, isFetchingNextPage, fetchNextPage } = useInfiniteQuery(
     ResourceService.method.listHistory,
-    { pageSize: 100, pageToken: "", ...filters },
+    { pageSize: by ? 1000 : 100, pageToken: "", ...filters },
     {
       pageParamKey: "pageToken",
       getNextPageParam: (last) => last.nextPageToken || undefined,
       placeholderData: keepPreviousData,
     },
   );
+  const person = by.trim().toLowerCase();
+  const entries = data?.pages.flatMap((one) => one.entries) ?? [];
+  const rows = entries.filter(
+    ({ principal, address }) => principal.toLowerCase().includes(person) && (address || !onlyUsers),
+  );
+
+  const isSearching =
+    hasNextPage && !error && rows.length < MIN_ROWS && (data?.pages.length ?? 0) < MAX_AUTOMATIC_PAGES;
+  useEffect(() => {
+    if (data && isSearching && !isFetching) void fetchNextPage();
+  }, [data, isSearching, isFetching, fetchNextPage]);
+
   const columns = useMemo(
     () =>
       renderActions
@@ -50,9 +72,9 @@ export function AuditLogTable({ label, filters, renderActions, empty }: Props) {
       <SimpleTable
         label={label}
         columns={columns}
-        rows={data.pages.flatMap(({ entries }) => entries)}
+        rows={rows}
         id={({ revision }) => String(revision)}
-        empty={empty}
+        empty={isSearching ? "Searching…" : hasNextPage ? "The recent history has no matching changes." : empty}
       />
       {hasNextPage && (
         <p className={css.older}>
@@ -88,7 +110,12 @@ const entryColumns: readonly Column<AuditEntry>[] = [
   {
     name: "Change",
     width: "auto",
-    cell: ({ sentences }) => sentences.map((sentence) => <div key={sentence}>{sentence}</div>),
+    cell: ({ sentences }) =>
+      sentences.map((sentence) => (
+        <div key={sentence}>
+          <TextWithCode>{readableSentence(sentence)}</TextWithCode>
+        </div>
+      )),
   },
   {
     name: "Revision",

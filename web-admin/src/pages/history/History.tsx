@@ -6,24 +6,26 @@ import page from "../../ui/Page.module.css";
 import { SectionList } from "../../ui/Section";
 import { AuditLogTable } from "./AuditLog";
 import css from "./History.module.css";
+import { PersonFilter } from "./PersonFilter";
 import { RevisionDiff } from "./RevisionDiff";
 import { resourcesByCategory } from "./resourceKinds";
 
 const choices = [
-  ["all", "All changes"],
+  ["all", "By users"],
   ["tenants", "Tenants"],
   ["access", "Access"],
   ["money", "Billing"],
   ["cluster", "Cluster"],
+  ["jobs", "Jobs"],
   ["reports", "Node reports"],
 ] as const;
 
 /** The History page, which lists the changes in the control log and compares two revisions. */
 export function HistoryPage() {
-  const { about = "all", tenant = "", from, to } = route.useSearch();
+  const { about = "all", tenant = "", by, from, to } = route.useSearch();
   const navigate = route.useNavigate();
   const updateSearch = (change: HistoryPageSearch) =>
-    navigate({ search: ({ at }) => ({ ...(at && { at }), about, tenant, ...change }), replace: true });
+    navigate({ search: ({ at }) => ({ ...(at && { at }), about, tenant, by, ...change }), replace: true });
   const compare = ({ revision }: AuditEntry) => (
     <span className={page.offer}>
       <Button
@@ -47,15 +49,18 @@ export function HistoryPage() {
           value={about}
           onChoose={(about) => updateSearch({ about, from, to })}
         />
-        <SearchField
-          label="Tenant ID"
-          width={200}
-          defaultValue={tenant}
-          onKeyDown={(event) => {
-            if (event.key === "Enter") updateSearch({ tenant: event.currentTarget.value.trim(), from, to });
-          }}
-          onBlur={(event) => updateSearch({ tenant: event.target.value.trim(), from, to })}
-        />
+        <span className={page.acts}>
+          {from === undefined && <PersonFilter value={by ?? ""} onChange={(by) => updateSearch({ by })} />}
+          <SearchField
+            label="Tenant ID"
+            width={200}
+            defaultValue={tenant}
+            onKeyDown={(event) => {
+              if (event.key === "Enter") updateSearch({ tenant: event.currentTarget.value.trim(), from, to });
+            }}
+            onBlur={(event) => updateSearch({ tenant: event.target.value.trim(), from, to })}
+          />
+        </span>
       </div>
       <SectionList>
         <div>
@@ -63,6 +68,8 @@ export function HistoryPage() {
             <AuditLogTable
               label="Changes"
               filters={{ tenant, resources: resourcesByCategory[about] }}
+              by={by}
+              onlyUsers={about === "all" && !by}
               renderActions={compare}
               empty="The retained history has no matching changes."
             />

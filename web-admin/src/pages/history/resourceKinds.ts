@@ -28,15 +28,16 @@ export const resourceLabels: Record<Resource, string> = {
 const { TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, OIDC_ISSUER, LICENCE, ACCOUNT, RATE_CARD } = Resource;
 const { CREDIT, INVOICE, USAGE, JOB, NODE, CLUSTER, RING, PARTITION, LEASE, SEGMENT } = Resource;
 
-/** The kinds of resource in each category. "All" omits usage, because nodes report it automatically every hour. */
+/** The kinds of resource in each category. "All" omits usage and jobs, because nodes report them all the time. */
 export const resourcesByCategory: Record<HistoryCategory, Resource[]> = {
   all: [
     ...[TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, OIDC_ISSUER, LICENCE, ACCOUNT, RATE_CARD, CREDIT],
-    ...[INVOICE, JOB, NODE, CLUSTER, RING, PARTITION],
+    ...[INVOICE, NODE, CLUSTER, RING, PARTITION],
   ],
   tenants: [TENANT, OVERRIDES, POLICY_SET],
   access: [ACCESS_POLICY, TOKEN, OIDC_ISSUER],
   money: [ACCOUNT, RATE_CARD, CREDIT, INVOICE, LICENCE],
-  cluster: [NODE, CLUSTER, RING, PARTITION, LEASE, JOB],
+  cluster: [NODE, CLUSTER, RING, PARTITION, LEASE],
+  jobs: [JOB],
   reports: [USAGE, SEGMENT],
 };

@@ -1,29 +1,36 @@
 import { useState } from "react";
 import { type Tenant, TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import { NANOSECONDS } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { TextField } from "../../ui/Dialog";
+import { QuantityField } from "../../ui/QuantityField";
+import { Leftovers } from "./Leftovers";
 
 type Props = { tenant: Tenant; onClose: () => void };
 
 export function DeleteTenantForm({ tenant: { tenant, version }, onClose }: Props) {
   const [typed, setTyped] = useState("");
+  const [grace, setGrace] = useState("7 days");
+  const gracePeriodNs = NANOSECONDS.parse(grace);
   return (
     <ChangeForm
       title={`Delete ${tenant}`}
-      warning="The tenant's spans, limits and sampling policies will be deleted. Its ID cannot be reused."
+      warning="The tenant loses access at once. After the grace period, its spans, limits and sampling policies are deleted, and its ID cannot be reused."
       method={TenantService.method.deleteTenant}
-      request={typed === tenant ? { tenant } : undefined}
+      request={typed === tenant && gracePeriodNs !== undefined ? { tenant, gracePeriodNs } : undefined}
       ifMatch={version}
       action="Delete tenant"
       onClose={onClose}
     >
-      <TextField
-        label={`Type ${tenant} to confirm`}
-        autoFocus
-        value={typed}
-        spellCheck={false}
-        onValueChange={setTyped}
+      <Leftovers tenant={tenant} />
+      <QuantityField
+        label="Grace period"
+        help="Until it ends, you can restore the tenant. Enter 0 to start deleting at once."
+        unit={NANOSECONDS}
+        value={grace}
+        onValueChange={setGrace}
       />
+      <TextField label={`Type ${tenant} to confirm`} value={typed} spellCheck={false} onValueChange={setTyped} />
     </ChangeForm>
   );
 }
@@ -31,7 +38,7 @@ export function DeleteTenantForm({ tenant: { tenant, version }, onClose }: Props
 export const RestoreTenantForm = ({ tenant: { tenant, version }, onClose }: Props) => (
   <ChangeForm
     title={`Restore tenant ${tenant}`}
-    warning="The tenant keeps its limits and sampling policies. Any suspension is lifted."
+    warning="The tenant keeps its limits and sampling policies. If it was suspended, it stays suspended."
     method={TenantService.method.undeleteTenant}
     request={{ tenant }}
     ifMatch={version}

@@ -7,7 +7,7 @@ import css from "./Overview.module.css";
 
 /** Shows the progress of a tenant's deletion. Offers to restore the tenant until its first block is deleted. */
 export function DeletionProgress({ tenant }: { tenant: Tenant }) {
-  const { deletedAt = 0n, blocksPurged = 0n, bytesPurged = 0n, lastFailure = "" } = tenant.purge ?? {};
+  const { deletedAt = 0n, startsAt = 0n, blocksPurged = 0n, bytesPurged = 0n, lastFailure = "" } = tenant.purge ?? {};
   const gone = tenant.state === TenantState.DELETED;
   return (
     <section className={css.next}>
@@ -17,6 +17,7 @@ export function DeletionProgress({ tenant }: { tenant: Tenant }) {
         {blocksPurged > 0n
           ? `Deleted so far: ${pluralize(blocksPurged, "block")} with ${formatBytes(Number(bytesPurged))}.`
           : !gone && "No blocks have been deleted yet."}
+        {startsAt > 0n && ` You can restore the tenant until ${formatDateTime(startsAt)}.`}
       </p>
       {lastFailure && <p role="alert">{lastFailure}</p>}
       {!gone && blocksPurged === 0n && (

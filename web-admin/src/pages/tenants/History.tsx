@@ -5,6 +5,7 @@ import { ActionButton } from "../../ui/ActionButton";
 import { SegmentedControl } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import { AuditLogTable } from "../history/AuditLog";
+import { PersonFilter } from "../history/PersonFilter";
 import { RollBackPoliciesForm } from "../sampling/RollBack";
 import css from "./History.module.css";
 import { RollBackLimitsForm } from "./RollBack";
@@ -13,16 +14,18 @@ const { TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, JOB, ACCOUNT, CREDI
 
 // Hourly usage reports are omitted, because they are automatic and the Usage tab shows them.
 const kinds = {
-  all: [TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, JOB, ACCOUNT, CREDIT, INVOICE],
+  all: [TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, ACCOUNT, CREDIT, INVOICE],
   limits: [OVERRIDES],
   sampling: [POLICY_SET],
   money: [ACCOUNT, CREDIT, INVOICE],
+  jobs: [JOB],
 };
 const choices = [
-  ["all", "All"],
+  ["all", "All except jobs"],
   ["limits", "Limits"],
   ["sampling", "Sampling"],
   ["money", "Billing"],
+  ["jobs", "Jobs"],
 ] as const;
 
 const rollbackForms = {
@@ -33,7 +36,7 @@ const rollbackForms = {
 /** Lists the changes to a tenant, and offers to roll back its limits or sampling policies. */
 export function TenantHistoryTab() {
   const { tenant } = route.useParams();
-  const { about = "all" } = route.useSearch();
+  const { about = "all", by } = route.useSearch();
   const navigate = route.useNavigate();
   const rollback = about === "limits" || about === "sampling" ? rollbackForms[about] : undefined;
   const renderRollback =
@@ -48,16 +51,23 @@ export function TenantHistoryTab() {
         </ActionButton>
       </span>
     ));
-  const toSearch = (next: keyof typeof kinds): TenantHistorySearch => (next === "all" ? {} : { about: next });
+  const toSearch = (next: keyof typeof kinds): TenantHistorySearch => (next === "all" ? { by } : { about: next, by });
   return (
     <div className={css.page}>
-      <SegmentedControl
-        label="Category"
-        of={choices}
-        value={about}
-        onChoose={(next) => navigate({ search: toSearch(next) })}
-      />
+      <div className={css.filters}>
+        <SegmentedControl
+          label="Category"
+          of={choices}
+          value={about}
+          onChoose={(next) => navigate({ search: toSearch(next) })}
+        />
+        <PersonFilter
+          value={by ?? ""}
+          onChange={(by) => navigate({ search: (was) => ({ ...was, by }), replace: true })}
+        />
+      </div>
       <AuditLogTable
+        by={by}
         label={`Changes to ${tenant}`}
         filters={{ tenant, resources: kinds[about] }}
         {...(renderRollback && { renderActions: renderRollback })}

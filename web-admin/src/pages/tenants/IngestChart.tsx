@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { useContext, useMemo } from "react";
 import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
-import { queryApi, type RangeQueryResponse } from "../../api/queryApi";
+import { QueryApiError, queryApi, type RangeQueryResponse } from "../../api/queryApi";
 import { RevisionTimeContext } from "../../api/revisionTime";
 import { useDailySamplingStats } from "../../api/sampling";
 import { formatCount, pluralize } from "../../format/quantity";
@@ -54,6 +54,15 @@ export function IngestChart({ tenant }: { tenant: string }) {
         is set.
       </p>
     );
+  if (error instanceof QueryApiError && error.needsToken)
+    return (
+      <p className={css.none}>
+        The chart of spans needs access to traces.{" "}
+        <Link to="/traces" search={{ tenant }}>
+          Add a token for traces
+        </Link>
+      </p>
+    );
   if (error) return <p role="alert">{error.message}</p>;
   if (data && sum === 0 && today && today.traces > 0 && revisionTime === undefined)
     return (
@@ -69,7 +78,12 @@ export function IngestChart({ tenant }: { tenant: string }) {
     return (
       <p className={css.none}>
         <b>No spans in the last hour.</b> To send spans to this tenant, set the header{" "}
-        <code>X-Scope-OrgID: {tenant}</code>.
+        <code>X-Scope-OrgID: {tenant}</code>.{" "}
+        {who?.may.includes("access:write") && (
+          <Link to="/onboard" search={{ tenant }}>
+            Get exporter settings with a token
+          </Link>
+        )}
       </p>
     );
   return (

@@ -1,10 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
-import { useContext } from "react";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { type Tenant, TenantService, TenantState } from "takt-admin/gen/takt/admin/v1/tenants_pb";
-import { RevisionTimeContext } from "../../api/revisionTime";
-import { useServesTenantTraces } from "../../api/traceTenant";
 import { formatRetention } from "../../format/duration";
 import { formatLimit } from "../../format/limit";
 import { formatDateTime } from "../../format/time";
@@ -18,8 +15,8 @@ import { DeletionProgress } from "./Deletion";
 import { IngestChart } from "./IngestChart";
 import { formatLabels } from "./labels";
 import css from "./Overview.module.css";
-import { RejectedSpans } from "./RejectedSpans";
 import { blockFormatLabels } from "./TenantForm";
+import { TrafficSummary } from "./TrafficSummary";
 
 export function TenantOverviewTab() {
   const { tenant } = route.useParams();
@@ -30,6 +27,7 @@ export function TenantOverviewTab() {
   return (
     <div className={css.sheet}>
       <div className={css.column}>
+        {!gone && <TrafficSummary tenant={tenant} />}
         {gone ? <DeletionProgress tenant={it} /> : <IngestChart tenant={tenant} />}
         {!gone && <MainLimitsSummary tenant={tenant} />}
       </div>
@@ -83,10 +81,8 @@ const mainLimits = [
   [RETENTION, "Traces are kept"],
 ] as const;
 
-/** Shows a tenant's main limits and its rejected spans. */
+/** Shows a tenant's main limits. */
 function MainLimitsSummary({ tenant }: { tenant: string }) {
-  const revisionTime = useContext(RevisionTimeContext);
-  const hasTraces = useServesTenantTraces(tenant);
   const { data, error } = useQuery(OverridesService.method.getOverrides, {
     scope: { scope: { case: "tenant", value: tenant } },
   });
@@ -115,14 +111,6 @@ function MainLimitsSummary({ tenant }: { tenant: string }) {
           </div>
         );
       })}
-      {revisionTime === undefined && hasTraces && (
-        <div>
-          <dt>Rejected in the last hour</dt>
-          <dd>
-            <RejectedSpans tenant={tenant} />
-          </dd>
-        </div>
-      )}
     </dl>
   );
 }

@@ -1,26 +1,29 @@
 import { useQuery } from "@tanstack/react-query";
 import { queryApi } from "../../api/queryApi";
-import { formatBytes, pluralize } from "../../format/quantity";
+import { formatBytes } from "../../format/quantity";
 import { capitalize, underscoresToSpaces } from "../../format/text";
 import { StatusBadge } from "../../ui/controls";
+import { describeRejected, type RejectionCounts } from "./traffic";
 
-type RejectionsResponse = { refusals?: { reason: string; spans: number; bytes: number }[] };
+/** Lists rejections by reason. */
+export function RejectionList({ of }: { of: readonly RejectionCounts[] }) {
+  if (of.length === 0) return "None";
+  return of.map((rejection) => (
+    <StatusBadge key={rejection.reason} tone="warn">
+      {capitalize(underscoresToSpaces(rejection.reason))}: {describeRejected([rejection])}
+      {rejection.bytes > 0 && `, ${formatBytes(Number(rejection.bytes))}`}
+    </StatusBadge>
+  ));
+}
 
-/** Shows the last hour's rejected spans by reason. For a request that was rejected unread, only the size is known. */
+/** Shows the last hour's rejections from the query API, for a user who may read traces but not usage. */
 export function RejectedSpans({ tenant }: { tenant: string }) {
   const { data, error } = useQuery({
     queryKey: ["refusals", tenant],
-    queryFn: () => queryApi<RejectionsResponse>("refusals", {}, tenant),
+    queryFn: () => queryApi<{ refusals?: RejectionCounts[] }>("refusals", {}, tenant),
     refetchInterval: 10_000,
     retry: false,
   });
   if (error) return <span title={error.message}>Not known</span>;
-  if (!data) return null;
-  if (!data.refusals?.length) return "None";
-  return data.refusals.map(({ reason, spans, bytes: size }) => (
-    <StatusBadge key={reason} tone="warn">
-      {capitalize(underscoresToSpaces(reason))}:{" "}
-      {[spans && pluralize(spans, "span"), size && formatBytes(size)].filter(Boolean).join(", ")}
-    </StatusBadge>
-  ));
+  return data && <RejectionList of={data.refusals ?? []} />;
 }

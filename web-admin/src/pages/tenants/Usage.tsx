@@ -5,12 +5,14 @@ import { InvoicesSection } from "../accounts/Invoices";
 import { MonthlyUsageSection } from "../accounts/MonthlyUsage";
 import { BudgetsSection } from "./Budgets";
 import css from "./Limits.module.css";
+import { UsageChartSection } from "./UsageChart";
 
-/** Shows a tenant's monthly usage, budgets and invoices, with a link to its account. */
+/** Shows a tenant's usage, budgets and invoices, with a link to its account. */
 export function TenantUsageTab() {
   const { tenant } = route.useParams();
   return (
     <SectionList>
+      <UsageChartSection tenant={tenant} />
       <MonthlyUsageSection tenant={tenant} />
       <BudgetsSection tenant={tenant} />
       <InvoicesSection tenant={tenant} />

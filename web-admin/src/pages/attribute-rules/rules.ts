@@ -1,0 +1,29 @@
+import { type AttributeRule, RULES_LIMIT, type SensitiveValue, sensitiveValues } from "../../format/attributeRule";
+
+export const SENSITIVE_VALUES = Object.keys(sensitiveValues) as SensitiveValue[];
+
+/** Returns the rule that masks one kind of value everywhere, whatever its name and exempted keys. */
+export const findReadyMade = (rules: readonly AttributeRule[], kind: SensitiveValue) =>
+  rules.find(({ action, detect, keys }) => action === "mask" && detect === kind && !keys?.length);
+
+/** Returns the rules that no switch stands for. */
+export function ownRules(rules: readonly AttributeRule[]): AttributeRule[] {
+  const readyMade = SENSITIVE_VALUES.map((kind) => findReadyMade(rules, kind));
+  return rules.filter((rule) => !readyMade.includes(rule));
+}
+
+/** Replaces the rule called `name` in place. Without `name` it adds `next`, and without `next` it removes the rule. */
+export function replaceRule(
+  rules: readonly AttributeRule[],
+  name: string | undefined,
+  next: AttributeRule | undefined,
+) {
+  const replacement = next ? [next] : [];
+  return name === undefined
+    ? [...rules, ...replacement]
+    : rules.flatMap((rule) => (rule.name === name ? replacement : rule));
+}
+
+/** Returns the change of overrides that saves `rules`. An empty list stays set only if it must hide default rules. */
+export const toOverridesChange = (rules: readonly AttributeRule[], hasDefaultRules: boolean) =>
+  rules.length === 0 && !hasDefaultRules ? { clear: [RULES_LIMIT] } : { set: { [RULES_LIMIT]: JSON.stringify(rules) } };
