@@ -14,6 +14,7 @@ mod explain;
 mod flags;
 mod focus;
 mod from_yaml;
+mod grace_period;
 mod licence;
 mod money;
 mod policies;
@@ -266,6 +267,9 @@ async fn run_method(
         return watch::watch(schema, client, &request, ask, emit).await;
     }
     let response = match flags::fields_set_by_flags(verb, matches) {
+        _ if grace_period::is_requested(&request) => {
+            grace_period::delete_tenant(request, |request| client.unary(verb, request)).await?
+        }
         Some(explicit) if !verb.is_read_only() => {
             update::send_command(client, (noun, verb), request, &explicit).await?
         }

@@ -5,7 +5,8 @@
 //!
 //! A clock that is further ahead is not trusted yet: either it is wrong, or the control plane was down for that long.
 //! [`State::trusted_now`] then stays at the trusted time. So the control plane does not remove sampling policies as
-//! expired, does not expire licences, and does not close billing months automatically.
+//! expired, does not expire licences, and does not close billing months automatically. It does not
+//! end the grace period of a deleted tenant either.
 //!
 //! A token or an access policy expires once the clock of the process that checks it, or the trusted time, reaches its
 //! expiry. The leader writes the time to the log at that moment, for the processes whose clock is up to a day behind.

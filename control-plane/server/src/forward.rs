@@ -5,6 +5,7 @@
 //! voters may send it on that port. [`LeaderForwarder::handle_peer_request`] receives such requests.
 
 mod command_id;
+mod grace_period;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,7 +145,14 @@ impl LeaderForwarder {
         let again = || Request::from_parts(head.clone(), Body::from(body.clone()));
         let retry_until = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
-            let (response, is_undecided) = match self.log.wait_for_leader(retry_until).await {
+            let leader = self.log.wait_for_leader(retry_until).await;
+            let supported =
+                grace_period::check_node_support(&self.log.local_state(), method, &body);
+            if let Err(status) = supported {
+                return status.into_http();
+            }
+
+            let (response, is_undecided) = match leader {
                 Leader::Here => {
                     let response = next.clone().run(again()).await;
                     let is_undecided = has_error_reason(&response, &[NO_LEADER, NOT_LEADER]);

@@ -12,7 +12,7 @@ use super::{
     create_policy, errors_rule, explain, get_json, keep_errors_and_half, percent_rule,
     start_sampling, start_with_tenant, takt_sampling,
 };
-use crate::directory;
+use crate::{ctl, directory};
 
 const TRACE: TestTrace = TestTrace::DROPPED;
 
@@ -211,4 +211,39 @@ async fn a_partly_kept_trace_is_completed_unless_a_drop_policy_matches_the_other
         explanation["policies"][2]["effect"], "keep",
         "{explanation}"
     );
+}
+
+/// Deletes the tenant, and asserts that both spans of `TRACE` are stored during the grace period.
+async fn assert_completed_while_deleted(server: &Server) {
+    ctl(
+        server,
+        &["tenant", "delete", TENANT, "--grace-period", "7d"],
+    );
+    assert_stored_after_restores(server, 2).await;
+
+    ctl(server, &["tenant", "undelete", TENANT]);
+    assert_decided(server, TRACE, "kept", 2).await;
+}
+
+#[tokio::test]
+async fn a_late_error_restores_its_trace_during_a_grace_period() {
+    let dir = directory();
+    let server = start_sampling(&dir, QUICK).await;
+    send_spans(&server, [TRACE.root()]).await;
+    assert_decided(&server, TRACE, "dropped", 1).await;
+
+    send_spans(&server, [TRACE.child(2).failed("declined")]).await;
+    assert_completed_while_deleted(&server).await;
+}
+
+#[tokio::test]
+async fn a_partly_kept_trace_is_completed_during_a_grace_period() {
+    let dir = directory();
+    let config = format!("{QUICK}storage: {{ blocklist_poll: 1s }}\n");
+    let server = start_with_tenant(&dir, &config).await;
+    send_spans(&server, [TRACE.root()]).await;
+    create_policy(&server, "half", percent_rule(50)).await;
+
+    send_spans(&server, [TRACE.child(2)]).await;
+    assert_completed_while_deleted(&server).await;
 }

@@ -10,10 +10,13 @@ use takt_model::{TenantId, UnixNano};
 
 use super::rules::with_history_trim;
 use super::{
-    Event, JobCommandError, JobId, JobKind, JobParams, Jobs, MAX_OPEN, MAX_OPEN_PER_TENANT, NewJob,
+    Event, Job, JobCommandError, JobId, JobKind, JobParams, Jobs, MAX_OPEN, MAX_OPEN_PER_TENANT,
+    NewJob,
 };
 use crate::{CommandContext, State};
 
+/// The batch name that tells the job of a grace period from other purges with a start time.
+const BATCH: &str = "grace-period";
 const PRIORITY: u8 = 5;
 const MAX_ATTEMPTS: u32 = 5;
 
@@ -22,10 +25,19 @@ impl Jobs {
     #[must_use]
     pub fn scheduled_purge_time(&self, tenant: &TenantId) -> Option<UnixNano> {
         let job = self.get(self.unfinished_job_of_kind(tenant, JobKind::TenantPurge)?)?;
-        // A failed attempt or a retry also sets `not_before`, but changes `since`.
+        // A retry resets `attempts`, but changes `since`.
         let is_untouched = job.attempts == 0 && job.since == job.planned_at;
-        (is_untouched && job.not_before > job.planned_at).then_some(job.not_before)
+        (is_untouched && job.batch == BATCH).then_some(job.not_before)
     }
+}
+
+/// Returns whether `job` is a purge whose grace period has not ended by the trusted time.
+pub(super) fn is_purge_too_early(state: &State, job: &Job, clock: UnixNano) -> bool {
+    job.kind() == JobKind::TenantPurge
+        && state
+            .jobs
+            .scheduled_purge_time(&job.tenant)
+            .is_some_and(|end| state.trusted_now(clock) < end)
 }
 
 /// Returns the event that queues the purge of a tenant for the end of its grace period.
@@ -48,12 +60,14 @@ pub(crate) fn schedule_purge(
         return Err(JobCommandError::TooManyOfTenant { tenant });
     }
 
+    // Either time may be wrong, and only a grace period that is too short loses data.
+    let start = facts.at.max(state.at);
     let draft = NewJob {
         tenant: tenant.clone(),
         payload: JobParams::TenantPurge,
-        batch: String::new(),
+        batch: BATCH.to_owned(),
         priority: PRIORITY,
-        not_before: facts.at.plus(grace_period),
+        not_before: start.plus(grace_period),
         max_attempts: MAX_ATTEMPTS,
     };
     Ok(Event::Planned {

@@ -7,6 +7,7 @@ use takt_model::{BlockId, Revision, TenantId, UnixNano};
 use uuid::Uuid;
 
 use super::payload::check_text_length;
+use super::purge::is_purge_too_early;
 use super::{
     Command, Event, Job, JobCommandError, JobId, JobKind, JobOutcome, JobStatus, Jobs,
     MAX_ATTEMPTS, MAX_BACKOFF, MAX_BATCH, MAX_BATCH_NAME_BYTES, MAX_BLOCKS, MAX_FINISHED,
@@ -244,7 +245,9 @@ fn lease_jobs(
         // The retry time was computed from `since`. If the clock is now earlier than `since`, it was set back, so retry
         // without waiting.
         let set_back = job.since != job.planned_at && now < job.since;
-        (job.not_before <= now || set_back) && (kinds.is_empty() || kinds.contains(&job.kind()))
+        (job.not_before <= now || set_back)
+            && (kinds.is_empty() || kinds.contains(&job.kind()))
+            && !is_purge_too_early(state, job, now)
     });
     let mut fence = state.jobs.fence;
     Ok(due

@@ -15,6 +15,7 @@ use prometheus_client::registry::Registry;
 use takt_domain::CommandId;
 use takt_domain::ledger::rate_card::{BillingTerms, RateCardPrices};
 use takt_domain::ledger::{self, BillingPeriod, CLOSE_AFTER, CardName, FINAL_AFTER};
+use takt_domain::nodes::{self, NodeInfo, NodeName, Role, Zone};
 use takt_domain::tenants::{self, TenantFieldChanges};
 use takt_domain::time::DAY;
 use takt_http::Peer;
@@ -59,6 +60,60 @@ async fn a_change_is_carried_out_whichever_node_is_asked() {
     let refused = again.unwrap_err();
     let details = refused.get_error_details();
     assert_eq!(details.error_info().unwrap().reason, "TENANT_EXISTS");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_grace_period_is_rejected_while_a_node_is_too_old() {
+    let nodes = cluster(3).await;
+    let follower = follower(&nodes).await;
+    for tenant in ["a", "b"] {
+        let mut tenants = follower.tenants();
+        tenants.create_tenant(create(tenant)).await.unwrap();
+    }
+    let delete = async |node: &Node, tenant: &str, grace_period_ns| {
+        node.log.read_state().await.unwrap();
+        let request = wire::DeleteTenantRequest {
+            tenant: tenant.into(),
+            grace_period_ns,
+            ..wire::DeleteTenantRequest::default()
+        };
+        node.tenants().delete_tenant(request).await
+    };
+
+    report_feature_level(&nodes, 0).await;
+    for node in &nodes {
+        let error = delete(node, "a", 1).await.unwrap_err();
+        assert!(error.message().contains("`old` is too old"), "{error}");
+    }
+    delete(follower, "b", 0).await.unwrap();
+
+    report_feature_level(&nodes, takt_log::LEVEL).await;
+    delete(follower, "a", 1).await.unwrap();
+}
+
+/// Registers the node `old` with the role that a voter reports in a cluster without Kafka.
+async fn report_feature_level(cluster: &[Node], feature_level: u32) {
+    let command = nodes::Command::Join {
+        node: NodeName::new("old").unwrap(),
+        incarnation: u64::from(feature_level) + 1,
+        profile: NodeInfo {
+            roles: [Role::Ingester].into(),
+            zone: Zone::new("a").unwrap(),
+            build: "0.2.0".into(),
+            feature_level,
+            address: "localhost:9095".into(),
+        },
+    };
+    let proposal = Proposal {
+        id: CommandId(takt_kit::ids::random_uuid()),
+        actor: "test".into(),
+        fingerprint: None,
+        command: command.into(),
+        dry_run: false,
+    };
+    let is_leader = |node: &&Node| node.log.leader() == takt_log::Leader::Here;
+    let leader = cluster.iter().find(is_leader).unwrap();
+    leader.log.propose(proposal).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -65,7 +65,7 @@ pub async fn repair_partly_kept_traces(
             tokio::time::sleep(every.max(Duration::from_secs(1))).await;
             let view = executor.view();
             let own = view.sampling.tenants().filter(|tenant| {
-                view.ensure_tenant_may_read(tenant).is_ok()
+                view.may_need_spans(tenant)
                     && matches!(executor.repair_owner(tenant), LocalOrPeer::Local)
             });
             let own = own.map(|tenant| {
@@ -246,13 +246,8 @@ async fn repair_stripe(
         else {
             return Ok(false);
         };
-        // Nothing is written for a tenant that is being deleted.
-        if context
-            .executor()
-            .view()
-            .ensure_tenant_may_read(&meta.tenant)
-            .is_ok()
-        {
+        // Nothing is written for a tenant whose deletion can no longer be undone.
+        if context.executor().view().may_need_spans(&meta.tenant) {
             let traces = traces.iter().map(|(id, _)| (*id, RestoreCause::Split));
             let restored =
                 restore_traces(context, &restorer.catalogue, &meta.tenant, traces.collect())

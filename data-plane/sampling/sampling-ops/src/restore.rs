@@ -145,14 +145,8 @@ impl DroppedTraceRestorer {
             .iter()
             .map(|(id, decision)| (*id, RestoreCause::LateSpan(*decision)))
             .collect();
-        // Nothing is written for a tenant that is being deleted.
-        let exists = self
-            .context
-            .executor()
-            .view()
-            .ensure_tenant_may_read(&tenant)
-            .is_ok();
-        if exists
+        // Nothing is written for a tenant whose deletion can no longer be undone.
+        if self.context.executor().view().may_need_spans(&tenant)
             && let Err(error) =
                 restore_traces(&self.context, &self.catalogue, &tenant, wanted).await
         {
@@ -271,12 +265,8 @@ async fn write_block(
     let encoded = encoded.map_err(|error| QueryError::Internal(error.to_string()))?;
     catalogue.store().put_block(&encoded).await?;
     if let Err(failure) = ensure_dropped_spans_exist(context, tenant, &ids).await {
-        // Other processes may have listed the block. Nothing is written for a tenant that is being deleted.
-        if context
-            .executor()
-            .view()
-            .ensure_tenant_may_read(tenant)
-            .is_ok()
+        // Other processes may have listed the block. Nothing is written for a purged tenant.
+        if context.executor().view().may_need_spans(tenant)
             && let Err(error) = catalogue.remove_just_written_block(tenant, block).await
         {
             tracing::warn!(%tenant, %block, %error, "a restore of dropped traces was aborted, and the block that it wrote cannot be removed from the list of blocks");

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use takt_model::Limits;
+use takt_model::{Limits, TenantId};
 use takt_wire::takt::admin::v1::row::Row;
-use takt_wire::takt::admin::v1::{Job, JobState, Resource};
+use takt_wire::takt::admin::v1::{Job, JobState, Purge, Resource};
 
 use crate::access::decode_row;
 use crate::disk::{self, DiskError, LoadedView};
 use crate::state::ViewState;
-use crate::{UnknownTenantPolicy, View};
+use crate::{TenantState, UnknownTenantPolicy, View};
 
 impl View {
     /// Returns the cluster ID of the control plane that this view comes from, if it has one yet.
@@ -38,11 +38,33 @@ impl View {
     /// Returns whether a tenant is deleted, and its purge is queued for the end of a grace period.
     #[must_use]
     pub fn is_in_grace_period(&self, tenant: &str) -> bool {
-        match self.rows.get(Resource::Tenant, tenant, "").map(decode_row) {
-            Some(Ok(Some(Row::Tenant(tenant)))) => tenant
-                .purge
-                .is_some_and(|purge| purge.starts_at > self.decided_at.0),
-            _ => false,
+        self.purge(tenant)
+            .is_some_and(|purge| purge.starts_at > self.decided_at.0)
+    }
+
+    /// Returns whether a tenant may read its spans now, or could after its deletion is undone.
+    #[must_use]
+    pub fn may_need_spans(&self, tenant: &TenantId) -> bool {
+        self.ensure_tenant_may_read(tenant).is_ok()
+            || self
+                .purge(tenant.as_str())
+                .is_some_and(|purge| purge.blocks_purged == 0)
+    }
+
+    /// Returns the schedule and progress of the purge of each tenant that is being deleted.
+    #[must_use]
+    pub fn purges(&self) -> Vec<Purge> {
+        self.tenants
+            .iter()
+            .filter(|(_, tenant)| tenant.state == TenantState::Deleting)
+            .filter_map(|(id, _)| self.purge(id.as_str()))
+            .collect()
+    }
+
+    fn purge(&self, tenant: &str) -> Option<Purge> {
+        match decode_row(self.rows.get(Resource::Tenant, tenant, "")?) {
+            Ok(Some(Row::Tenant(tenant))) => tenant.purge,
+            _ => None,
         }
     }
 

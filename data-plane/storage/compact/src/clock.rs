@@ -16,7 +16,7 @@ use crate::plan::{due_for_retention, expired_unreadable_blocks, expiry_time, ret
 use crate::retention::format_duration;
 
 /// Maximum difference between this machine's clock and the object store's. Retention pauses if it is exceeded.
-const MAX_SKEW: Duration = Duration::from_mins(15);
+pub(crate) const MAX_SKEW: Duration = Duration::from_mins(15);
 /// Retention pauses if the clock is this far ahead of the control log, which records the time at least twice a day.
 const MAX_AHEAD_OF_LOG: Duration = Duration::from_hours(24);
 

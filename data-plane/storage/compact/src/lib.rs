@@ -19,6 +19,7 @@ mod decision_segments;
 mod dropped;
 #[cfg(test)]
 mod fixture;
+mod grace_period;
 pub mod index;
 mod metrics;
 pub mod plan;

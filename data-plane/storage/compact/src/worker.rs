@@ -172,14 +172,28 @@ impl<S: ControlChannel> CompactionWorker<S> {
     ) -> Option<Result<Option<wire::LeasedJob>, tonic::Status>> {
         let store = self.parts.catalogue.store();
         run_until_stopped(tasks, store.access().wait_until_owner()).await?;
+        let mut kinds = kinds.to_vec();
+        if !run_until_stopped(tasks, self.may_lease_purge()).await? {
+            kinds.retain(|kind| *kind != "tenant_purge");
+        }
+
         let deadline = async {
             tasks.stopped().await;
             tokio::time::sleep(LEASE_WAIT_AT_SHUTDOWN).await;
         };
         tokio::select! {
-            leased = self.control.lease_job(kinds) => Some(leased),
+            leased = self.control.lease_job(&kinds) => Some(leased),
             () = deadline => None,
         }
+    }
+
+    async fn may_lease_purge(&self) -> bool {
+        let purges = self.parts.view.load().purges();
+        let checked = Box::pin(self.parts.may_lease_purge(&purges)).await;
+        checked.unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot confirm the end of a deleted tenant's grace period; retrying");
+            false
+        })
     }
 
     /// Runs a job while renewing its lease, and reports the result to the control plane. Abandons the job if the lease is lost.

@@ -230,12 +230,6 @@ fn a_grace_period_holds_back_the_purge() {
     let end = UnixNano(1).plus(week);
     let deletion = given([created("a")]).when(delete_after("a", week)).events();
     let in_grace_period = || given([created("a")]).and(7, deletion.clone());
-    let lease = || jobs::Command::Lease {
-        worker: takt_domain::nodes::NodeName::new("worker").unwrap(),
-        kinds: BTreeSet::new(),
-        count: 1,
-        ttl: Duration::from_secs(60),
-    };
 
     let before_end = end.minus(Duration::from_secs(1));
     in_grace_period().until(before_end).when(lease()).nothing();
@@ -269,6 +263,23 @@ fn a_grace_period_holds_back_the_purge() {
     given([created("a")])
         .when(delete_after("a", 13 * week))
         .refused(tenants::TenantError::GracePeriodTooLong);
+}
+
+#[test]
+fn a_wrong_clock_does_not_shorten_a_grace_period() {
+    let week = Duration::from_hours(7 * 24);
+    let now = UnixNano::from_secs(1_700_000_000);
+    let end = now.plus(week);
+
+    for clock_at_deletion in [now, now.minus(52 * week)] {
+        let active = || given([created("a")]).until(now).at(clock_at_deletion);
+        let deletion = active().when(delete_after("a", week)).events();
+        let deleted = || active().and(7, deletion.clone());
+
+        deleted().at(now).when(lease()).nothing();
+        deleted().at(end.plus(week)).when(lease()).nothing();
+        assert_eq!(deleted().until(end).when(lease()).events().len(), 1);
+    }
 }
 
 #[test]
@@ -613,6 +624,15 @@ fn resume(tenant: &str) -> Command {
 
 fn delete(tenant: &str) -> Command {
     delete_after(tenant, Duration::ZERO)
+}
+
+fn lease() -> jobs::Command {
+    jobs::Command::Lease {
+        worker: takt_domain::nodes::NodeName::new("worker").unwrap(),
+        kinds: BTreeSet::new(),
+        count: 1,
+        ttl: Duration::from_secs(60),
+    }
 }
 
 fn undelete(tenant: &str) -> Command {
