@@ -243,6 +243,7 @@ impl ControlServices {
         audit::register_handlers(&mut methods, guard.rejected_requests().clone());
         session::register_handlers(&mut methods, guard.clone());
         attention::register_handlers(&mut methods, guard.clone());
+        traffic::register_handlers(&mut methods, guard.clone());
         let services = methods
             .into_routes()
             .add_service(self.subscription_service());
@@ -312,7 +313,7 @@ impl ControlServices {
 
     /// Registers the API handlers, except those that use the `AuthGuard` themselves. `authenticated_router` adds those.
     fn build_handlers(&self) -> HandlerRegistry {
-        let all: [fn(&mut HandlerRegistry); 25] = [
+        let all: [fn(&mut HandlerRegistry); 24] = [
             tenants::register_handlers,
             overrides::register_handlers,
             policies::register_handlers,
@@ -328,7 +329,6 @@ impl ControlServices {
             cluster::register_handlers,
             access::register_handlers,
             token_usage::register_report_handler,
-            traffic::register_handlers,
             status::register_handlers,
             ring::register_handlers,
             nodes::register_handlers,

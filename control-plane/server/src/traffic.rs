@@ -14,12 +14,16 @@ use takt_model::TenantId;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
+use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};
 use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::costs::current_cost;
 use crate::errors::traces_unavailable_error;
 use crate::ledger::budgets_to_wire;
 use crate::page::PageRequest;
 use crate::request::{parse_optional, parse_tenant};
+
+/// The only entry of `missing_nodes` for a caller that may not learn the names or number of nodes.
+const HIDDEN_NODES: &str = "at least one process";
 
 /// The traffic that all processes have counted in the last hour.
 #[derive(Debug, Default)]
@@ -47,17 +51,33 @@ impl TrafficReader {
     }
 }
 
-pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
-    methods.add_unary(|call, request: wire::ListTrafficRequest| async move {
-        let page = PageRequest::parse(request.page_size, &request.page_token, str::parse)?;
-        let only = parse_optional(&request.tenant, parse_tenant)?;
-        let state = call.read_state().await?;
-        let reader = call.shared.traffic.as_ref();
-        let traffic = reader.ok_or_else(traces_unavailable_error)?.read().await;
+pub(crate) fn register_handlers(methods: &mut HandlerRegistry, guard: AuthGuard) {
+    methods.add_unary(move |call, request| list_traffic(call, guard.clone(), request));
+}
 
-        // One page can require computing a thousand invoices.
-        blocking(move || list(&call, &state, traffic, only.as_ref(), &page)).await
-    });
+async fn list_traffic(
+    call: AdminCallContext,
+    guard: AuthGuard,
+    request: wire::ListTrafficRequest,
+) -> Result<wire::ListTrafficResponse, Status> {
+    let page = PageRequest::parse(request.page_size, &request.page_token, str::parse)?;
+    let only = parse_optional(&request.tenant, parse_tenant)?;
+    let state = call.read_state().await?;
+    let reader = call.shared.traffic.as_ref();
+    let mut traffic = reader.ok_or_else(traces_unavailable_error)?.read().await;
+    if !traffic.missing_nodes.is_empty() && !may_read_nodes(&call, &guard)? {
+        traffic.missing_nodes = vec![HIDDEN_NODES.to_owned()];
+    }
+
+    // One page can require computing a thousand invoices.
+    blocking(move || list(&call, &state, traffic, only.as_ref(), &page)).await
+}
+
+fn may_read_nodes(call: &AdminCallContext, guard: &AuthGuard) -> Result<bool, Status> {
+    let Some(caller) = &call.caller else {
+        return Ok(false);
+    };
+    guard.has_permission(caller, PermissionVerb::Read, PermissionResource::Node, None)
 }
 
 fn list(

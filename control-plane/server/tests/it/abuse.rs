@@ -15,6 +15,7 @@ mod session;
 mod stock;
 mod streams;
 mod tokens;
+mod traffic;
 
 use std::time::Duration;
 

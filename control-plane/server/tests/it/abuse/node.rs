@@ -18,10 +18,10 @@ use takt_http::{CertificateNameRule, Peer};
 use takt_kit::{ManualClock, Tasks};
 use takt_log::LogHandle;
 use takt_model::{Limits, UnixNano};
-use takt_server::ControlServices;
 use takt_server::auth::{
     AdminToken, AuthGuard, OAuthClientConfig, Role, Settings, generate_secret,
 };
+use takt_server::{ControlServices, RecentTraffic, TrafficReader};
 use takt_views::Views;
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
@@ -103,6 +103,12 @@ impl Node {
         .unwrap();
         let services = ControlServices::new(log.clone(), views, shared, Limits::default());
         let services = services.with_licence_trust_anchors(super::licences::trust());
+        let services = services.with_traffic_reader(TrafficReader::new(|| async {
+            RecentTraffic {
+                missing_nodes: vec!["takt-1".into(), "takt-2".into()],
+                ..RecentTraffic::default()
+            }
+        }));
         let mut node = Self {
             log,
             clock,
