@@ -18,7 +18,7 @@ use crate::call::AdminCallContext;
 const MAX_LISTED_TENANTS: usize = 20;
 /// How long after its last rejection a tenant counts as throttled.
 const THROTTLED_FOR: Duration = Duration::from_mins(10);
-/// Percentage of a tenant's bytes from which rejections are critical. Exporters retry, so a brief
+/// Percentage of a tenant's spans from which rejections are critical. Exporters retry, so a brief
 /// burst above a limit loses nothing.
 const CRITICAL_REJECTED_PERCENT: u64 = 1;
 /// Percentage of a budget from which a tenant is listed.
@@ -100,8 +100,7 @@ fn throttling_problem(
     traffic: &wire::TenantTraffic,
     now: UnixNano,
 ) -> Option<RankedProblem> {
-    let mut requests: u64 = 0;
-    let mut bytes: u64 = 0;
+    let mut rejected = wire::Rejection::default();
     let mut limits = Vec::new();
     for (reason, limit) in THROTTLING_REASONS {
         let is_current = |rejection: &&wire::Rejection| {
@@ -109,8 +108,7 @@ fn throttling_problem(
                 && now.since(UnixNano(rejection.last_rejected_at)) < THROTTLED_FOR
         };
         if let Some(rejection) = traffic.rejections.iter().find(is_current) {
-            requests = requests.saturating_add(rejection.requests);
-            bytes = bytes.saturating_add(rejection.bytes);
+            add_rejection(&mut rejected, rejection);
             limits.push(limit);
         }
     }
@@ -118,14 +116,19 @@ fn throttling_problem(
         return None;
     }
 
-    let percent = percent_of(bytes, bytes.saturating_add(traffic.received_bytes));
+    // Compare spans, because the bytes of a request that is rejected unread may be compressed.
+    let sent_spans = rejected.spans.saturating_add(traffic.received_spans);
+    let percent = match rejected.uncounted_requests {
+        0 => percent_of(rejected.spans, sent_spans),
+        // A process has accepted no similar request, so a sender may be losing all of its spans.
+        _ => 100,
+    };
     let subject = ResourceKey::for_tenant(ResourceKind::Tenant, tenant);
     let what = format!("Spans of {tenant} are rejected by a limit");
     let why = format!(
-        "In the last hour, Takt rejected {} in {requests} {}, and accepted {}. Send less, or raise {}.",
-        format_bytes(bytes),
-        if requests == 1 { "request" } else { "requests" },
-        format_bytes(traffic.received_bytes),
+        "In the last hour, Takt accepted {} and rejected {}. Send less, or raise {}.",
+        format_count(traffic.received_spans, "span"),
+        format_rejection(&rejected),
         limits.join(" and "),
     );
     let need = wire::Need {
@@ -133,6 +136,30 @@ fn throttling_problem(
         ..critical_problem(&subject, what, why)
     };
     Some(RankedProblem { percent, need })
+}
+
+fn add_rejection(total: &mut wire::Rejection, more: &wire::Rejection) {
+    total.spans = total.spans.saturating_add(more.spans);
+    total.estimated |= more.estimated;
+    total.uncounted_requests = total
+        .uncounted_requests
+        .saturating_add(more.uncounted_requests);
+}
+
+fn format_rejection(rejection: &wire::Rejection) -> String {
+    let about = if rejection.estimated { "about " } else { "" };
+    let spans = format!("{about}{}", format_count(rejection.spans, "span"));
+    let requests = format_count(rejection.uncounted_requests, "unread request");
+    match (rejection.spans, rejection.uncounted_requests) {
+        (_, 0) => spans,
+        (0, _) => requests,
+        _ => format!("{spans} and {requests}"),
+    }
+}
+
+fn format_count(count: u64, noun: &str) -> String {
+    let ending = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{ending}")
 }
 
 /// Returns a problem for the budget of which the tenant has used the most, if that is nearly all.
@@ -219,34 +246,52 @@ mod tests {
         TenantId::new("shop").unwrap()
     }
 
+    /// Returns a rejection whose compressed bytes are a negligible part of the accepted bytes.
+    fn rejection(reason: &str, spans: u64) -> wire::Rejection {
+        wire::Rejection {
+            reason: reason.to_owned(),
+            spans,
+            bytes: 900,
+            requests: 2,
+            estimated: spans > 0,
+            ..wire::Rejection::default()
+        }
+    }
+
+    fn problem(rejection: wire::Rejection, minutes_ago: u64) -> Option<wire::Need> {
+        let traffic = wire::TenantTraffic {
+            received_spans: 1000,
+            received_bytes: 1_000_000,
+            rejections: vec![rejection],
+            ..wire::TenantTraffic::default()
+        };
+        let now = UnixNano::from_secs(minutes_ago * 60);
+        throttling_problem(&shop(), &traffic, now).map(|problem| problem.need)
+    }
+
     #[test]
     fn only_recent_throttling_is_listed_and_only_heavy_throttling_is_critical() {
-        let problem = |reason: &str, bytes, minutes_ago: u64| {
-            let rejection = wire::Rejection {
-                reason: reason.to_owned(),
-                bytes,
-                requests: 2,
-                ..wire::Rejection::default()
-            };
-            let traffic = wire::TenantTraffic {
-                received_bytes: 1_000_000,
-                rejections: vec![rejection],
-                ..wire::TenantTraffic::default()
-            };
-            let now = UnixNano::from_secs(minutes_ago * 60);
-            throttling_problem(&shop(), &traffic, now).map(|problem| problem.need)
-        };
-
-        let heavy = problem("rate_limited", 2_500_000, 9).unwrap();
+        let heavy = problem(rejection("rate_limited", 50), 9).unwrap();
         assert!(heavy.grave);
-        assert!(
-            heavy
-                .why
-                .contains("rejected 2.5 MB in 2 requests, and accepted 1.0 MB")
-        );
-        assert!(!problem("live_traces_exceeded", 900, 0).unwrap().grave);
-        assert_eq!(problem("rate_limited", 2_500_000, 10), None);
-        assert_eq!(problem("tenant_suspended", 2_500_000, 0), None);
+        let figures = "accepted 1000 spans and rejected about 50 spans.";
+        assert!(heavy.why.contains(figures), "{}", heavy.why);
+
+        let light = problem(rejection("live_traces_exceeded", 5), 0).unwrap();
+        assert!(!light.grave);
+        assert_eq!(problem(rejection("rate_limited", 50), 10), None);
+        assert_eq!(problem(rejection("tenant_suspended", 50), 0), None);
+    }
+
+    #[test]
+    fn a_loss_of_unknown_size_is_critical() {
+        let uncounted = wire::Rejection {
+            uncounted_requests: 2,
+            ..rejection("rate_limited", 0)
+        };
+        let need = problem(uncounted, 0).unwrap();
+        assert!(need.grave);
+        let figures = "rejected 2 unread requests.";
+        assert!(need.why.contains(figures), "{}", need.why);
     }
 
     #[test]
