@@ -1,6 +1,8 @@
 //! Tests that every process records the use of tokens, so that a retried creation never replaces a
 //! token that is in use.
 
+use std::process::Output;
+
 use takt_testkit::{Server, TIMEOUT, Work, eventually, settle_for, v1};
 
 use super::{CLOSED, status};
@@ -21,6 +23,12 @@ async fn create(servers: &[&Server], name: &str, scope: &str) -> CreatedToken {
         .create_access_policy(name, &[scope], "*")
         .await
         .unwrap();
+    create_for_policy(servers, name).await
+}
+
+/// As [`create`], for the existing access policy `name`.
+async fn create_for_policy(servers: &[&Server], name: &str) -> CreatedToken {
+    let admin = servers[0].admin();
     let request = v1::CreateTokenRequest {
         change: Some(v1::Change {
             command_id: takt_kit::ids::random_uuid().to_string(),
@@ -61,6 +69,11 @@ async fn read_spans(server: &Server, token: &CreatedToken) {
 }
 
 fn call_admin_api(server: &Server, token: &CreatedToken) {
+    let output = list_tenants(server, token);
+    assert!(output.status.success(), "{output:?}");
+}
+
+fn list_tenants(server: &Server, token: &CreatedToken) -> Output {
     let file = server.data_path("viewer.token");
     std::fs::write(&file, &token.secret).unwrap();
     let mut command = server.command();
@@ -70,8 +83,7 @@ fn call_admin_api(server: &Server, token: &CreatedToken) {
         server.client().base_url(),
         "--token-file",
     ]);
-    let output = command.arg(file).args(["tenant", "list"]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    command.arg(file).args(["tenant", "list"]).output().unwrap()
 }
 
 #[tokio::test]
@@ -89,6 +101,35 @@ async fn a_retried_creation_replaces_only_a_token_that_has_not_sent_or_read_span
     assert_ne!(repeat(&server, &unused).await.secret, "");
     assert_eq!(status(&server, "/api/search", &unused.secret).await, 401);
     read_spans(&server, &reader).await;
+}
+
+#[tokio::test]
+async fn a_token_that_is_rejected_for_its_network_stays_unused() {
+    let dir = directory();
+    let server = start(&dir, CLOSED).await;
+    let spec = v1::AccessPolicySpec {
+        scopes: vec!["traces:read".into(), "control:read".into()],
+        realms: vec![v1::Realm {
+            tenant: "*".into(),
+            ..Default::default()
+        }],
+        networks: vec!["192.0.2.0/24".into()],
+        ..Default::default()
+    };
+    let policy = v1::CreateAccessPolicyRequest {
+        name: "office".into(),
+        spec: Some(spec),
+        ..Default::default()
+    };
+    server.admin().call(policy).await.unwrap();
+    let token = create_for_policy(&[&server], "office").await;
+
+    assert_eq!(status(&server, "/api/search", &token.secret).await, 403);
+    assert!(!list_tenants(&server, &token).status.success());
+
+    let response = repeat(&server, &token).await;
+    assert_ne!(response.secret, "");
+    assert_eq!(response.token.unwrap().last_used_at, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -112,14 +112,6 @@ impl ApiAuthenticator {
         }
         let found = access::authenticate(access, &secret.hash(), now);
         let found = found.map_err(|error| (error.reason(), None))?;
-        if let Some(token) = access.tokens().get(found.token) {
-            let used = UsedToken {
-                hash: token.spec.hash.0,
-                created_at: token.created_at,
-                last_used_at: token.last_used.map(Day::start),
-            };
-            self.uses.record(used, self.clock.now()).await;
-        }
 
         let spec = &found.policy.spec;
         let named = || Some(found.token.clone());
@@ -128,6 +120,15 @@ impl ApiAuthenticator {
         }
         if !tenants.iter().all(|tenant| spec.includes_tenant(tenant)) {
             return Err(("TENANT_OUT_OF_REALM", named()));
+        }
+
+        if let Some(token) = access.tokens().get(found.token) {
+            let used = UsedToken {
+                hash: token.spec.hash.0,
+                created_at: token.created_at,
+                last_used_at: token.last_used.map(Day::start),
+            };
+            self.uses.record(used, self.clock.now()).await;
         }
         let principal = Principal::Token(found.token.clone());
         Ok(new_caller(principal, address, RoleGrant::from_policy(spec)))

@@ -102,14 +102,11 @@ impl Gateway {
                 let hash = secret.hash();
                 let identity = identity(hasher.hash_one(hash), AuthMethod::Token(hash));
                 return match access.policy_for_token(&hash, now) {
-                    Ok(policy) => {
-                        self.record_token_use(access, &hash).await;
-                        Ok(Caller {
-                            policies: vec![policy],
-                            named_tenants: tenants,
-                            identity,
-                        })
-                    }
+                    Ok(policy) => Ok(Caller {
+                        policies: vec![policy],
+                        named_tenants: tenants,
+                        identity,
+                    }),
                     Err(refused) => Err(AuthenticationError {
                         reject: authentication_error(refused.reason()),
                         identity: access.token_name(&hash).map(|_| identity),
@@ -156,8 +153,10 @@ impl Gateway {
         Ok(in_force(&person.policies, identity))
     }
 
-    async fn record_token_use(&self, access: &AccessIndex, hash: &TokenHash) {
+    /// Records the use of an accepted caller's token, if it has one.
+    pub(crate) async fn record_token_use(&self, access: &AccessIndex, caller: &CallerIdentity) {
         if let Some(uses) = &self.0.settings.token_uses
+            && let AuthMethod::Token(hash) = &caller.method
             && let Some(token) = access.used_token(hash)
         {
             uses.record(token, self.0.clock.now()).await;

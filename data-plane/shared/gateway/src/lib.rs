@@ -288,7 +288,10 @@ impl Gateway {
         };
         let allowed = within_limits.and_then(|()| self.authorize(policies, named_tenants, asked));
         match allowed {
-            Ok(allowed) => Ok((identity, allowed)),
+            Ok(allowed) => {
+                self.record_token_use(access, &identity).await;
+                Ok((identity, allowed))
+            }
             Err(reject) => {
                 self.record_rejection(access, &reject, Some(&identity), asked);
                 Err(reject)
