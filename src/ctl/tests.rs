@@ -15,6 +15,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use super::*;
 
 mod aliases;
+mod attribute_rules;
 mod billing;
 mod files;
 mod output;
