@@ -177,6 +177,7 @@ const OTHER_USES: &[(&str, usize)] = &[
     ("control-plane/log/src/store/write_queue.rs", 1),
     ("control-plane/server/src/auth/rejected_requests.rs", 1),
     ("control-plane/views/src/recent.rs", 1),
+    ("data-plane/ingestion/distributor/src/traffic.rs", 2),
     ("data-plane/ingestion/generator/src/tenant.rs", 1),
     ("data-plane/sampling/sampling/src/traffic/anomaly.rs", 2),
     ("data-plane/shared/follower/src/leases.rs", 1),

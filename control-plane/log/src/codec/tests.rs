@@ -225,7 +225,7 @@ fn replicas_agree_whether_they_know_who_asked_or_not() {
 fn the_suspension_of_a_deleted_tenant_is_in_snapshots_but_not_in_the_digest() {
     use takt_domain::tenants::Event as TenantEvent;
 
-    let tenant = || takt_model::TenantId::new("shop").unwrap();
+    let tenant = || TenantId::new("shop").unwrap();
     let deleted_after = |second: TenantEvent| {
         let created = TenantEvent::Created {
             tenant: tenant(),
