@@ -18,10 +18,11 @@ use tokio::time::{Instant, sleep_until};
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
+use crate::auth::Caller;
 use crate::call::HandlerState;
 use crate::catch_up::wait_for_client_revision;
 use crate::errors::invalid_argument;
-use crate::rows::cache::{EncodedRowCache, encode};
+use crate::rows::cache::{EncodedRowCache, encode, encode_without_secrets};
 use crate::rows::{self, RowUpdate, WatchUpdateChunk, WatchUpdateChunker, subject_to_wire};
 
 /// Maximum interval between messages to a node.
@@ -46,6 +47,10 @@ impl ControlService for SubscriptionHandler {
         &self,
         request: Request<Streaming<wire::SubscribeRequest>>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
+        // Only a request from this process has not passed the guard, and so has no caller.
+        let caller = request.extensions().get::<Caller>();
+        let receives_secrets = caller.is_none_or(Caller::may_receive_secrets);
+
         let mut incoming = request.into_inner();
         let begin = read_begin_message(&mut incoming).await?;
         let filter = rows::parse_filter(&begin.resources, &begin.tenant, String::new())?;
@@ -64,6 +69,7 @@ impl ControlService for SubscriptionHandler {
             leases: None,
             filter,
             node: begin.node,
+            receives_secrets,
             watch,
             incoming: Some(incoming),
             last_heartbeat_at: None,
@@ -123,6 +129,7 @@ struct SubscriptionStream {
     leases: Option<watch::Receiver<wire::Leases>>,
     filter: ResourceFilter,
     node: String,
+    receives_secrets: bool,
     watch: Watch,
     /// The incoming messages. `None` once the node has closed its side of the stream.
     incoming: Option<Streaming<wire::SubscribeRequest>>,
@@ -139,7 +146,8 @@ impl SubscriptionStream {
     async fn next(&mut self) -> Result<Option<wire::SubscribeResponse>, Status> {
         loop {
             if let Some(parts) = self.parts.as_mut() {
-                let response = next_update_response(parts, &self.api.encoded);
+                let response =
+                    next_update_response(parts, &self.api.encoded, self.receives_secrets);
                 if !response.more {
                     self.parts = None;
                 }
@@ -263,11 +271,14 @@ async fn next_lease_update(leases: &mut Option<watch::Receiver<wire::Leases>>) -
 fn next_update_response(
     parts: &mut WatchUpdateChunker,
     encoded: &EncodedRowCache,
+    receives_secrets: bool,
 ) -> wire::SubscribeResponse {
     let whole = parts.is_snapshot();
     let WatchUpdateChunk { reset, more, rows } = parts.next(|state, subject| {
         // A full snapshot is only for this node, so it bypasses the cache. Changes are cached for other subscribers.
-        let row = if whole {
+        let row = if !receives_secrets {
+            encode_without_secrets(state, subject)
+        } else if whole {
             encode(state, subject)
         } else {
             encoded.get_or_encode(state, subject)

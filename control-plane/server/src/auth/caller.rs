@@ -103,6 +103,15 @@ impl Caller {
             .any(|grant| grant.role == Role::Admin && grant.domain == GrantExtent::Installation)
     }
 
+    /// Returns whether a subscription gives the caller the secret for hashes. Takt's own processes
+    /// authenticate as nodes or as admins.
+    pub(crate) fn may_receive_secrets(&self) -> bool {
+        self.grants.iter().any(|grant| {
+            matches!(grant.role, Role::Admin | Role::Node)
+                && grant.domain == GrantExtent::Installation
+        })
+    }
+
     /// Returns the caller without the restrictions of individual tenants, for a question about tenants in general.
     pub(crate) fn without_restrictions(&self) -> Self {
         let grants = self.grants.iter().map(|grant| RoleGrant {

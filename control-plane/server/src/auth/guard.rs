@@ -197,7 +197,9 @@ impl AuthGuard {
         let response = match credentials {
             None => next.run(request).await,
             Some(credentials) => {
-                let credentials = credentials.with_body(frame.clone());
+                let credentials = credentials
+                    .with_body(frame.clone())
+                    .with_caller(request.extensions().get());
                 self.serve_while_allowed(credentials, next.run(request))
                     .await
             }

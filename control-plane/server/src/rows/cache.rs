@@ -64,6 +64,16 @@ pub(crate) fn encode(state: &State, subject: &ResourceKey) -> Option<Bytes> {
     Some(wire::NodeRow { row: Some(row) }.encode_to_vec().into())
 }
 
+/// Encodes the resource `subject` for a subscriber that must not receive the secret for hashes.
+pub(crate) fn encode_without_secrets(state: &State, subject: &ResourceKey) -> Option<Bytes> {
+    let admin_row = super::find(state, subject)?;
+    if !matches!(admin_row.row, Some(Row::Overrides(_))) {
+        return encode(state, subject);
+    }
+    let row = Some(node_row::Row::Shown(admin_row));
+    Some(wire::NodeRow { row }.encode_to_vec().into())
+}
+
 /// Returns the hash of a token's secret. Nodes need it for authentication, but the admin API's messages omit it.
 fn token_hash(state: &State, token: &ResourceKey) -> Option<Vec<u8>> {
     let name = Name::new(&token.name).ok()?;

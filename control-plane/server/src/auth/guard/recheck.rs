@@ -17,7 +17,7 @@ use takt_oidc::{KEYS_UNAVAILABLE, keys_unavailable_error};
 use takt_wire::methods::AdminMethod;
 
 use super::{AuthGuard, RequestAuditDetails, rule_for};
-use crate::auth::PermissionVerb;
+use crate::auth::{Caller, PermissionVerb};
 use crate::errors::STOPPED;
 
 /// Interval between checks, chosen so that a change of access takes effect within a second.
@@ -31,6 +31,8 @@ pub(super) struct RequestToReauthorise {
     peer: Option<Peer>,
     /// The request body, unless the client streams messages.
     frame: Option<Bytes>,
+    /// Whether the response contains secrets, which the caller must remain allowed to receive.
+    has_secrets: bool,
 }
 
 impl RequestToReauthorise {
@@ -40,11 +42,21 @@ impl RequestToReauthorise {
             headers: request.headers().clone(),
             peer: request.extensions().get().cloned(),
             frame: None,
+            has_secrets: false,
         }
     }
 
     pub(super) fn with_body(self, frame: Option<Bytes>) -> Self {
         Self { frame, ..self }
+    }
+
+    pub(super) fn with_caller(self, caller: Option<&Caller>) -> Self {
+        let has_secrets = self.method == AdminMethod::ControlSubscribe
+            && caller.is_some_and(Caller::may_receive_secrets);
+        Self {
+            has_secrets,
+            ..self
+        }
     }
 }
 
@@ -85,14 +97,21 @@ impl AuthGuard {
             let caller = self.authenticate(&state, &saved.headers, peer, &mut call);
             let allowed = caller.await.and_then(|caller| {
                 let rule = rule_for(saved.method);
-                self.authorise(access, &caller, rule, saved.frame.as_ref(), &mut call)
+                self.authorise(access, &caller, rule, saved.frame.as_ref(), &mut call)?;
+                Ok(caller)
             });
-            if let Err((status, reason)) = allowed {
-                self.record_rejection(call, status.code(), reason.to_owned());
-                return match reason {
-                    KEYS_UNAVAILABLE => keys_unavailable_error(),
-                    _ => access_ended_error(status.code()),
-                };
+            match allowed {
+                Ok(caller) if saved.has_secrets && !caller.may_receive_secrets() => {
+                    return access_ended_error(tonic::Code::PermissionDenied);
+                }
+                Ok(_) => {}
+                Err((status, reason)) => {
+                    self.record_rejection(call, status.code(), reason.to_owned());
+                    return match reason {
+                        KEYS_UNAVAILABLE => keys_unavailable_error(),
+                        _ => access_ended_error(status.code()),
+                    };
+                }
             }
         }
     }

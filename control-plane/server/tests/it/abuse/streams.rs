@@ -7,6 +7,7 @@ use axum::response::Response;
 use futures::{StreamExt as _, future, stream};
 use http_body_util::BodyExt as _;
 use prost::Message as _;
+use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
 use takt_server::auth::MAX_REQUEST_BYTES;
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
@@ -71,15 +72,88 @@ async fn a_stream_ends_with_what_opened_it() {
     node.stop().await;
 }
 
-/// Opens a stream with `token`, and returns the response after its first data frame.
-async fn follow(node: &Node, method: AdminMethod, token: &str, request: &[u8]) -> Response {
+#[tokio::test(start_paused = true)]
+async fn only_nodes_and_admins_receive_the_secret_for_hashes() {
+    let node = Node::start().await;
+    let method = AdminMethod::ControlSubscribe;
+    let begin = control::SubscribeRequest {
+        said: Some(Said::Begin(control::Begin::default())),
+    };
+    let begin = begin.encode_to_vec();
+    let mut subscribers = Vec::new();
+    for (scope, is_process) in [
+        ("control:node", true),
+        ("control:read", false),
+        ("control:operate", false),
+        ("admin", true),
+    ] {
+        let name = format!("as-{}", scope.replace(':', "-"));
+        let token = node.token(&name, &policy(&[scope], "*")).await;
+        let updates = follow(&node, method, &token, &begin).await;
+        subscribers.push((token, updates, is_process));
+    }
+
+    let rules = r#"[{"name":"id","action":"hash","keys":["id"]}]"#;
+    let change = wire::ChangeOverridesRequest {
+        scope: Some(wire::Scope {
+            scope: Some(wire::scope::Scope::Defaults(true)),
+        }),
+        set: [(RULES_FIELD.to_owned(), rules.to_owned())].into(),
+        ..wire::ChangeOverridesRequest::default()
+    };
+    let changed = node
+        .ask(AdminMethod::OverridesChangeOverrides, &change)
+        .await;
+    assert_eq!(changed.code, Code::Ok);
+
+    for (token, updates, is_process) in &mut subscribers {
+        let mut snapshot = open(&node, method, token, &begin).await;
+        for response in [updates, &mut snapshot] {
+            let received = read_until(response, RULES_FIELD).await;
+            assert_eq!(received.contains(HASH_SECRET_FIELD), *is_process);
+        }
+    }
+
+    // A node that becomes a viewer must subscribe again.
+    let narrower = wire::UpdateAccessPolicyRequest {
+        name: "as-control-node".into(),
+        spec: Some(policy(&["control:read"], "*")),
+        ..wire::UpdateAccessPolicyRequest::default()
+    };
+    let update = AdminMethod::AccessPolicyUpdateAccessPolicy;
+    assert_eq!(node.ask(update, &narrower).await.code, Code::Ok);
+    let (_, updates, _) = subscribers.remove(0);
+    let end = timeout(Duration::from_secs(10), Answer::all_of(updates)).await;
+    assert_eq!(end.unwrap().reason, "ACCESS_ENDED");
+
+    drop(subscribers);
+    node.stop().await;
+}
+
+/// Returns the first data frame of `response` that contains `text`.
+async fn read_until(response: &mut Response, text: &str) -> String {
+    loop {
+        let frame = response.body_mut().frame().await.unwrap().unwrap();
+        let data = String::from_utf8_lossy(frame.data_ref().unwrap());
+        if data.contains(text) {
+            return data.into_owned();
+        }
+    }
+}
+
+async fn open(node: &Node, method: AdminMethod, token: &str, request: &[u8]) -> Response {
     let said = stream::iter([Ok::<_, std::io::Error>(frame(request))]);
     let body = if node.streams(method) {
         Body::from_stream(said.chain(stream::pending()))
     } else {
         Body::from_stream(said)
     };
-    let mut response = node.open(method, &bearer(token), body, None).await;
+    node.open(method, &bearer(token), body, None).await
+}
+
+/// Opens a stream with `token`, and returns the response after its first data frame.
+async fn follow(node: &Node, method: AdminMethod, token: &str, request: &[u8]) -> Response {
+    let mut response = open(node, method, token, request).await;
     let first = response.body_mut().frame().await;
     assert!(first.unwrap().unwrap().is_data(), "{}", method.path());
     response
