@@ -11,6 +11,8 @@ use takt_model::attribute_rules::{
 };
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
+use takt_wire::takt::admin::v1::resource_service_client::ResourceServiceClient;
+use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::admin::v1::scope::Scope;
 
 use super::CtlError;
@@ -47,7 +49,8 @@ pub(super) enum AttributeRulesCommand {
         #[command(flatten)]
         rule: RuleArgs,
     },
-    /// Remove rules. Stored spans stay as they are.
+    /// Remove rules. Stored spans stay as they are. A tenant that is left without rules inherits the
+    /// default rules, unless you remove one of those.
     Remove {
         #[command(flatten)]
         target: ChangeTarget,
@@ -153,12 +156,13 @@ impl AttributeRulesCommand {
     pub(super) async fn run(self, client: &AdminClient, output: CtlOutputFormat) -> Result<String> {
         let (rules, note) = match self {
             Self::List { owner } => {
-                let current = read_rules(client, owner.scope()).await?;
-                let note = match current.is_inherited && !current.rules.is_empty() {
-                    true => "The tenant inherits these rules from the defaults.\n",
-                    false => "",
+                let scope = owner.scope();
+                let current = read_rules(client, scope.clone()).await?;
+                let note = match current.is_inherited {
+                    true => inheritance_note(&current.rules),
+                    false => missed_defaults_note(client, &scope, &current.rules).await?,
                 };
-                (current.rules, note.to_owned())
+                (current.rules, note)
             }
             Self::Enable {
                 target,
@@ -215,8 +219,7 @@ fn insert_rule(rules: &mut Vec<AttributeRule>, rule: AttributeRule) {
 }
 
 fn remove_rules(rules: &mut Vec<AttributeRule>, names: &[String]) -> Result<()> {
-    let is_known = |name: &&String| rules.iter().any(|rule| rule.name == **name);
-    if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
+    if let Some(unknown) = names.iter().find(|name| !has_rule(rules, name)) {
         bail!("there is no rule `{unknown}`; see `takt ctl attribute-rules list`");
     }
     rules.retain(|rule| !names.contains(&rule.name));
@@ -243,12 +246,25 @@ async fn edit_rules(
         result => result?,
     };
 
-    let mut rules = current.rules;
+    let mut rules = current.rules.clone();
     edit(&mut rules).map_err(CtlError::Arguments)?;
     let valid = AttributeRules::new(&rules).map_err(|why| CtlError::Arguments(anyhow!(why)))?;
 
-    // An empty list of its own would keep a tenant from inheriting later defaults.
-    let inherits = is_tenant && rules.is_empty() && defaults.rules.is_empty();
+    // An empty list of its own would keep a tenant from inheriting the defaults. It gets one only
+    // if inheriting would restore a rule that the user has just removed.
+    let had_default_rule = defaults
+        .rules
+        .iter()
+        .any(|it| has_rule(&current.rules, &it.name));
+    let inherits = is_tenant && rules.is_empty() && !had_default_rule;
+    let (rules, coverage) = match inherits {
+        true => (defaults.rules.clone(), inheritance_note(&defaults.rules)),
+        false => {
+            let note = missed_defaults_note(client, &scope, &rules).await?;
+            (rules, note)
+        }
+    };
+
     let (set, clear) = match inherits {
         true => (BTreeMap::new(), vec![RULES_FIELD.to_owned()]),
         false => ([(RULES_FIELD.to_owned(), valid.to_string())].into(), vec![]),
@@ -279,7 +295,81 @@ async fn edit_rules(
     if current.is_inherited && !defaults.rules.is_empty() {
         note += "The tenant's own list starts as a copy of the default rules, and replaces them.\n";
     }
-    Ok((rules, note))
+    Ok((rules, note + coverage.as_str()))
+}
+
+fn has_rule(rules: &[AttributeRule], name: &str) -> bool {
+    rules.iter().any(|rule| rule.name == name)
+}
+
+fn inheritance_note(defaults: &[AttributeRule]) -> String {
+    match defaults {
+        [] => String::new(),
+        _ => "The tenant inherits these rules from the defaults.\n".to_owned(),
+    }
+}
+
+/// Returns a note on where default rules do not apply, if `scope` has its own list of `rules`.
+async fn missed_defaults_note(
+    client: &AdminClient,
+    scope: &Scope,
+    rules: &[AttributeRule],
+) -> Result<String> {
+    let Scope::Tenant(tenant) = scope else {
+        let tenants = tenants_with_own_rules(client).await?;
+        if tenants.is_empty() {
+            return Ok(String::new());
+        }
+        return Ok(format!(
+            "The default rules do not apply to these tenants, which have their own list: {}.\n",
+            escape_for_terminal(&tenants.join(", "), "")
+        ));
+    };
+
+    let defaults = match read_rules(client, Scope::Defaults(true)).await {
+        // A token that is limited to this tenant cannot read the defaults.
+        Err(error) if reason_code(&error).as_deref() == Some("NOT_ALLOWED") => Vec::new(),
+        result => result?.rules,
+    };
+    let names = defaults.iter().map(|rule| rule.name.as_str());
+    let missing: Vec<_> = names.filter(|name| !has_rule(rules, name)).collect();
+    if missing.is_empty() {
+        return Ok(String::new());
+    }
+    Ok(format!(
+        "These default rules do not apply to the tenant: {}. To use the defaults instead of its own \
+         list, run `takt ctl overrides change --tenant {tenant} --clear {RULES_FIELD}`.\n",
+        missing.join(", ")
+    ))
+}
+
+async fn tenants_with_own_rules(client: &AdminClient) -> Result<Vec<String>> {
+    let request = wire::WatchRequest {
+        resources: vec![wire::Resource::Overrides.into()],
+        ..wire::WatchRequest::default()
+    };
+    let mut snapshot = ResourceServiceClient::new(client.channel())
+        .watch(client.request_with_auth_header(request))
+        .await?
+        .into_inner();
+
+    let mut tenants = Vec::new();
+    loop {
+        let part = snapshot.message().await?;
+        let part = part.context("the server ended the list of overrides early; try again")?;
+        for change in part.changes {
+            let tenant = change.subject.unwrap_or_default().tenant;
+            if let Some(Row::Overrides(layer)) = change.row.and_then(|row| row.row)
+                && layer.values.contains_key(RULES_FIELD)
+                && !tenant.is_empty()
+            {
+                tenants.push(tenant);
+            }
+        }
+        if !part.more {
+            return Ok(tenants);
+        }
+    }
 }
 
 async fn read_rules(client: &AdminClient, scope: Scope) -> Result<EffectiveRules> {

@@ -10,6 +10,7 @@ use anyhow::{Context as _, anyhow};
 use console::Alignment;
 use serde::Serialize;
 use takt_attribute_rules::{Change, Rewriter};
+use takt_domain::overrides::check_field_keys;
 use takt_model::attribute_rules::{AttributeRule, AttributeRules, SensitiveValue};
 use takt_model::{Secret, TenantId};
 
@@ -60,6 +61,7 @@ impl Args {
             Some(file) => read_file_or_stdin(file)?.parse(),
             None => AttributeRules::new(&SensitiveValue::ALL.map(AttributeRule::ready_made)),
         };
+        let rules = rules.and_then(|rules| check_field_keys(&rules).map(|()| rules));
         let rules = rules.map_err(|why| anyhow!("the rules are invalid: {why}"))?;
 
         // Only the servers know the real secret.

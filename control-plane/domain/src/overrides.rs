@@ -14,6 +14,7 @@ use takt_model::{LimitError, Limits, OverridesPatch, Revision, Secret, TenantId,
 
 use crate::{CommandError, DecideResult, ResourceKey, ResourceKind, State, precondition};
 
+pub use attribute_rules::check_field_keys;
 use attribute_rules::{check_node_support, hash_secret_event, with_current_hash_secret};
 pub use fields::OverrideFields;
 
@@ -335,6 +336,10 @@ fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<Stri
     }
     let mut patch = OverridesPatch::default();
     patch.set(name, text).map_err(to_command_error)?;
+    if let Some(Err(reason)) = patch.attribute_rules.as_ref().map(check_field_keys) {
+        let name = takt_model::attribute_rules::RULES_FIELD;
+        return Err(to_command_error(LimitError::Value { name, reason }));
+    }
     let entry = patch.entries().into_iter().next();
     Ok(entry.map_or_else(|| text.to_owned(), |(_, value)| value))
 }

@@ -1,5 +1,6 @@
 //! `overrides`: the default limits, which apply unless a tenant overrides them. Keys use Tempo's names.
 
+use takt_domain::overrides::check_field_keys;
 use takt_model::attribute_rules::AttributeRules;
 use takt_model::{BlockFormat, LimitError, LimitField, Limits, OverridesPatch};
 
@@ -91,6 +92,11 @@ fn read_override_fields(
             let reason = "a rule that hashes needs a secret from the control plane; \
                 set it with `takt ctl attribute-rules set --defaults`";
             fields.reject_field(name, reason.to_owned());
+        }
+        if name == "attribute_rules"
+            && let Some(Err(reason)) = rules.map(check_field_keys)
+        {
+            fields.reject_field(name, reason);
         }
         for rule in patch
             .keeps

@@ -54,6 +54,35 @@ async fn a_tenant_keeps_the_default_rules_when_it_gets_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_tenant_misses_the_default_rules_silently() {
+    let server = Server::start().await;
+    server.ctl("tenant create shop").await;
+    server.ctl("tenant create bank").await;
+    let rules = async |words: &str| server.ctl(&format!("attribute-rules {words}")).await;
+    let assert_contains = |output: String, part: &str| assert!(output.contains(part), "{output}");
+
+    rules("set shop --name body --action drop --keys body").await;
+    let enabled = rules("enable --defaults --only card").await;
+    assert_contains(enabled, "which have their own list: shop.");
+    assert_contains(
+        rules("list shop").await,
+        "do not apply to the tenant: card.",
+    );
+
+    assert_contains(
+        rules("remove shop --name body").await,
+        "inherits these rules",
+    );
+    let defaults = rules("list --defaults -o json").await;
+    assert_eq!(rules("list shop -o json").await, defaults);
+
+    let removed = rules("remove bank --name card").await;
+    assert_contains(removed, "do not apply to the tenant: card.");
+    assert_contains(rules("list --defaults").await, "their own list: bank.");
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn mistakes_are_rejected_and_change_nothing() {
     let server = Server::start().await;
     server.ctl("tenant create shop").await;
@@ -68,6 +97,16 @@ async fn mistakes_are_rejected_and_change_nothing() {
             "attribute-rules remove shop --name a",
             EXIT_INVALID_ARGUMENTS,
             "there is no rule `a`",
+        ),
+        (
+            "attribute-rules set shop --name a --action drop --keys tenant:id,span:nmae",
+            EXIT_REJECTED,
+            "`span:nmae` is not a field",
+        ),
+        (
+            "attribute-rules enable shop --except-keys event:*",
+            EXIT_REJECTED,
+            "`event:*` is not a field",
         ),
         (
             "attribute-rules enable books",

@@ -12,6 +12,42 @@ use crate::{CommandError, State};
 /// The lowest feature level of a process that applies attribute rules. Earlier releases report 0.
 const MIN_FEATURE_LEVEL: u32 = 8;
 
+/// The keys by which rules select the fields outside attributes.
+const FIELD_KEYS: [&str; 9] = [
+    "span:name",
+    "span:statusMessage",
+    "span:traceState",
+    "event:name",
+    "link:traceState",
+    "resource:schemaUrl",
+    "instrumentation:name",
+    "instrumentation:version",
+    "instrumentation:schemaUrl",
+];
+
+/// Checks that each key with the prefix of a field, such as `span:`, names a field.
+///
+/// # Errors
+/// Fails on a key such as `span:nmae`, which would silently select nothing.
+pub fn check_field_keys(rules: &AttributeRules) -> Result<(), String> {
+    let has_field_prefix = |key: &str| {
+        let colon = key.find(':');
+        colon.is_some_and(|at| FIELD_KEYS.iter().any(|it| it.starts_with(&key[..=at])))
+    };
+    for rule in rules.as_slice() {
+        let mut keys = rule.keys.iter().chain(&rule.except_keys);
+        let unknown = keys.find(|key| has_field_prefix(key) && !FIELD_KEYS.contains(&key.as_str()));
+        if let Some(key) = unknown {
+            return Err(format!(
+                "rule `{}`: `{key:.64}` is not a field; use one of `{}`",
+                rule.name,
+                FIELD_KEYS.join("`, `")
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Fails if `events` add or change a rule while a process would ignore it. Rules can always be
 /// removed. Voters count too, because an old one would show or delete the secret for hashes.
 pub(super) fn check_node_support(

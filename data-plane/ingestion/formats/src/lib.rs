@@ -65,6 +65,8 @@ pub struct ZipkinOptions {
     pub now: UnixNano,
     /// Whether to convert tags that look like numbers or booleans to those types. Zipkin v2 tags are always strings.
     pub parse_string_tags: bool,
+    /// Whether Thrift's binary tags stay bytes. Otherwise they become Base64 strings.
+    pub keep_bytes: bool,
 }
 
 /// Why a request cannot be converted.

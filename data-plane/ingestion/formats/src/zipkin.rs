@@ -84,7 +84,7 @@ pub(crate) struct Span {
     /// Whether the span was converted from v1. The Collector derives a status from HTTP tags for v1, but not for v2.
     #[serde(skip)]
     is_from_v1: bool,
-    /// The tags whose values are declared as numbers or booleans, by key. Only Zipkin's Thrift encoding has such types.
+    /// The tags whose values are declared as numbers, booleans or bytes, by key. Only Thrift has such types.
     #[serde(skip)]
     typed_tags: BTreeMap<String, Any>,
 }

@@ -74,6 +74,7 @@ fn read(format: Format, bytes: &[u8]) -> Vec<Whole> {
     let options = ZipkinOptions {
         now: UnixNano(7),
         parse_string_tags: true,
+        ..ZipkinOptions::default()
     };
     flat(&convert_to_otlp(format, bytes, options, &mut |_| true).unwrap())
 }

@@ -352,20 +352,22 @@ impl Receiver {
         pushed
     }
 
-    /// Converts a request to OTLP protobuf. An error quotes the request only if `may_quote` is set.
+    /// Converts a request to OTLP protobuf. If the tenant has attribute rules, no value may escape them:
+    /// an error does not quote the request, and bytes are not encoded as Base64.
     async fn convert(
         &self,
         arrived: RawRequest,
-        may_quote: bool,
+        has_rules: bool,
     ) -> Result<OtlpRequest, ReceiveError> {
         let limit = self.max_decompressed_bytes(arrived.sender.form);
         let options = ZipkinOptions {
             now: self.0.deps.clock.now(),
             parse_string_tags: self.settings().parse_string_tags,
+            keep_bytes: has_rules,
         };
         let turn = (!arrived.transport.has_connections()).then(|| self.0.conversions.acquire());
         let _turn = OptionFuture::from(turn).await;
-        decode_to_otlp(arrived, limit, options, may_quote).await
+        decode_to_otlp(arrived, limit, options, !has_rules).await
     }
 
     async fn convert_and_push(
@@ -382,7 +384,7 @@ impl Receiver {
         let mut admitted = std::mem::take(&mut arrived.sender.admitted);
         let stamps = std::mem::take(&mut admitted.stamps);
         let rewriter = rewriter_for(&self.0.deps.distributor, &tenant)?;
-        let unpacked = self.convert(arrived, rewriter.is_none()).await?;
+        let unpacked = self.convert(arrived, rewriter.is_some()).await?;
         sent.bytes = unpacked.request.len() as u64;
         let max_bytes = self.settings().max_decompressed_bytes;
         let (request, left_out, held) =

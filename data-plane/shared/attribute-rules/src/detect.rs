@@ -1,6 +1,7 @@
 //! Recognises the kinds of value that the ready-made rules cover.
 //!
-//! Each detector returns ranges of the text that it was given. The ranges may overlap.
+//! Each detector returns ranges of the text that it was given. The ranges may overlap. To stay
+//! linear, a scan of a candidate's surroundings must stop at the next candidate or at a fixed length.
 
 pub(crate) mod bearer;
 pub(crate) mod card;
@@ -16,6 +17,14 @@ fn prefix_while(text: &[u8], belongs: impl Fn(&u8) -> bool) -> &[u8] {
 fn suffix_while(text: &[u8], belongs: impl Fn(&u8) -> bool) -> &[u8] {
     let length = text.iter().rev().take_while(|byte| belongs(byte)).count();
     &text[text.len() - length..]
+}
+
+fn first_bytes(text: &[u8], count: usize) -> &[u8] {
+    &text[..text.len().min(count)]
+}
+
+fn last_bytes(text: &[u8], count: usize) -> &[u8] {
+    &text[text.len().saturating_sub(count)..]
 }
 
 /// Removes `word` from the start of `text`, ignoring case.

@@ -1,4 +1,5 @@
-//! Keeps JSON text valid when a match is a bare number, whose replacement needs quotes.
+//! Follows the strings of JSON text, so that a replacement keeps it valid: a bare number needs
+//! quotes, and a match must not include the quote that closes its string.
 //!
 //! The JSON may be truncated, embedded in other text, or nested in a string, so it is not parsed.
 //! Each level of nesting spells its quotes differently (`"`, `\"`, `%22`), and it is enough to
@@ -85,6 +86,60 @@ impl<'a> JsonCursor<'a> {
             None => {}
         }
     }
+}
+
+/// The number of strings around each byte of a text. A closing quote is inside its string.
+pub(crate) struct StringDepths<'a> {
+    source: &'a Unescaped<'a>,
+    /// The depth at each byte of the unescaped text, and at its end.
+    depths: Vec<u8>,
+}
+
+impl<'a> StringDepths<'a> {
+    pub(crate) fn new(source: &'a Unescaped<'a>) -> Self {
+        let text = &*source.text;
+        let mut cursor = JsonCursor::new(source);
+        let mut depth = 0;
+        let mut depths = Vec::with_capacity(text.len() + 1);
+        for (at, byte) in text.iter().enumerate() {
+            depths.push(depth);
+            // A quote inside a word neither opens nor closes a string.
+            if *byte == b'"' && !is_inside_word(text, at) {
+                cursor.pass_quote(quote_of_level(source.spelling(at)));
+                depth = u8::try_from(cursor.open_quotes.len()).expect("the nesting is limited");
+            }
+        }
+        depths.push(depth);
+        Self { source, depths }
+    }
+
+    pub(crate) fn depth_at(&self, at: usize) -> u8 {
+        self.depths[at]
+    }
+
+    /// Returns the part of `range` that is inside the string around the offset `anchor`.
+    pub(crate) fn clip_to_string(&self, range: Range<usize>, anchor: usize) -> Range<usize> {
+        let is_outside = |at: usize| self.depths[at] < self.depths[anchor];
+        let opening_quote = (range.start..anchor).rfind(|at| is_outside(*at));
+        let closing_quote = (anchor..range.end).find(|at| is_outside(at + 1));
+        opening_quote.map_or(range.start, |at| at + 1)..closing_quote.unwrap_or(range.end)
+    }
+
+    /// Returns the offsets of the escaped quotes that are content of the strings at `depth`.
+    pub(crate) fn escaped_quotes_inside(&self, depth: u8) -> impl Iterator<Item = usize> {
+        (0..self.source.text.len()).filter(move |at| {
+            self.source.text[*at] == b'"'
+                && self.source.spelling(*at) != b"\""
+                && self.depths[*at].min(self.depths[at + 1]) >= depth
+        })
+    }
+}
+
+fn is_inside_word(text: &[u8], at: usize) -> bool {
+    let neighbours = [text[..at].last(), text.get(at + 1)];
+    neighbours
+        .into_iter()
+        .all(|byte| byte.is_some_and(u8::is_ascii_alphanumeric))
 }
 
 /// Extends `range` to a whole number, if it consists of a number's characters.

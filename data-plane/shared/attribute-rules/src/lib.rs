@@ -3,11 +3,12 @@
 //! [`Rewriter::rewrite_request`] walks the protobuf fields of a request (`request`), and decides by
 //! key which rules apply to each value (`selection`). `text` then finds and replaces the matches in
 //! one value. Most values stop at the `prefilter`. The others are unescaped (`unescape`) and
-//! searched (`detect`).
+//! searched (`detect`, `pattern`).
 
 mod detect;
 mod hash;
 mod json;
+mod pattern;
 mod prefilter;
 mod request;
 mod selection;
@@ -26,7 +27,10 @@ use crate::selection::RuleIndex;
 pub enum UnusableRules {
     #[error("this version of Takt does not support them; upgrade this process")]
     Unsupported,
-    #[error("the secret for hashes is missing; remove the rules that hash, and set them again")]
+    #[error(
+        "the secret for hashes is missing; give this process the scope `control:node`, or remove \
+         the rules that hash and set them again"
+    )]
     NoHashSecret,
 }
 

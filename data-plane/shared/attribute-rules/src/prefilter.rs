@@ -20,13 +20,14 @@ const BEARER_PATTERNS: &[Pattern] = &[
     &[b"s_-. ", b"t", b"o", b"k", b"e", b"n"],
 ];
 const CARD_PATTERNS: &[Pattern] = &[&[
-    b"23456", DIGIT, DIGIT, DIGIT, CARD, CARD, CARD, CARD, CARD, CARD, CARD, CARD, CARD,
+    b"234569", DIGIT, DIGIT, DIGIT, CARD, CARD, CARD, CARD, CARD, CARD, CARD, CARD, CARD,
 ]];
 /// The escapes that can hide one of the other patterns.
 const ESCAPE_PATTERNS: &[Pattern] = &[
     &[b"%", HEX, HEX],
     &[b"\\", b"ux"],
     &[b"&", b"#c"],
+    &[b"&", b"n", b"b", b"s"],
     &[b"\xef", b"\xbc\xbd"],
 ];
 

@@ -5,6 +5,7 @@
 //! request without matches is therefore never copied.
 
 mod attribute;
+mod keys;
 mod layout;
 
 use takt_trace::encode::SpanConversionError;
@@ -13,6 +14,7 @@ use takt_trace::wire::{
     put_varint_field,
 };
 
+use self::keys::SiblingKeys;
 use self::layout::{FieldKind, Layout};
 use crate::selection::Selection;
 use crate::{Change, ResultTooLarge, Rewriter};
@@ -77,6 +79,7 @@ impl<'a> RequestWriter<'a> {
     ) -> Result<Outcome, ResultTooLarge> {
         let begin = self.out.len();
         let mut fields = ProtobufReader::new(message);
+        let mut keys = SiblingKeys::new(message, layout);
         let mut copied = 0;
         loop {
             let start = message.len() - fields.remaining();
@@ -95,7 +98,9 @@ impl<'a> RequestWriter<'a> {
             let outcome = match (kind, value) {
                 (FieldKind::Unknown, _) | (FieldKind::Number, Field::Bytes(_)) => None,
                 (FieldKind::Number, _) => continue,
-                (_, Field::Bytes(content)) => Some(self.content(kind, content, enclosing)?),
+                (_, Field::Bytes(content)) => {
+                    Some(self.content(kind, content, enclosing, &mut keys)?)
+                }
                 _ => None,
             };
 
@@ -134,9 +139,10 @@ impl<'a> RequestWriter<'a> {
         kind: FieldKind,
         content: &[u8],
         enclosing: &Enclosing<'_>,
+        keys: &mut SiblingKeys<'_>,
     ) -> Result<Outcome, ResultTooLarge> {
         match kind {
-            FieldKind::Attribute => self.attribute(content, enclosing),
+            FieldKind::Attribute => self.attribute(content, enclosing, keys),
             FieldKind::Element => self.value(content, enclosing),
             FieldKind::Text(name) => self.text_field(name, content),
             FieldKind::Id(length) if content.len() != length => self.text_field("", content),

@@ -14,7 +14,7 @@ use crate::json::JsonCursor;
 use crate::prefilter::Hints;
 use crate::selection::RuleSet;
 use crate::unescape::Unescaped;
-use crate::{ResultTooLarge, Rewriter};
+use crate::{ResultTooLarge, Rewriter, pattern};
 
 const MASKED: &[u8] = b"[masked]";
 
@@ -174,7 +174,7 @@ impl Rewriter {
             };
             match rule.detect {
                 Some(kind) => find_sensitive_values(kind, key, source, hints, &mut add),
-                None => find_pattern(rule, source, &mut add),
+                None => pattern::find(rule, source, &mut add),
             }
         }
         if matches.len() > max_matches {
@@ -214,49 +214,6 @@ fn find_sensitive_values(
             bearer::find(source, key).for_each(found);
         }
         _ => {}
-    }
-}
-
-/// Calls `found` with the range in the original text of each match of the rule's pattern. The pattern
-/// may describe the value with or without its escapes.
-fn find_pattern(
-    rule: &CompiledAttributeRule,
-    source: &Unescaped<'_>,
-    found: &mut impl FnMut(Range<usize>),
-) {
-    search(rule, &source.text, |range| {
-        found(source.original_range(range));
-    });
-    if source.has_escapes() {
-        search(rule, source.original, |range| {
-            found(source.original_range(source.covering_range(range)));
-        });
-    }
-}
-
-/// Searches the valid UTF-8 parts of `text` for the rule's pattern.
-fn search(rule: &CompiledAttributeRule, text: &[u8], mut found: impl FnMut(Range<usize>)) {
-    let Some(regex) = rule.regex() else {
-        return;
-    };
-    let mut offset = 0;
-    for chunk in text.utf8_chunks() {
-        let found = |range: Range<usize>| {
-            if !range.is_empty() {
-                found(offset + range.start..offset + range.end);
-            }
-        };
-        match rule.group {
-            None => regex
-                .find_iter(chunk.valid())
-                .map(|whole| whole.range())
-                .for_each(found),
-            Some(group) => regex
-                .captures_iter(chunk.valid())
-                .filter_map(|captures| Some(captures.get(group)?.range()))
-                .for_each(found),
-        }
-        offset += chunk.valid().len() + chunk.invalid().len();
     }
 }
 

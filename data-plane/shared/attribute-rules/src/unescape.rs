@@ -9,7 +9,12 @@ use std::ops::Range;
 /// Maximum number of nested encodings, such as a URL in a URL in JSON.
 const MAX_ROUNDS: usize = 4;
 
-const HTML_ENTITIES: [(&[u8], char); 3] = [(b"&quot;", '"'), (b"&apos;", '\''), (b"&commat;", '@')];
+const HTML_ENTITIES: [(&[u8], char); 4] = [
+    (b"&nbsp;", '\u{a0}'),
+    (b"&quot;", '"'),
+    (b"&apos;", '\''),
+    (b"&commat;", '@'),
+];
 
 /// A text without percent-encoding, backslash escapes, HTML entities and full-width characters.
 #[derive(Debug)]
@@ -134,6 +139,8 @@ fn backslash_escape(text: &[u8]) -> Option<(usize, char)> {
         Some(b'b') => Some((1, '\u{8}')),
         Some(b'f') => Some((1, '\u{c}')),
         Some(byte @ (b'"' | b'\'' | b'/')) => Some((1, char::from(*byte))),
+        // Regular expressions and search queries escape the punctuation of an address.
+        Some(byte @ (b'@' | b'.' | b'+' | b'-')) => Some((1, char::from(*byte))),
         Some(b'u') => hex_character(rest, 4),
         Some(b'x') => hex_character(rest, 2),
         _ => None,

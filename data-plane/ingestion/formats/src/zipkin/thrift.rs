@@ -17,7 +17,24 @@ pub(crate) fn read_span_list(
     input: &mut ThriftInput<'_>,
     reader: &mut ZipkinConverter<'_, '_>,
 ) -> Result<(), Error> {
-    read_spans(input, read_span, |it| reader.add_v1(it))
+    read_spans(input, read_span, |mut span| {
+        if !reader.options.keep_bytes
+            && let Ok(span) = &mut span
+        {
+            encode_binary_tags(span);
+        }
+        reader.add_v1(span)
+    })
+}
+
+/// Turns binary tags into Base64 strings, as the OpenTelemetry Collector does.
+fn encode_binary_tags(span: &mut Span) {
+    for tag in span.binary_annotations.iter_mut().flatten() {
+        if let Some(Any::BytesValue(bytes)) = &tag.typed {
+            tag.value = LenientString(Some(STANDARD.encode(bytes)));
+            tag.typed = None;
+        }
+    }
 }
 
 fn read_span(input: &mut ThriftInput<'_>) -> Result<Span, Error> {
@@ -77,6 +94,7 @@ fn read_tag(input: &mut ThriftInput<'_>, _: &mut SpanPartCounter) -> Result<Tag,
     })?;
     let typed = match (kind, &value[..], <[u8; 8]>::try_from(&value[..])) {
         (0, [flag], _) => Some(Any::BoolValue(*flag != 0)),
+        (1, bytes, _) => Some(Any::BytesValue(bytes.to_vec())),
         (2, [a, b], _) => Some(Any::IntValue(i16::from_be_bytes([*a, *b]).into())),
         (3, [a, b, c, d], _) => Some(Any::IntValue(i32::from_be_bytes([*a, *b, *c, *d]).into())),
         (4, _, Ok(bytes)) => Some(Any::IntValue(i64::from_be_bytes(bytes))),
@@ -87,7 +105,6 @@ fn read_tag(input: &mut ThriftInput<'_>, _: &mut SpanPartCounter) -> Result<Tag,
         Some(Any::BoolValue(flag)) => flag.to_string(),
         Some(Any::IntValue(number)) => number.to_string(),
         Some(Any::DoubleValue(number)) => number.to_string(),
-        _ if kind == 1 => STANDARD.encode(&value),
         _ => lossy_string(&value),
     };
     Ok(Tag {

@@ -52,7 +52,7 @@ pub(super) struct Annotation {
 pub(super) struct Tag {
     pub(super) key: String,
     pub(super) value: LenientString,
-    /// The value, if Thrift has declared it as a number or a boolean.
+    /// The value, if Thrift has declared it as a number, a boolean or bytes.
     #[serde(skip)]
     pub(super) typed: Option<Any>,
     pub(super) endpoint: Option<Endpoint>,

@@ -1,5 +1,7 @@
-//! Tests how the receivers handle attribute rules that they cannot apply, or that enlarge a request.
+//! Tests how the receivers handle attribute rules that they cannot apply, that enlarge a request, or that
+//! a conversion could hide a value from.
 
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use takt_model::OverridesPatch;
 use takt_model::attribute_rules::RULES_FIELD;
 use takt_test_spans::{SpanExt as _, encode, resource, span};
@@ -46,4 +48,37 @@ async fn a_request_can_grow_up_to_the_size_limit() {
     };
     let name = &stored.resource_spans[0].scope_spans[0].spans[0].name;
     assert!(*name == "[masked]".repeat(100_000));
+}
+
+#[tokio::test]
+async fn rules_see_a_binary_zipkin_tag_instead_of_its_base64() {
+    let thrift: [&[u8]; 7] = [
+        b"\x0c\0\0\0\x01",                      // A list of one span
+        b"\x0a\0\x01\0\0\0\0\0\0\0\x01",        // Trace ID
+        b"\x0a\0\x04\0\0\0\0\0\0\0\x01",        // Span ID
+        b"\x0f\0\x08\x0c\0\0\0\x01",            // A list of one tag
+        b"\x0b\0\x01\0\0\0\x02to",              // Key
+        b"\x0b\0\x02\0\0\0\x0fada@example.com", // Value
+        b"\x08\0\x03\0\0\0\x01\0\0",            // The type `BYTES`, and the ends of tag and span
+    ];
+    for (rules, expected) in [
+        ("[]", Value::StringValue("YWRhQGV4YW1wbGUuY29t".to_owned())),
+        (
+            r#"[{"name":"a","action":"mask","detect":"email"}]"#,
+            Value::BytesValue(b"[email]".to_vec()),
+        ),
+    ] {
+        let world = World::start().await;
+        set_stored_rules(&world, rules);
+        let request = reqwest::Client::new()
+            .post(format!("http://{}/api/v1/spans", world.zipkin))
+            .header("content-type", "application/x-thrift")
+            .body(thrift.concat());
+        assert_eq!(request.send().await.unwrap().status(), 202);
+
+        let (_, stored) = world.stored().remove(0);
+        let tags = &stored.resource_spans[0].scope_spans[0].spans[0].attributes;
+        let tag = tags.iter().find(|tag| tag.key == "to").unwrap();
+        assert_eq!(tag.value.clone().unwrap().value, Some(expected));
+    }
 }

@@ -5,7 +5,10 @@
 
 use std::ops::Range;
 
-use super::{is_one_of, prefix_while, strip_leading_word, strip_trailing_word, suffix_while};
+use super::{
+    first_bytes, is_one_of, last_bytes, prefix_while, strip_leading_word, strip_trailing_word,
+    suffix_while,
+};
 use crate::hash::leading_hash_len;
 use crate::unescape::Unescaped;
 
@@ -13,6 +16,12 @@ use crate::unescape::Unescaped;
 const NON_TOKENS: &str = "absent auth authentication authorization base64 bearer credentials empty \
     expired false header hidden id_token invalid masked missing nil none null oauth2 present \
     redacted refresh_token required rfc6750 scheme string token tokens true undefined";
+
+/// Types that programs print around a value, as in `Some("…")`.
+const WRAPPERS: &str = "just ok optional secret secretstr secretstring some str string text";
+const MAX_WRAPPERS: usize = 3;
+/// Maximum length of the headers that follow the name of a multipart field.
+const MAX_PART_HEADER_BYTES: usize = 256;
 
 /// Minimum length of a token in prose.
 const MIN_TOKEN_BYTES: usize = 6;
@@ -23,8 +32,24 @@ const MIN_PHRASE_BYTES: usize = 14;
 /// Text that follows the name of a token.
 struct Candidate {
     range: Range<usize>,
-    /// Whether the syntax leaves room only for a credential.
-    is_credential: bool,
+    context: Context,
+}
+
+/// How strongly the syntax around a candidate suggests a token.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Context {
+    /// The syntax leaves room only for a credential.
+    Credential,
+    /// A word of a sentence could follow.
+    Prose,
+    /// A name or a placeholder such as `<your-access-token>` could follow.
+    Name,
+}
+
+impl Candidate {
+    fn with_context(self, context: Context) -> Self {
+        Self { context, ..self }
+    }
 }
 
 /// Whether the whole value of the attribute `key` is a token.
@@ -92,33 +117,39 @@ fn after_token_name(source: &Unescaped<'_>, at: usize) -> Option<Candidate> {
     let text = &*source.text;
     let end = text.len() - strip_leading_word(&text[at..], "token")?.len();
     if is_token_key(&text[..end]) {
-        return assigned_value(source, end).or_else(|| next_word(source, end));
+        return assigned_value(source, end)
+            .or_else(|| paired_value(source, end))
+            .or_else(|| multipart_value(source, end))
+            .or_else(|| next_word(source, end));
     }
 
     // In prose, the name has a space.
     let name = text[..at].strip_suffix(b" ")?;
     strip_trailing_word(name, "bearer").or_else(|| strip_trailing_word(name, "access"))?;
     let candidate = assigned_value(source, end).or_else(|| next_word(source, end))?;
-    Some(Candidate {
-        is_credential: false,
-        ..candidate
-    })
+    match candidate.context {
+        Context::Name => Some(candidate),
+        _ => Some(candidate.with_context(Context::Prose)),
+    }
 }
 
 /// Returns the candidate after the word `Bearer`, if that word is at `at`.
 fn after_bearer(source: &Unescaped<'_>, key: &[u8], at: usize) -> Option<Candidate> {
     let text = &*source.text;
     let end = text.len() - strip_leading_word(&text[at..], "bearer")?.len();
-    let Some(Candidate { range, .. }) = next_word(source, end) else {
-        let candidate = assigned_value(source, end)?;
-        return Some(Candidate {
-            is_credential: false,
-            ..candidate
-        });
-    };
-    if is_challenge(&text[range.start..]) {
+    if ends_longer_word(text, at) {
         return None;
     }
+    let Some(start) = next_word_start(text, end) else {
+        let assigned = assigned_value(source, end).map(|it| it.with_context(Context::Prose));
+        return assigned.or_else(|| websocket_protocol(source, at, end));
+    };
+    if is_challenge(&text[start..]) {
+        return None;
+    }
+    let Some(candidate) = next_word(source, end) else {
+        return Some(assigned_value(source, end)?.with_context(Context::Prose));
+    };
 
     let punctuation = suffix_while(&text[..at], |byte| !byte.is_ascii_alphanumeric());
     let header = match &text[..at - punctuation.len()] {
@@ -126,11 +157,37 @@ fn after_bearer(source: &Unescaped<'_>, key: &[u8], at: usize) -> Option<Candida
         before => before,
     };
     let is_header = strip_trailing_word(header, "authorization").is_some();
-    let is_whole_value = at == 0 && range.end == text.len();
-    let is_one_word = text[range.clone()].iter().all(u8::is_ascii_alphabetic);
+    let is_whole_value = at == 0 && candidate.range.end == text.len();
+    let value = &text[candidate.range.clone()];
+    let is_one_word = value.iter().all(u8::is_ascii_alphabetic);
+    match candidate.context {
+        Context::Prose if is_header || (is_whole_value && !is_one_word) => {
+            Some(candidate.with_context(Context::Credential))
+        }
+        _ => Some(candidate),
+    }
+}
+
+/// Whether the `bearer` at `at` ends a word such as `pallbearer`. Fewer letters before it can be the
+/// length of a string in a binary format.
+fn ends_longer_word(text: &[u8], at: usize) -> bool {
+    let letters = suffix_while(last_bytes(&text[..at], 3), u8::is_ascii_alphabetic);
+    let is_header = strip_trailing_word(&text[..at], "authorization").is_some();
+    text[at] == b'b' && letters.len() == 3 && !is_header
+}
+
+/// Returns the candidate in a list of WebSocket protocols, where browsers have to put their token.
+/// The word `bearer` is at `at..end`.
+fn websocket_protocol(source: &Unescaped<'_>, at: usize, end: usize) -> Option<Candidate> {
+    let text = &*source.text;
+    let starts_list = at == 0 || strip_trailing_word(&text[..at], "protocol: ").is_some();
+    if starts_list && text.get(end) == Some(&b',') {
+        return Some(next_word(source, end + 1)?.with_context(Context::Name));
+    }
+    let token = strip_leading_word(&text[end..], ".authorization.k8s.io.")?;
     Some(Candidate {
-        range,
-        is_credential: is_header || (is_whole_value && !is_one_word),
+        range: token_at(source, text.len() - token.len(), end)?,
+        context: Context::Credential,
     })
 }
 
@@ -145,22 +202,69 @@ fn is_challenge(text: &[u8]) -> bool {
     }
 }
 
-/// Returns the candidate that follows the spaces at `at`. Forms write a space as `+`.
-fn next_word(source: &Unescaped<'_>, at: usize) -> Option<Candidate> {
-    let text = &*source.text;
+/// Returns the offset after the spaces at `at`, and after a quote. Forms write a space as `+`.
+fn next_word_start(text: &[u8], at: usize) -> Option<usize> {
     let spaces = match text.get(at)? {
         b'+' => prefix_while(&text[at..], |byte| *byte == b'+').len(),
         _ if text[at..].starts_with("\u{a0}".as_bytes()) => 2,
         _ => count_spaces(&text[at..]),
     };
-    if spaces == 0 {
+    (spaces > 0).then(|| skip_opening_quote(text, at + spaces))
+}
+
+/// Returns the candidate that follows the spaces at `at`.
+fn next_word(source: &Unescaped<'_>, at: usize) -> Option<Candidate> {
+    let start = next_word_start(&source.text, at)?;
+    let (start, context) = match source.text.get(start)? {
+        b'<' | b'{' | b'`' => (start + 1, Context::Name),
+        _ => (start, Context::Prose),
+    };
+    let range = token_at(source, start, at)?;
+    Some(Candidate { range, context })
+}
+
+/// Returns the value that is paired with the name that ends at `at`, as in `('name', 'x')` or
+/// `{"name": "name", "value": "x"}`.
+fn paired_value(source: &Unescaped<'_>, at: usize) -> Option<Candidate> {
+    let text = &*source.text;
+    let separator = skip_quote(text, at);
+    let has_comma = text.get(separator) == Some(&b',');
+    let next = skip_whitespace(text, separator + usize::from(has_comma));
+    let start = skip_opening_quote(text, next);
+    if next == separator {
         return None;
     }
-    let start = skip_quote(text, at + spaces);
+    if let Some(rest) = strip_leading_word(&text[start..], "value") {
+        return assigned_value(source, text.len() - rest.len());
+    }
+
+    let is_quoted_pair = has_comma && separator > at && start > next;
+    is_quoted_pair.then_some(())?;
     Some(Candidate {
-        range: token_at(source, start, at)?,
-        is_credential: false,
+        range: token_at(source, start, separator)?,
+        context: Context::Name,
     })
+}
+
+/// Returns the content of the multipart field whose quoted name ends at `at`.
+fn multipart_value(source: &Unescaped<'_>, at: usize) -> Option<Candidate> {
+    let text = &*source.text;
+    let headers = first_bytes(&text[at..], MAX_PART_HEADER_BYTES);
+    let mut lines = headers.split_inclusive(|byte| *byte == b'\n');
+    let rest_of_name = lines.next().filter(|rest| rest.trim_ascii() == b"\"")?;
+
+    let mut start = at + rest_of_name.len();
+    for line in lines {
+        start += line.len();
+        if line.trim_ascii().is_empty() {
+            return Some(Candidate {
+                range: token_at(source, start, at)?,
+                context: Context::Credential,
+            });
+        }
+        strip_leading_word(line, "content-")?;
+    }
+    None
 }
 
 /// Returns the value that is assigned to the name that ends at `at`, as in `=x`, `": "x"`,
@@ -176,16 +280,20 @@ fn assigned_value(source: &Unescaped<'_>, at: usize) -> Option<Candidate> {
         _ => return None,
     };
 
-    let mut value = text.len() - text[operator_end..].trim_ascii_start().len();
-    if leading_hash_len(&text[value..]).is_some() {
+    let value = skip_whitespace(text, operator_end);
+    let mut content = (0..MAX_WRAPPERS).fold(value, |at, _| skip_wrapper(text, at));
+    if leading_hash_len(&text[content..]).is_some() {
         return None;
     }
-    value += usize::from(text.get(value) == Some(&b'['));
-    let start = skip_quote(text, value);
+    content += usize::from(text.get(content) == Some(&b'['));
+    let start = skip_opening_quote(text, content);
     let is_parameter = text[operator] != b':' && start == operator + 1;
     Some(Candidate {
         range: token_at(source, start, operator)?,
-        is_credential: is_parameter || start > value,
+        context: match is_parameter || start > content {
+            true => Context::Credential,
+            false => Context::Prose,
+        },
     })
 }
 
@@ -200,8 +308,11 @@ fn token_at(source: &Unescaped<'_>, start: usize, separator: usize) -> Option<Ra
         match text[*at] {
             b'+' if text[separator] == b'+' => spelling.len() > separator_width,
             byte if is_token_byte(byte) => true,
-            _ if *at == start => false,
-            b':' | b'!' | b'=' | b'$' | b'*' | b'%' if next.is_ascii_alphanumeric() => true,
+            // A token can start like a bcrypt hash, but `$1` and `$TOKEN` are variables.
+            _ if *at == start => matches!(text[start..], [b'$', b'0'..=b'9', _, b'$', ..]),
+            b':' | b'!' | b'=' | b'$' | b'*' | b'%' | b'^' if next.is_ascii_alphanumeric() => true,
+            // In a URL, this would start the fragment.
+            b'#' if source.spelling(separator) == b" " => next.is_ascii_alphanumeric(),
             // A query parameter escapes the characters that would otherwise end it.
             _ => {
                 let is_escaped = spelling.starts_with(b"%") && spelling.len() > separator_width;
@@ -225,13 +336,14 @@ fn is_token(text: &[u8], candidate: &Candidate) -> bool {
 
     let starts_sentence = value.iter().all(u8::is_ascii_lowercase)
         && matches!(text[candidate.range.end..], [b' ', b'a'..=b'z', ..]);
-    if candidate.is_credential && !starts_sentence {
+    if candidate.context == Context::Credential && !starts_sentence {
         return true;
     }
 
     let mut parts = value.split(|byte| !byte.is_ascii_alphanumeric());
     let joiners = value.iter().filter(|byte| b"-_".contains(byte)).count();
-    let is_phrase = joiners >= 2 && value.len() >= MIN_PHRASE_BYTES;
+    let is_phrase =
+        candidate.context != Context::Name && joiners >= 2 && value.len() >= MIN_PHRASE_BYTES;
     value.len() >= MIN_TOKEN_BYTES && (is_phrase || !parts.all(is_word))
 }
 
@@ -263,4 +375,31 @@ fn count_spaces(text: &[u8]) -> usize {
 
 fn skip_quote(text: &[u8], at: usize) -> usize {
     at + usize::from(matches!(text.get(at), Some(b'"' | b'\'')))
+}
+
+/// Skips an opening quote, with the prefix of a Python literal such as `b'…'`.
+fn skip_opening_quote(text: &[u8], at: usize) -> usize {
+    let has_prefix = match text[at..] {
+        [b'b' | b'u', b'"' | b'\'', first, ..] => is_token_byte(first),
+        _ => false,
+    };
+    skip_quote(text, at + usize::from(has_prefix))
+}
+
+fn skip_whitespace(text: &[u8], at: usize) -> usize {
+    text.len() - text[at..].trim_ascii_start().len()
+}
+
+/// Skips the start of a wrapper, such as `Some(` or `Optional[`.
+fn skip_wrapper(text: &[u8], at: usize) -> usize {
+    let name = prefix_while(
+        first_bytes(&text[at..], MAX_WORD_BYTES),
+        u8::is_ascii_alphabetic,
+    );
+    match text.get(at + name.len()) {
+        Some(b'(' | b'[') if is_one_of(name, WRAPPERS) => {
+            skip_whitespace(text, at + name.len() + 1)
+        }
+        _ => at,
+    }
 }

@@ -5,11 +5,16 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use super::{is_one_of, prefix_while, strip_leading_word, strip_trailing_word, suffix_while};
+use super::{
+    first_bytes, is_one_of, last_bytes, prefix_while, strip_leading_word, strip_trailing_word,
+    suffix_while,
+};
 
 const LENGTHS: RangeInclusive<usize> = 13..=19;
 const MAX_GROUPS: usize = 5;
 const MAX_SEPARATORS: usize = 3;
+/// Maximum length of the word before or after a number that is inspected. It exceeds a trace ID.
+const MAX_CONTEXT_BYTES: usize = 40;
 
 /// The usual lengths of the groups of digits, with the longest numbers first.
 const GROUPINGS: [&[usize]; 13] = [
@@ -36,7 +41,7 @@ pub(crate) fn find(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
             let start = position + text[position..].iter().position(u8::is_ascii_digit)?;
             position = start + prefix_while(&text[start..], u8::is_ascii_digit).len();
             if position - start >= 4
-                && matches!(text[start], b'2'..=b'6')
+                && matches!(text[start], b'2'..=b'6' | b'9')
                 && let Some(end) = card_end(text, start)
             {
                 return Some(start..end);
@@ -109,8 +114,14 @@ fn issuer_lengths(prefix: u32) -> &'static [usize] {
     match prefix {
         // Visa
         4000..=4999 => &[13, 16, 19],
-        // Mastercard, Mir, and RuPay, Elo and Verve
-        2221..=2720 | 5100..=5599 | 2200..=2204 | 5060..=5099 | 6060..=6089 | 6362..=6363 => &[16],
+        // Mastercard, Mir, RuPay, Elo, Verve and Troy
+        2221..=2720
+        | 5100..=5599
+        | 2200..=2204
+        | 5060..=5099
+        | 6060..=6089
+        | 6362..=6363
+        | 9792 => &[16],
         // American Express
         3400..=3499 | 3700..=3799 => &[15],
         // Diners Club
@@ -129,7 +140,10 @@ fn can_precede_card(before: &[u8], number: &[u8]) -> bool {
         // A magnetic stripe starts with `%B`.
         [.., b'%', b'B'] => true,
         [.., last] if last.is_ascii_alphabetic() => {
-            let word = suffix_while(before, u8::is_ascii_alphanumeric);
+            let word = suffix_while(
+                last_bytes(before, MAX_CONTEXT_BYTES),
+                u8::is_ascii_alphanumeric,
+            );
             let ends_with = |label| strip_trailing_word(word, label).is_some();
             is_one_of(word, "amex cc no nr pan visa") || ends_with("card") || ends_with("number")
         }
@@ -144,7 +158,8 @@ fn can_precede_card(before: &[u8], number: &[u8]) -> bool {
                 None | Some(b':' | b'=' | b'(' | b'[' | b',')
             );
             // In a `traceparent`, a span ID follows the trace ID.
-            !is_sign && suffix_while(rest, u8::is_ascii_hexdigit).len() != 32
+            let id = suffix_while(last_bytes(rest, MAX_CONTEXT_BYTES), u8::is_ascii_hexdigit);
+            !is_sign && id.len() != 32
         }
         // A telephone number has at most 15 digits. After a word, the plus sign is a space.
         [rest @ .., b'+'] => {
@@ -175,11 +190,24 @@ fn can_follow_card(after: &[u8]) -> bool {
         // Some programs print every number with a decimal point.
         [b'.', b'0', rest @ ..] => !rest.first().is_some_and(u8::is_ascii_digit),
         [b'.', b'0'..=b'9', ..] => false,
+        [b'D' | b'd', rest @ ..] => is_rest_of_track_2(rest),
         [first, ..] if first.is_ascii_alphabetic() => {
-            let word = prefix_while(after, u8::is_ascii_alphanumeric);
+            let word = prefix_while(
+                first_bytes(after, MAX_CONTEXT_BYTES),
+                u8::is_ascii_alphanumeric,
+            );
             let starts_with = |label| strip_leading_word(word, label).is_some();
             word == b"L" || ["exp", "cvv", "cvc"].into_iter().any(starts_with)
         }
         _ => true,
     }
+}
+
+/// Whether `text` starts with the expiry date (`YYMM`) and the service code, which follow the number
+/// in track 2 of a magnetic stripe.
+fn is_rest_of_track_2(text: &[u8]) -> bool {
+    matches!(
+        prefix_while(first_bytes(text, 7), u8::is_ascii_digit),
+        [_, _, b'0', b'1'..=b'9', _, _, _] | [_, _, b'1', b'0'..=b'2', _, _, _]
+    )
 }

@@ -5,13 +5,16 @@
 
 use std::ops::Range;
 
-use super::{is_one_of, prefix_while, strip_leading_word, strip_trailing_word, suffix_while};
+use super::{
+    first_bytes, is_one_of, last_bytes, prefix_while, strip_leading_word, strip_trailing_word,
+    suffix_while,
+};
 use crate::unescape::Unescaped;
 
 /// Extensions of files and systemd units. None of them is a top-level domain for e-mail.
-const FILE_EXTENSIONS: &str = "avif bmp cjs class css csv dll exe gif go gz htm html ico jar java \
-    jpeg jpg js json jsx kt lock log map mjs patch pdf php png rb scope service slice socket svg tar \
-    tgz timer toml ts tsx txt vue wasm webp xml yaml yml";
+const FILE_EXTENSIONS: &str = "avif bmp bundle cjs class css csv dart dll exe gif go gz hbc htm \
+    html ico jar java jpeg jpg js jsbundle json jsx kt lock log map mjs patch pdf php png rb scope \
+    service slice socket svg swift tar tgz timer toml ts tsx txt vue wasm webp xml yaml yml";
 const COMMON_TOP_LEVEL_DOMAINS: &str = "com edu gov info net org";
 
 const MAX_USER_INFO_BYTES: usize = 256;
@@ -28,23 +31,28 @@ pub(crate) fn find<'a>(source: &'a Unescaped<'_>) -> impl Iterator<Item = Range<
 /// Returns the address whose at sign is at offset `at`, if there is one.
 fn address_around(source: &Unescaped<'_>, at: usize) -> Option<Range<usize>> {
     let text = &*source.text;
-    let end = at + 1 + domain_len(&text[at + 1..])?;
+    let end = at + 1 + domain_len(source, at + 1)?;
     if let Some(quoted) = quoted_local_part(&text[..at]) {
         return Some(quoted);
     }
 
     let start = local_part_start(source, at, end)?;
-    let is_login =
-        is_url_user(&text[..start], &text[end..]) || is_remote_path(&text[start..at], &text[end..]);
-    (!is_login).then_some(start..end)
+    let local_part = &text[start..at];
+    let is_other = is_url_user(&text[..start], &text[end..])
+        || is_oracle_login(&text[..start])
+        || is_remote_path(local_part, &text[end..])
+        || is_technical_name(local_part, &text[at + 1..end]);
+    (!is_other).then_some(start..end)
 }
 
 /// Returns the start of the part before the at sign. `end` is the end of the domain.
 fn local_part_start(source: &Unescaped<'_>, at: usize, end: usize) -> Option<usize> {
     let text = &*source.text;
-    let last = last_char(&text[..at]).filter(|last| is_letter(*last) || "_.".contains(*last))?;
+    // Microsoft Entra appends a marker to the address of a guest.
+    let before = strip_trailing_word(&text[..at], "#EXT#").unwrap_or(&text[..at]);
+    let last = last_char(before).filter(|last| is_letter(*last) || "_.".contains(*last))?;
 
-    let mut start = at;
+    let mut start = before.len();
     while let Some(character) = last_char(&text[..start]) {
         let belongs = match character {
             '.' => text[start] != b'.',
@@ -90,8 +98,9 @@ fn quoted_local_part(before: &[u8]) -> Option<Range<usize>> {
     is_quoted.then_some(start..before.len())
 }
 
-/// Returns the length of the domain with which `text` starts, if it starts with one.
-fn domain_len(text: &[u8]) -> Option<usize> {
+/// Returns the length of the domain at offset `start`, if there is one.
+fn domain_len(source: &Unescaped<'_>, start: usize) -> Option<usize> {
+    let text = &source.text[start..];
     if is_version_or_scale(text) {
         return None;
     }
@@ -100,7 +109,11 @@ fn domain_len(text: &[u8]) -> Option<usize> {
     let mut end = None;
     let mut certain_end = None;
     let mut position = label_at(text)?.len();
+    // A regular expression escapes every dot. Otherwise `\.` continues a Windows path.
+    let first_dot = position;
+    let has_backslash = |dot| source.spelling(start + dot).ends_with(b"\\.");
     while text.get(position) == Some(&b'.')
+        && (has_backslash(first_dot) || !has_backslash(position))
         && let Some(label) = label_at(&text[position + 1..])
     {
         match top_level_domain(label) {
@@ -166,9 +179,35 @@ fn is_url_user(before: &[u8], after: &[u8]) -> bool {
     };
 
     // If another at sign follows, the user's name is itself an address.
-    let after = &after[..after.len().min(MAX_USER_INFO_BYTES)];
+    let after = first_bytes(after, MAX_USER_INFO_BYTES);
     let is_address = prefix_while(after, is_user_info).contains(&b'@');
     !is_address && strip_trailing_word(scheme, "mailto").is_none()
+}
+
+/// Whether `before` ends like `jdbc:oracle:thin:scott/`, which a password and a host follow.
+fn is_oracle_login(before: &[u8]) -> bool {
+    let Some(before) = last_bytes(before, MAX_USER_INFO_BYTES).strip_suffix(b"/") else {
+        return false;
+    };
+    let user = suffix_while(before, |byte| *byte != b':' && byte.is_ascii_graphic());
+    let scheme = &before[..before.len() - user.len()];
+    let mut drivers = ["oracle:thin:", "oracle:oci:"].into_iter();
+    drivers.any(|driver| strip_trailing_word(scheme, driver).is_some())
+}
+
+/// Whether the candidate is a name that a protocol or a language writes with an at sign.
+fn is_technical_name(local_part: &[u8], domain: &[u8]) -> bool {
+    let is_odata_annotation = domain.starts_with(b"microsoft.graph.")
+        || domain
+            .strip_prefix(b"odata.")
+            .is_some_and(|term| !is_one_of(term, COMMON_TOP_LEVEL_DOMAINS));
+    let is_ssh_extension = is_one_of(domain, "openssh.com libssh.org")
+        && (local_part.contains(&b'-') || is_one_of(local_part, "fsync keepalive statvfs zlib"));
+    let is_kotlin_label =
+        matches!(local_part, b"this" | b"return" | b"super") && domain[0].is_ascii_uppercase();
+    // The backslash of a Windows path looks like an escape.
+    let is_package_scope = local_part.ends_with(b"_modules");
+    is_odata_annotation || is_ssh_extension || is_kotlin_label || is_package_scope
 }
 
 /// Whether the candidate is the login of a remote path, as in `git@host:team/app.git`.
@@ -215,8 +254,4 @@ fn last_char(text: &[u8]) -> Option<char> {
             last.filter(|_| end.invalid().is_empty())
         }
     }
-}
-
-fn last_bytes(text: &[u8], count: usize) -> &[u8] {
-    &text[text.len().saturating_sub(count)..]
 }

@@ -10,6 +10,7 @@ use takt_trace::wire::{
     Field, MAX_DEPTH, ProtobufReader, parse_short_key_value, parse_short_string, put_bytes,
 };
 
+use super::keys::SiblingKeys;
 use super::layout::{ARRAY, KEY_VALUE_LIST, Layout};
 use super::{Enclosing, Outcome, RequestWriter};
 use crate::ResultTooLarge;
@@ -17,7 +18,7 @@ use crate::detect::{bearer, card};
 use crate::selection::Selection;
 
 /// The field numbers of `KeyValue`.
-const KEY: u32 = 1;
+pub(super) const KEY: u32 = 1;
 const VALUE: u32 = 2;
 
 /// The field numbers of `AnyValue`.
@@ -78,9 +79,10 @@ impl RequestWriter<'_> {
         &mut self,
         attribute: &[u8],
         parent: &Enclosing<'_>,
+        siblings: &mut SiblingKeys<'_>,
     ) -> Result<Outcome, ResultTooLarge> {
         if let Some((key, value)) = parse_short_key_value(attribute) {
-            return self.key_and_value(key, value, parent, false);
+            return self.key_and_value(key, value, parent, siblings, false);
         }
 
         let mut key = None;
@@ -101,7 +103,8 @@ impl RequestWriter<'_> {
             };
         }
         let key = key.unwrap_or_default();
-        self.key_and_value(key, value.unwrap_or_default(), parent, has_extra_fields)
+        let value = value.unwrap_or_default();
+        self.key_and_value(key, value, parent, siblings, has_extra_fields)
     }
 
     #[inline]
@@ -110,6 +113,7 @@ impl RequestWriter<'_> {
         key: &[u8],
         value: &[u8],
         parent: &Enclosing<'_>,
+        siblings: &mut SiblingKeys<'_>,
         must_rewrite: bool,
     ) -> Result<Outcome, ResultTooLarge> {
         let rewriter = self.rewriter;
@@ -125,8 +129,12 @@ impl RequestWriter<'_> {
             selected: parent.selection.selected & !rules.whole_value,
             exempt: selection.exempt,
         };
-        let new_key = rewriter.rewrite_text(key_selection.active(), &[], key, self.max_bytes)?;
-        if let Some(new_key) = &new_key {
+        let mut new_key =
+            rewriter.rewrite_text(key_selection.active(), &[], key, self.max_bytes)?;
+        if let Some(new_key) = &mut new_key {
+            if !new_key.is_dropped && *new_key.text != *key {
+                new_key.text = siblings.make_unique(&new_key.text).into();
+            }
             self.record(key, key, new_key.unless_dropped());
             if new_key.is_dropped {
                 return Ok(Outcome::Dropped);

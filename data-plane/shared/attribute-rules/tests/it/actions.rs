@@ -139,6 +139,71 @@ fn a_pattern_finds_plain_and_escaped_text_and_integers() {
 }
 
 #[test]
+fn a_quote_in_a_pattern_stands_for_the_end_of_the_value_s_own_string() {
+    let rewriter = rules(json!([
+        { "action": "mask", "pattern": r#"password=([^&"]+)"#, "group": 1 },
+        { "action": "mask", "pattern": r#"[^" ]+@corp"# },
+    ]));
+    let encodings: [fn(&str) -> String; 5] = [
+        |text| json!({ "q": text, "z": 1 }).to_string(),
+        |text| json!([json!({ "u": text, "z": "a" }).to_string(), "b"]).to_string(),
+        |text| json!([json!([json!([text, "a"]).to_string(), "b"]).to_string()]).to_string(),
+        |text| {
+            format!(
+                "q={}",
+                json!([text, "a"])
+                    .to_string()
+                    .replace('\\', "%5C")
+                    .replace('"', "%22")
+            )
+        },
+        |text| json!([format!("url={} status=200", json!(text))]).to_string(),
+    ];
+    for (value, expected) in [
+        ("password=abc", "password=[masked]"),
+        ("password=ab\"TAIL", "password=[masked]"),
+        ("password=a\"b\"!&page=2", "password=[masked]&page=2"),
+        ("password=\"abc\"", "password=[masked]"),
+        ("password=a\\b", "password=[masked]"),
+        ("password=", "password="),
+        ("ada@corp", "[masked]"),
+    ] {
+        for encode in encodings {
+            let masked = apply_to_text(&rewriter, "body", &encode(value));
+            assert_eq!(masked, encode(expected), "{}", encode(value));
+        }
+    }
+}
+
+#[test]
+fn keys_that_become_equal_are_numbered() {
+    let rewriter = rules(json!([{ "action": "mask", "detect": "email" }]));
+    let numbered = |keys: [&str; 5]| {
+        let attributes = keys.into_iter().zip(1..);
+        Vec::from_iter(attributes.map(|(key, number)| attribute(key, Value::IntValue(number))))
+    };
+    let sent = numbered([
+        "a@example.com",
+        "b@example.com",
+        "[email]#2",
+        "c@example.com",
+        "to a@example.com",
+    ]);
+    let expected = numbered([
+        "[email]",
+        "[email]#3",
+        "[email]#2",
+        "[email]#4",
+        "to [email]",
+    ]);
+
+    assert_eq!(apply_to_attributes(&rewriter, sent.clone()), expected);
+    assert_eq!(apply_to_attributes(&rewriter, expected.clone()), expected);
+    let nested = apply_to_value(&rewriter, "results", list(sent));
+    assert_eq!(nested, Some(list(expected)));
+}
+
+#[test]
 fn a_pattern_that_drops_removes_the_attribute_or_only_the_match_in_a_name() {
     let rewriter = rules(json!([{ "action": "drop", "detect": "email" }]));
     let span = Span {

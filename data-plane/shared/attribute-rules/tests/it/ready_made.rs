@@ -157,6 +157,12 @@ fn a_match_is_found_after_a_long_run_of_near_matches() {
         "bearer+",
         "access_token=",
         "a.",
+        "4111111111111111x",
+        "card4111111111111111x",
+        "bearer+a=b%2B",
+        "access_token','",
+        "access_token\"\ncontent-",
+        "a/a@a.bc/",
     ] {
         let value = unit.repeat((1 << 20) / unit.len()) + " ada@example.com";
         assert!(apply_to_text(&rewriter, "message", &value).ends_with(" [email]"));
