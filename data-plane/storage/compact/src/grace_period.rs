@@ -81,9 +81,10 @@ mod tests {
     }
 
     async fn may_lease(fixture: &Fixture, log_time: UnixNano, purges: &[Purge]) -> bool {
-        let mut view = View::default();
-        view.decided_at = log_time;
-        fixture.parts.view.publish(view);
+        fixture.parts.view.publish(View {
+            decided_at: log_time,
+            ..View::default()
+        });
         let allowed = Box::pin(fixture.parts.may_lease_purge(purges));
         allowed.await.unwrap()
     }
