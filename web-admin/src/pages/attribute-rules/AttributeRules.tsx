@@ -42,8 +42,8 @@ export function TenantAttributeRulesTab() {
     return <ErrorMessage error={new Error(`This server cannot read the tenant's rules: ${unreadable}`)} />;
 
   const rules = parseRules(data);
-  const hasDefaultRules = !defaults || parseRules(defaults).length > 0;
-  const set = { tenant, rules, version: data.overrides?.version, hasDefaultRules };
+  const defaultRules = defaults ? parseRules(defaults) : [];
+  const set = { tenant, rules, version: data.overrides?.version, defaultRules };
   const isInherited = rules.length > 0 && effectiveRules(data)?.source !== OverrideSource.TENANT;
   const addRule = (
     <ActionButton permission={PERMISSION} form={(close) => <OwnRuleForm set={set} onClose={close} />}>

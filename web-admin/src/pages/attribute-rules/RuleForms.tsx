@@ -18,7 +18,12 @@ import { fromRuleDraft, hasSeveralKeysInLine, type RuleDraft, toRuleDraft } from
 import { findReadyMade, replaceRule, SENSITIVE_VALUES, toOverridesChange } from "./rules";
 
 /** A tenant's effective rules, and the version of the overrides that they were read from. */
-export type RuleSet = { tenant: string; rules: AttributeRule[]; version: bigint | undefined; hasDefaultRules: boolean };
+export type RuleSet = {
+  tenant: string;
+  rules: AttributeRule[];
+  version: bigint | undefined;
+  defaultRules: AttributeRule[];
+};
 
 type FormProps = { set: RuleSet; onClose: () => void };
 
@@ -36,8 +41,8 @@ type SaveProps = FormProps & {
 
 /** The form that saves a tenant's list of rules with one rule added, changed or removed. */
 function SaveRulesForm({ set, title, action, replaces, rule, children, onClose }: SaveProps) {
-  const { tenant, rules, version, hasDefaultRules } = useInitialValue(set);
-  const change = toOverridesChange(replaceRule(rules, replaces, rule ?? undefined), hasDefaultRules);
+  const { tenant, rules, version, defaultRules } = useInitialValue(set);
+  const change = toOverridesChange(replaceRule(rules, replaces, rule ?? undefined), replaces, defaultRules);
   return (
     <ChangeForm
       title={title}

@@ -32,9 +32,9 @@ test("a change to one rule keeps the others", () => {
   expect(replaceRule([email], undefined, sql)).toEqual([email, sql]);
 });
 
-test("removing the last rule does not bring back the default rules", () => {
-  expect(toOverridesChange([], true)).toEqual({ set: { "ingestion.attribute_rules": "[]" } });
-  expect(toOverridesChange([], false)).toEqual({ clear: ["ingestion.attribute_rules"] });
+test("a tenant inherits the default rules after its last rule is removed, unless that was one of them", () => {
+  expect(toOverridesChange([], "card", [cards])).toEqual({ set: { "ingestion.attribute_rules": "[]" } });
+  expect(toOverridesChange([], "sql", [cards])).toEqual({ clear: ["ingestion.attribute_rules"] });
 });
 
 test("rules are described in sentences", () => {

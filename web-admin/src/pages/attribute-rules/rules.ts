@@ -24,6 +24,15 @@ export function replaceRule(
     : rules.flatMap((rule) => (rule.name === name ? replacement : rule));
 }
 
-/** Returns the change of overrides that saves `rules`. An empty list stays set only if it must hide default rules. */
-export const toOverridesChange = (rules: readonly AttributeRule[], hasDefaultRules: boolean) =>
-  rules.length === 0 && !hasDefaultRules ? { clear: [RULES_LIMIT] } : { set: { [RULES_LIMIT]: JSON.stringify(rules) } };
+/**
+ * Returns the change of overrides that saves `rules`. A tenant that is left without rules inherits the
+ * default rules, unless that would restore the rule named `removed`.
+ */
+export function toOverridesChange(
+  rules: readonly AttributeRule[],
+  removed: string | undefined,
+  defaultRules: readonly AttributeRule[],
+) {
+  const inherits = rules.length === 0 && !defaultRules.some((rule) => rule.name === removed);
+  return inherits ? { clear: [RULES_LIMIT] } : { set: { [RULES_LIMIT]: JSON.stringify(rules) } };
+}
