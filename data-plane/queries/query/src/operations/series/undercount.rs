@@ -54,8 +54,8 @@ impl fmt::Display for Undercount<'_> {
         }
         write!(
             f,
-            " can be too low by up to {percent:.1} % of the total, because there are more than {} \
-             distinct values: compare fewer spans for exact counts",
+            " can be too low by up to {percent:.1} % of the total over the whole time range, \
+             because there are more than {} distinct values: compare fewer spans for exact counts",
             self.max_values
         )
     }
