@@ -14,6 +14,7 @@ import type { ChangeSchema, Outcome } from "takt-admin/gen/takt/admin/v1/common_
 import { newCommandId } from "../api/command";
 import { readableSentence } from "../format/sentence";
 import css from "./ChangeForm.module.css";
+import { changeOptions } from "./changeOptions";
 import { Button } from "./controls";
 import { Dialog } from "./Dialog";
 import { TextWithCode } from "./TextWithCode";
@@ -30,6 +31,8 @@ type Props<I extends DescMessage, O extends DescMessage> = {
   /** The label of the submit button, which names the action. */
   action: string;
   children?: ReactNode;
+  /** Returns why the change must not be made, given the dry run's response. */
+  findProblem?: (plan: MessageShape<O>) => string | undefined;
   /** Renders further details of the dry run's response. */
   renderDetails?: (plan: MessageShape<O>) => ReactNode;
   /** Called with the server's response after the change succeeds. */
@@ -39,13 +42,14 @@ type Props<I extends DescMessage, O extends DescMessage> = {
 
 /** A form for a change. It sends dry runs while the user types, so the server previews and validates the change. */
 export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: Props<I, O>) {
-  const { title, warning, method, request, ifMatch, action, children, renderDetails, onDone, onClose } = props;
+  const { title, warning, method, request, ifMatch, action, children } = props;
+  const { findProblem, renderDetails, onDone, onClose } = props;
   const queries = useQueryClient();
   const [id] = useState(newCommandId);
   const deferredRequest = useDeferredValue(request);
   // Every mutating request has a `change` field, but the generic type does not declare it.
   const withChangeOptions = (request: MessageInitShape<I>, how: MessageInitShape<typeof ChangeSchema>) =>
-    ({ ...(request as object), change: { ...how, ...(ifMatch && { ifMatch }) } }) as unknown as MessageInitShape<I>;
+    ({ ...(request as object), change: changeOptions(how, ifMatch) }) as unknown as MessageInitShape<I>;
   const plan = useQuery(method, deferredRequest ? withChangeOptions(deferredRequest, { dryRun: true }) : skipToken, {
     placeholderData: keepPreviousData,
     retry: false,
@@ -64,7 +68,6 @@ export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: 
   const hasNoResponse = [Code.Unavailable, Code.DeadlineExceeded].some((code) => code === mutation.error?.code);
   // Show the more recent error. While the change is being saved, ignore the errors of dry runs.
   const last = (!hasNoResponse && mutation.submittedAt > plan.dataUpdatedAt && mutation.error) || plan.error;
-  const shownError = request && !mutation.isPending && last;
   // Allow submitting only if the preview is for the current input. Requests are compared by value, because each render
   // of the parent page creates a new object, and a button that is briefly disabled loses clicks.
   const { input } = method;
@@ -72,7 +75,9 @@ export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: 
     deferredRequest === request ||
     (!!deferredRequest && !!request && equals(input, create(input, deferredRequest), create(input, request)));
   const isShown = isPreviewCurrent && !plan.isPlaceholderData && !plan.error && sentences.length > 0;
-  const ready = request !== undefined && isShown && !mutation.isPending;
+  const problem = isShown && plan.data ? findProblem?.(plan.data) : undefined;
+  const shownError = request && !mutation.isPending && (last ? ConnectError.from(last).rawMessage : problem);
+  const ready = request !== undefined && isShown && !problem && !mutation.isPending;
   const submit = () => {
     if (ready) mutation.mutate(withChangeOptions(request, { commandId: id }));
   };
@@ -90,7 +95,7 @@ export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: 
         )}
         {shownError ? (
           <p role="alert">
-            <TextWithCode>{ConnectError.from(shownError).rawMessage}</TextWithCode>
+            <TextWithCode>{shownError}</TextWithCode>
           </p>
         ) : request === undefined ? (
           "Complete the form to preview the change."

@@ -19,6 +19,9 @@ export function DeletionProgress({ tenant }: { tenant: Tenant }) {
           : !gone && "No blocks have been deleted yet."}
         {startsAt > 0n && ` You can restore the tenant until ${formatDateTime(startsAt)}.`}
       </p>
+      {!gone && startsAt === 0n && blocksPurged === 0n && (
+        <p>No grace period protects the data. To keep it, restore the tenant now.</p>
+      )}
       {lastFailure && <p role="alert">{lastFailure}</p>}
       {!gone && blocksPurged === 0n && (
         <ActionButton form={(close) => <RestoreTenantForm tenant={tenant} onClose={close} />}>
