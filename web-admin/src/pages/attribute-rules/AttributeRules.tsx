@@ -1,11 +1,10 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
-import { type GetOverridesResponse, OverrideSource, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { OverrideSource, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import {
   type AttributeRule,
   describeAttributeRule,
   formatKeys,
-  RULES_LIMIT,
   type SensitiveValue,
   sensitiveValues,
 } from "../../format/attributeRule";
@@ -20,29 +19,24 @@ import type { Column } from "../../ui/Table";
 import { TextWithCode } from "../../ui/TextWithCode";
 import css from "./AttributeRules.module.css";
 import { OwnRuleForm, ReadyMadeRuleForm, RemoveRuleForm, type RuleSet } from "./RuleForms";
-import { findReadyMade, ownRules, SENSITIVE_VALUES } from "./rules";
+import { effectiveRules, findReadyMade, ownRules, readRules, SENSITIVE_VALUES } from "./rules";
 
 const { getOverrides } = OverridesService.method;
 const PERMISSION = "overrides:write";
-
-const effectiveRules = ({ effective }: GetOverridesResponse) => effective.find(({ name }) => name === RULES_LIMIT);
-const parseRules = (layer: GetOverridesResponse) => JSON.parse(effectiveRules(layer)?.value || "[]") as AttributeRule[];
 
 /** Shows and edits the rules that drop, truncate, mask or hash a tenant's attribute values. */
 export function TenantAttributeRulesTab() {
   const { tenant } = route.useParams();
   const { data, error } = useQuery(getOverrides, { scope: { scope: { case: "tenant", value: tenant } } });
-  const defaults = useQuery(getOverrides, { scope: { scope: { case: "defaults", value: true } } }).data;
+  const defaults = useQuery(getOverrides, { scope: { scope: { case: "defaults", value: true } } });
   if (error) return <ErrorMessage error={error} />;
-  if (!data) return null;
+  if (!data || !defaults.isFetched) return null;
 
-  // Saving from here would overwrite the rules that the server cannot show.
-  const unreadable = data.ignored[RULES_LIMIT];
-  if (unreadable)
-    return <ErrorMessage error={new Error(`This server cannot read the tenant's rules: ${unreadable}`)} />;
+  const rules = readRules(data);
+  if (rules instanceof Error) return <ErrorMessage error={rules} />;
 
-  const rules = parseRules(data);
-  const defaultRules = defaults ? parseRules(defaults) : [];
+  const inheritable = defaults.data && readRules(defaults.data);
+  const defaultRules = inheritable instanceof Error ? undefined : inheritable;
   const set = { tenant, rules, version: data.overrides?.version, defaultRules };
   const isInherited = rules.length > 0 && effectiveRules(data)?.source !== OverrideSource.TENANT;
   const addRule = (

@@ -22,7 +22,8 @@ export type RuleSet = {
   tenant: string;
   rules: AttributeRule[];
   version: bigint | undefined;
-  defaultRules: AttributeRule[];
+  /** Undefined if the default rules could not be read. */
+  defaultRules: AttributeRule[] | undefined;
 };
 
 type FormProps = { set: RuleSet; onClose: () => void };
@@ -43,12 +44,15 @@ type SaveProps = FormProps & {
 function SaveRulesForm({ set, title, action, replaces, rule, children, onClose }: SaveProps) {
   const { tenant, rules, version, defaultRules } = useInitialValue(set);
   const change = toOverridesChange(replaceRule(rules, replaces, rule ?? undefined), replaces, defaultRules);
+  const inherited = rule === null && change.clear ? (defaultRules ?? []) : [];
+  const removalWarning =
+    inherited.length > 0
+      ? `The tenant then has no rules of its own, so the default rules apply: ${inherited.map(({ name }) => name).join(", ")}. Takt never stores the values that they change.`
+      : "Takt will store these values as they arrive. Stored spans do not change.";
   return (
     <ChangeForm
       title={title}
-      warning={
-        rule === null ? "Takt will store these values as they arrive. Stored spans do not change." : IRREVERSIBLE
-      }
+      warning={rule === null ? removalWarning : IRREVERSIBLE}
       method={OverridesService.method.changeOverrides}
       request={rule === undefined ? undefined : { scope: { scope: { case: "tenant", value: tenant } }, ...change }}
       ifMatch={version}

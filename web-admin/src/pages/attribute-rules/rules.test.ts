@@ -1,7 +1,9 @@
+import { create } from "@bufbuild/protobuf";
+import { GetOverridesResponseSchema } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { expect, test } from "vitest";
-import { type AttributeRule, describeAttributeRule } from "../../format/attributeRule";
+import { type AttributeRule, describeAttributeRule, RULES_LIMIT } from "../../format/attributeRule";
 import { fromRuleDraft, toRuleDraft } from "./ruleDraft";
-import { findReadyMade, ownRules, replaceRule, toOverridesChange } from "./rules";
+import { findReadyMade, ownRules, readRules, replaceRule, toOverridesChange } from "./rules";
 
 const email: AttributeRule = { name: "people", action: "mask", detect: "email", except_keys: ["support.*"] };
 const cards: AttributeRule = { name: "card", action: "mask", detect: "card", keys: ["db.*"] };
@@ -35,6 +37,17 @@ test("a change to one rule keeps the others", () => {
 test("a tenant inherits the default rules after its last rule is removed, unless that was one of them", () => {
   expect(toOverridesChange([], "card", [cards])).toEqual({ set: { "ingestion.attribute_rules": "[]" } });
   expect(toOverridesChange([], "sql", [cards])).toEqual({ clear: ["ingestion.attribute_rules"] });
+});
+
+test("a removed rule cannot come back from default rules that are unknown", () => {
+  expect(toOverridesChange([], "card", undefined)).toEqual({ set: { [RULES_LIMIT]: "[]" } });
+});
+
+test("rules that the server cannot show are not taken for an empty list", () => {
+  const effective = [{ name: RULES_LIMIT, value: JSON.stringify(all) }];
+  expect(readRules(create(GetOverridesResponseSchema, { effective }))).toEqual(all);
+  for (const response of [{}, { effective, ignored: { [RULES_LIMIT]: "unknown action" } }])
+    expect(readRules(create(GetOverridesResponseSchema, response))).toBeInstanceOf(Error);
 });
 
 test("rules are described in sentences", () => {

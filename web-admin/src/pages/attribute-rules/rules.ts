@@ -1,6 +1,20 @@
+import type { GetOverridesResponse } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { type AttributeRule, RULES_LIMIT, type SensitiveValue, sensitiveValues } from "../../format/attributeRule";
 
 export const SENSITIVE_VALUES = Object.keys(sensitiveValues) as SensitiveValue[];
+
+export const effectiveRules = ({ effective }: GetOverridesResponse) =>
+  effective.find(({ name }) => name === RULES_LIMIT);
+
+/** Returns the rules that apply, or an error if the server cannot show them. Saving would then overwrite them. */
+export function readRules(layer: GetOverridesResponse): AttributeRule[] | Error {
+  const unreadable = layer.ignored[RULES_LIMIT];
+  if (unreadable) return new Error(`This server cannot read the tenant's rules: ${unreadable}`);
+
+  const limit = effectiveRules(layer);
+  if (!limit) return new Error("This server is too old for attribute rules. Upgrade all processes first.");
+  return JSON.parse(limit.value || "[]") as AttributeRule[];
+}
 
 /** Returns the rule that masks one kind of value everywhere, whatever its name and exempted keys. */
 export const findReadyMade = (rules: readonly AttributeRule[], kind: SensitiveValue) =>
@@ -26,13 +40,13 @@ export function replaceRule(
 
 /**
  * Returns the change of overrides that saves `rules`. A tenant that is left without rules inherits the
- * default rules, unless that would restore the rule named `removed`.
+ * default rules, unless they are unknown or would restore the rule named `removed`.
  */
 export function toOverridesChange(
   rules: readonly AttributeRule[],
   removed: string | undefined,
-  defaultRules: readonly AttributeRule[],
+  defaultRules: readonly AttributeRule[] | undefined,
 ) {
-  const inherits = rules.length === 0 && !defaultRules.some((rule) => rule.name === removed);
+  const inherits = rules.length === 0 && defaultRules?.every((rule) => rule.name !== removed);
   return inherits ? { clear: [RULES_LIMIT] } : { set: { [RULES_LIMIT]: JSON.stringify(rules) } };
 }
