@@ -82,7 +82,7 @@ export function UsageChartSection({ tenant }: { tenant: string }) {
     <Section title="Usage over time" actions={actions}>
       <LineChart
         title={`${capitalize(dimensionLabel(dimension))} per ${by === "day" ? "day (UTC)" : "hour"}`}
-        note="Usage appears when a node reports it, by default once an hour. The last bar is incomplete. The chart starts at the oldest report that the history retains."
+        note="Usage appears when a node reports it, by default once an hour. The last bar is incomplete. The chart starts at the oldest report that the history retains, so the first bar can be incomplete too."
         times={times}
         lines={lines}
         format={format}

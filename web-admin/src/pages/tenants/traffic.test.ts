@@ -12,6 +12,11 @@ test("rejected spans are exact, marked as an estimate, or counted as requests", 
   expect(describeRejected([{ ...limited, spans: 441n, uncountedRequests: 128n }])).toBe("129 requests");
 });
 
+test("an unread request does not hide the spans that were rejected for other reasons", () => {
+  const unread = { reason: "too_large", spans: 0n, bytes: 9_000n, requests: 1n, uncountedRequests: 1n };
+  expect(describeRejected([counted, unread])).toBe("441 spans + 1 request");
+});
+
 test("the list shows the budget that is most used", () => {
   const bytes = create(BudgetSchema, { of: "received_bytes", budget: 5_000_000_000n, used: 4_999_999_999n });
   const amount = create(BudgetSchema, { of: "EUR", budget: 200_000_000n, used: 384_000_000n });

@@ -21,10 +21,17 @@ export const sumRejections = (
   field: Exclude<keyof RejectionCounts, "reason" | "estimated">,
 ) => all.reduce((sum, one) => sum + Number(one[field] ?? 0), 0);
 
-/** Describes the amount rejected. Counts requests if some spans are uncounted, and marks an estimate with `about`. */
+/** Describes the amount rejected. Counts requests for a reason with uncounted spans, and marks estimates with `about`. */
 export function describeRejected(all: readonly RejectionCounts[], about = "about "): string {
-  if (sumRejections(all, "uncountedRequests") > 0) return pluralize(sumRejections(all, "requests"), "request");
+  const counted = all.filter(({ uncountedRequests }) => !uncountedRequests);
+  const uncounted = all.filter(({ uncountedRequests }) => uncountedRequests);
+  if (uncounted.length === 0) return describeSpans(counted, about);
 
+  const requests = pluralize(sumRejections(uncounted, "requests"), "request");
+  return counted.length === 0 ? requests : `${describeSpans(counted, about)} + ${requests}`;
+}
+
+function describeSpans(all: readonly RejectionCounts[], about: string): string {
   const spans = sumRejections(all, "spans");
   if (!all.some(({ estimated }) => estimated)) return pluralize(spans, "span");
   return `${about}${pluralize(Number(spans.toPrecision(2)), "span")}`;
