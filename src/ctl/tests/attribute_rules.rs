@@ -99,9 +99,9 @@ async fn mistakes_are_rejected_and_change_nothing() {
             "there is no rule `a`",
         ),
         (
-            "attribute-rules set shop --name a --action drop --keys tenant:id,span:nmae",
+            "attribute-rules set shop --name a --action drop --keys tenant:id,span:title",
             EXIT_REJECTED,
-            "`span:nmae` is not a field",
+            "`span:title` is not a field",
         ),
         (
             "attribute-rules enable shop --except-keys event:*",

@@ -28,7 +28,7 @@ const FIELD_KEYS: [&str; 9] = [
 /// Checks that each key with the prefix of a field, such as `span:`, names a field.
 ///
 /// # Errors
-/// Fails on a key such as `span:nmae`, which would silently select nothing.
+/// Fails on a key such as `span:title`, which would silently select nothing.
 pub fn check_field_keys(rules: &AttributeRules) -> Result<(), String> {
     let has_field_prefix = |key: &str| {
         let colon = key.find(':');
