@@ -135,6 +135,13 @@ const SAMPLE: f64 = 0.1;
 const MAX_PRECISE_STEPS: usize = 1 << 20;
 
 impl MetricsOptions {
+    /// Whether the spans that do not match affect the result, so that a query must not skip them.
+    /// They are part of a sample's size, and their weights widen a confidence interval.
+    #[must_use]
+    pub fn depends_on_unmatched_spans(&self) -> bool {
+        self.bound.is_some() || self.sample.is_some()
+    }
+
     /// Applies a query's hints. `exemplars` is a boolean or an integer, and can only lower the
     /// limit. `sample` is a ratio or a boolean, `extrapolate` and `precise` are booleans, and
     /// `bound` and `span_time` are strings. Hints of other types are ignored.

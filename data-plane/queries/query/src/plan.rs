@@ -177,7 +177,7 @@ impl CompiledMetrics {
         Ok(Self {
             text: query.to_string(),
             is_restricted: false,
-            may_prune: true,
+            may_prune: !options.depends_on_unmatched_spans(),
             expr: expr.clone(),
             hints: query.hints.clone(),
             plans,

@@ -44,9 +44,7 @@ fn selecting_pipelines(plan: &QueryPlan) -> Vec<&Pipeline> {
     match plan {
         QueryPlan::Search(search) => vec![&search.pipeline],
         QueryPlan::Metrics(metrics)
-            if metrics.services.is_none()
-                && metrics.options.bound.is_none()
-                && metrics.options.sample.is_none() =>
+            if metrics.services.is_none() && !metrics.options.depends_on_unmatched_spans() =>
         {
             let queries = metrics.queries().into_iter();
             queries.map(|query| &query.pipeline).collect()

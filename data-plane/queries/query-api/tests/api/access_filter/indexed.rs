@@ -180,6 +180,24 @@ async fn a_restricted_query_for_a_hidden_value_ends_like_one_for_an_absent_value
 }
 
 #[tokio::test]
+async fn the_size_of_a_sample_does_not_confirm_a_hidden_value() {
+    let of = |trace, id, service| span(trace, id).of(service).at(100, 5);
+    let hidden = of("2", 2, "blue").under(1).with("card", "hidden");
+    let traces = [vec![of("1", 1, "red")], vec![of("2", 1, "red"), hidden]];
+    let fixture = Fixture::open(Settings::default());
+    Box::pin(Layout::Indexed.store(&fixture, TenantId::SINGLE, &traces)).await;
+    let caller = seeing(&fixture, &[RED], &[]);
+
+    for value in ["hidden", "absent"] {
+        let query = format!(r#"{{ span.card = "{value}" }} | rate() with (sample=0.001)"#);
+        let path = instant_query(&query, "start=60&end=600");
+        let text = Box::pin(ask_of(&caller, &path)).await.text();
+        assert!(text.contains("0 of 2 spans were read"), "{value}: {text}");
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn the_read_limit_counts_only_visible_spans_whatever_value_is_guessed() {
     let traces = Vec::from_iter((1..=4).map(|number: u8| {
         let id = number.to_string();

@@ -98,8 +98,7 @@ async fn prepare_read(
     }
 
     let queries = metrics.queries();
-    // Confidence bounds and the `sample` hint also depend on the spans that do not match.
-    let pipelines = if metrics.options.bound.is_some() || metrics.options.sample.is_some() {
+    let pipelines = if metrics.options.depends_on_unmatched_spans() {
         Vec::new()
     } else {
         Vec::from_iter(queries.iter().map(|query| &query.pipeline))
