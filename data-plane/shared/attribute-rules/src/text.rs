@@ -43,7 +43,7 @@ struct Match<'a> {
 
 impl Rewriter {
     /// Applies the `active` rules to the matches in `text`, and then truncates it. `key` is the key
-    /// of the enclosing attribute. Returns `None` if nothing changes.
+    /// of the attribute that contains `text`. Returns `None` if `text` is unchanged.
     #[inline]
     pub(crate) fn rewrite_text<'a>(
         &self,

@@ -19,8 +19,8 @@ const MAX_MERGED_VALUES: usize = 16_384;
 /// For ranking: the fraction of the merged spans below which a value is rare.
 const RARE_WHEN_MERGED: f64 = 1.0 / 4096.0;
 
-/// An attribute that exceeds its limit of values keeps one in so many for each side. That leaves
-/// half of the limit for new values.
+/// Ratio of an attribute's limit of values to the number that each side keeps when the limit is
+/// exceeded. The two sides keep at most half of the limit, which leaves capacity for new values.
 pub(in crate::metrics) const LIMIT_PER_KEPT_VALUE: usize = 4;
 
 /// How often each value of each attribute occurs in the selection and in the baseline.
@@ -41,7 +41,7 @@ pub struct AttributeCounts {
     /// The counts of the values. After normalization, they are sorted by code and cell, and each
     /// such pair occurs once.
     counts: Vec<ValueCount>,
-    /// For each side, the most weight that a value can have lost by being dropped.
+    /// For each side, the maximum weight that is missing from the count of any value.
     max_undercount: [f64; 2],
 }
 
