@@ -49,8 +49,6 @@ type Services struct {
 	// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
 	// intervention.
 	Ring v1.RingServiceClient
-	// Reports monthly costs per tenant.
-	Cost v1.CostServiceClient
 	// Manages the tenants of this installation.
 	//
 	// Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code.
@@ -63,6 +61,8 @@ type Services struct {
 	//
 	// Any node forwards changes to the leader. The exception is BootstrapCluster, which acts on the node that receives it.
 	Cluster v1.ClusterServiceClient
+	// Reports monthly costs per tenant.
+	Cost v1.CostServiceClient
 	// Reads and backs up the control log, which records every control-plane change. Any node can serve these calls.
 	Log v1.LogServiceClient
 	// Tracks long-running operations: tenant deletions, jobs and node drains.
@@ -74,10 +74,18 @@ type Services struct {
 	// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
 	// all tenants, and Takt's startup configuration.
 	Overrides v1.OverridesServiceClient
+	// Shows who has read a tenant's traces, and cancels running queries. Every method needs the scope `queries:audit`.
+	Query v1.QueryServiceClient
 	// Signs users in and reports the caller's identity and permissions.
 	Session v1.SessionServiceClient
 	// Reports the control-plane status of the node that you call.
 	Status v1.StatusServiceClient
+	// Reports the recent traffic of tenants.
+	Traffic v1.TrafficServiceClient
+	// Explains a tenant's volume of spans, and proposes ways to reduce it. All figures are estimates from a sample of the
+	// received bytes. Names from spans need a token that may read all of the tenant's traces. That is either the caller's
+	// token, or a second one in the metadata `takt-trace-token`.
+	Volume v1.VolumeServiceClient
 }
 
 func newServices(conn grpc.ClientConnInterface) Services {
@@ -94,16 +102,19 @@ func newServices(conn grpc.ClientConnInterface) Services {
 		Licence:      v1.NewLicenceServiceClient(conn),
 		Node:         v1.NewNodeServiceClient(conn),
 		Ring:         v1.NewRingServiceClient(conn),
-		Cost:         v1.NewCostServiceClient(conn),
 		Tenant:       v1.NewTenantServiceClient(conn),
 		Resource:     v1.NewResourceServiceClient(conn),
 		Audit:        v1.NewAuditServiceClient(conn),
 		Cluster:      v1.NewClusterServiceClient(conn),
+		Cost:         v1.NewCostServiceClient(conn),
 		Log:          v1.NewLogServiceClient(conn),
 		Operation:    v1.NewOperationServiceClient(conn),
 		Overrides:    v1.NewOverridesServiceClient(conn),
+		Query:        v1.NewQueryServiceClient(conn),
 		Session:      v1.NewSessionServiceClient(conn),
 		Status:       v1.NewStatusServiceClient(conn),
+		Traffic:      v1.NewTrafficServiceClient(conn),
+		Volume:       v1.NewVolumeServiceClient(conn),
 	}
 }
 
@@ -449,4 +460,13 @@ const (
 	ErrInternalError               Reason = "INTERNAL_ERROR"
 	ErrGracePeriodTooLong          Reason = "GRACE_PERIOD_TOO_LONG"
 	ErrTenantInGracePeriod         Reason = "TENANT_IN_GRACE_PERIOD"
+	ErrInvoiceDetailInvalid        Reason = "INVOICE_DETAIL_INVALID"
+	ErrRedactionNotSaved           Reason = "REDACTION_NOT_SAVED"
+	ErrRedactionRulesInvalid       Reason = "REDACTION_RULES_INVALID"
+	ErrQueryFilterInvalid          Reason = "QUERY_FILTER_INVALID"
+	ErrQueryIDInvalid              Reason = "QUERY_ID_INVALID"
+	ErrQueryLogUnavailable         Reason = "QUERY_LOG_UNAVAILABLE"
+	ErrQueryNotRunning             Reason = "QUERY_NOT_RUNNING"
+	ErrRemedyInvalid               Reason = "REMEDY_INVALID"
+	ErrTimeRangeInvalid            Reason = "TIME_RANGE_INVALID"
 )

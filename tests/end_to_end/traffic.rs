@@ -88,7 +88,7 @@ async fn check_figures_of_a_throttled_tenant(servers: &[&Server], receivers: &[&
         assert!(attention.contains(text), "{attention}");
     }
     assert!(!attention.contains("quiet"), "{attention}");
-    let table = ctl(control, &["tenant", "list-traffic"]);
+    let table = ctl(control, &["traffic", "list"]);
     assert!(table.contains("rate_limited: about"), "{table}");
 }
 
@@ -159,7 +159,7 @@ async fn a_team_sees_only_its_own_traffic_and_problems() {
 
     let file = dir.path().join("lead.token");
     std::fs::write(&file, secret).unwrap();
-    for arguments in [["tenant", "list-traffic"], ["attention", "get"]] {
+    for arguments in [["traffic", "list"], ["attention", "get"]] {
         let mut command = server.command();
         command.args([
             "ctl",

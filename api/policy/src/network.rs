@@ -26,6 +26,12 @@ impl IpNetwork {
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address.to_canonical())
     }
+
+    /// Whether the range contains every address of `other`.
+    #[must_use]
+    pub fn includes(&self, other: &Self) -> bool {
+        self.0.contains(&other.0)
+    }
 }
 
 #[cfg(test)]

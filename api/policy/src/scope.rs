@@ -14,10 +14,12 @@ named! {
         ControlOperate => "control:operate",
         ControlRead => "control:read",
         MetricsRead => "metrics:read",
+        QueriesAudit => "queries:audit",
         RulesRead => "rules:read",
         RulesWrite => "rules:write",
         SamplingAdmin => "adaptive-traces:admin",
         TenantAdmin => "tenant:admin",
+        TenantLead => "tenant:lead",
         TracesForward => "traces:forward",
         TracesRead => "traces:read",
         TracesWrite => "traces:write",
@@ -30,7 +32,9 @@ impl Scope {
     #[must_use]
     pub fn description(self) -> &'static str {
         match self {
-            Self::Admin => "everything on the control plane, including access policies and tokens",
+            Self::Admin => {
+                "everything on the control plane except the query log, including access policies and tokens"
+            }
             Self::BillingAdmin => {
                 "to manage billing for all tenants: months, invoices, credits and rate cards"
             }
@@ -40,9 +44,14 @@ impl Scope {
             Self::ControlOperate => {
                 "to operate the installation: ring, jobs, nodes, cluster, tenants and limits, but not access control, licences or billing"
             }
-            Self::ControlRead => "to read everything on the control plane except token secrets",
+            Self::ControlRead => {
+                "to read everything on the control plane except token secrets and the query log"
+            }
             Self::MetricsRead => {
                 "to run TraceQL metrics queries for the realms' tenants, without access to traces; `traces:read` includes this"
+            }
+            Self::QueriesAudit => {
+                "to read the query log of the realms' tenants, and to list and cancel their running queries; no other scope includes this"
             }
             Self::RulesRead => "to read alerting and recording rules of the realms' tenants",
             Self::RulesWrite => {
@@ -51,6 +60,9 @@ impl Scope {
             Self::SamplingAdmin => "to change the sampling policies of the realms' tenants",
             Self::TenantAdmin => {
                 "to administer the realms' tenants: change their sampling policies and user-configurable overrides, and view their limits and usage"
+            }
+            Self::TenantLead => {
+                "to manage the budget and attribute rules of the realms' tenants, and those of their tokens that allow no more than this policy"
             }
             Self::TracesForward => {
                 "to forward queries and spans for the clients of another cell (together with `traces:read` and `traces:write`)"
@@ -71,15 +83,23 @@ impl Scope {
             | Self::ControlOperate
             | Self::ControlRead => true,
             Self::MetricsRead
+            | Self::QueriesAudit
             | Self::RulesRead
             | Self::RulesWrite
             | Self::SamplingAdmin
             | Self::TenantAdmin
+            | Self::TenantLead
             | Self::TracesForward
             | Self::TracesRead
             | Self::TracesWrite
             | Self::UsageRead => false,
         }
+    }
+
+    /// Whether release 0.2.0 does not know the scope.
+    #[must_use]
+    pub fn is_newer_than_0_2(self) -> bool {
+        matches!(self, Self::QueriesAudit | Self::TenantLead)
     }
 
     /// Whether this scope grants `needed`. `traces:read` includes `metrics:read`.

@@ -4,6 +4,7 @@
 //! token or the claims of an issuer. The state stores the hashes of secrets, never the secrets.
 
 mod issuers;
+mod lead;
 mod name;
 mod policies;
 mod rejection;
@@ -17,6 +18,7 @@ use takt_model::{Revision, UnixNano};
 pub use issuers::{
     Algorithm, ClaimMappingRule, Issuer, IssuerSpec, MAX_ISSUERS, MAX_TOKEN_AGE_SECONDS,
 };
+pub use lead::{ExcessRight, TeamLead};
 pub use name::Name;
 pub use policies::{
     AttributeMismatchAction, EnforcedAttribute, MAX_DISPLAY_NAME_BYTES, MAX_NETWORKS, MAX_POLICIES,
@@ -37,6 +39,7 @@ pub use tokens::{
     authenticate,
 };
 
+use crate::nodes::NewFeature;
 use crate::{CommandContext, CommandId, DecideResult, Map, ResourceKey, ResourceKind, State};
 
 /// The access policies, tokens and issuers in the [`State`].
@@ -257,6 +260,8 @@ pub(crate) fn decide(
     command: &Command,
     facts: &CommandContext,
 ) -> DecideResult<Event> {
+    check_scope_support(state, command)?;
+
     let access = &state.access;
     match command {
         Command::CreatePolicy { name, spec } => policies::create_policy(access, name, spec, facts),
@@ -291,6 +296,22 @@ pub(crate) fn decide(
             if_match,
         } => issuers::update_issuer(access, name, spec, *if_match),
         Command::DeleteIssuer { name, if_match } => issuers::delete_issuer(access, name, *if_match),
+    }
+}
+
+/// Fails if `command` adds a scope to a policy while a node is too old to store that scope.
+fn check_scope_support(state: &State, command: &Command) -> Result<(), crate::CommandError> {
+    let (Command::CreatePolicy { name, spec } | Command::UpdatePolicy { name, spec, .. }) = command
+    else {
+        return Ok(());
+    };
+    let current = state.access.policies.get(name);
+    let is_added = |scope: &Scope| current.is_none_or(|it| !it.spec.scopes.contains(scope));
+
+    let mut scopes = spec.scopes.iter().copied();
+    match scopes.find(|scope| scope.is_newer_than_0_2() && is_added(scope)) {
+        Some(scope) => NewFeature::Scope(scope).check_support(state),
+        None => Ok(()),
     }
 }
 

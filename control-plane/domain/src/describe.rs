@@ -5,16 +5,20 @@
 //! Most events declare their description in a `#[display]` attribute. This module has the helpers for those
 //! attributes, and the descriptions that need more than a format string.
 
+mod limits;
+
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use takt_model::{Limits, TenantId};
+use takt_model::TenantId;
+use takt_model::attribute_rules::RULES_FIELD;
 use takt_stored::PolicyField;
 
 use crate::ledger::{Currency, chain};
 use crate::licences::LicenceStatus;
 use crate::tenants::BlockFormat;
 use crate::{OverrideLayer, access, licences, nodes, overrides, ring};
+use limits::{describe_attribute_rules, format_limit};
 
 /// Displays a reason as `: reason`, or nothing if it is empty.
 pub(crate) struct DisplayReasonSuffix<'a>(pub(crate) &'a str);
@@ -78,33 +82,14 @@ pub(crate) fn describe_cell(cell: &str) -> String {
     }
 }
 
-/// Formats the value of a limit with its unit, such as `120,000,000 bytes per second`.
-fn format_limit(name: &str, value: &str) -> String {
-    if value.is_empty() {
-        return "empty".to_owned();
-    }
-    if name == takt_model::attribute_rules::HASH_SECRET_FIELD {
-        return "generated".to_owned();
-    }
-    let field = Limits::fields().iter().find(|field| field.name == name);
-    let (Some(field), Ok(number)) = (field, value.parse()) else {
-        return value.to_owned();
-    };
-    let number = match field.unit {
-        _ if number == 0 && field.zero_is_unbounded => return "unlimited".to_owned(),
-        _ if name == "budget.amount" => format_amount(number),
-        "bytes" => format!("{} bytes", format_thousands(number)),
-        _ => format_thousands(number),
-    };
-    match field.per {
-        "" => number,
-        per => format!("{number} per {per}"),
-    }
-}
-
 impl Display for overrides::Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Set { layer, name, value } if name == RULES_FIELD => {
+                let owner = layer.tenant().map_or("all tenants", TenantId::as_str);
+                let rules = describe_attribute_rules(value);
+                write!(f, "Attribute rules for {owner}: {rules}")
+            }
             Self::Set { layer, name, value } => {
                 write!(f, "{name} is {} for ", format_limit(name, value))?;
                 match layer {

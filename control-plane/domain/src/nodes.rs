@@ -7,6 +7,7 @@
 mod apply;
 mod name;
 mod rules;
+mod upgrade;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use crate::{FencingToken, Map, ResourceKey, ResourceKind};
 pub(crate) use apply::apply_event;
 pub use name::{LeaseName, NameError, NodeName, Zone};
 pub(crate) use rules::decide;
+pub use upgrade::{NewFeature, is_outdated};
 
 pub const MAX_NODES: usize = 10_000;
 pub const MAX_LEASES: usize = 100_000;

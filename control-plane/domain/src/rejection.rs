@@ -32,8 +32,11 @@ pub enum CommandError {
     OverrideAmbiguous(String),
     #[error("override `{0}` can be set only by an operator, not by the tenant")]
     OverrideNotUserConfigurable(String),
-    #[error("node `{0}` is too old to apply attribute rules; upgrade or stop it, then retry")]
-    AttributeRulesUnsupported(nodes::NodeName),
+    #[error("node `{node}` is too old for {feature}; upgrade or stop it, then retry")]
+    NodeOutdated {
+        node: nodes::NodeName,
+        feature: nodes::NewFeature,
+    },
     #[error(transparent)]
     Ring(#[from] ring::RingError),
     #[error(transparent)]
@@ -68,9 +71,10 @@ impl CommandError {
             Self::OverrideNotUserConfigurable(_) => {
                 Invalid.into_field_details("set", "OVERRIDE_NOT_USER_CONFIGURABLE")
             }
-            Self::AttributeRulesUnsupported(_) => {
-                Conflict.into_field_details("set", "MEMBER_LEVEL")
-            }
+            Self::NodeOutdated { feature, .. } => RejectionDetails {
+                field: feature.request_field(),
+                ..Conflict.into_details("MEMBER_LEVEL")
+            },
             Self::Tenant(rejection) => rejection.details(),
             Self::Ring(rejection) => rejection.details(),
             Self::Policy(rejection) => rejection.details(),

@@ -213,14 +213,14 @@ pub(crate) fn required_format_level(event: &Event) -> u32 {
 pub fn events_to_wire(events: &[Event]) -> Vec<stored::Event> {
     events
         .iter()
-        .map(|event| fill_in_wildcard_tenants(event_to_stored(event)))
+        .map(|event| with_public_policy(event_to_stored(event)))
         .map(overrides::mask_hash_secret)
         .collect()
 }
 
-/// Sets the tenant to `*` in each realm (an access policy's entry for a tenant) that has no tenant. In the stored form,
-/// a realm without a tenant covers all tenants, but users write such a realm as `*`.
-fn fill_in_wildcard_tenants(mut event: stored::Event) -> stored::Event {
+/// Rewrites the access policy in `event` as users write it: with one list of scopes, and with `*` in each realm (an
+/// access policy's entry for a tenant) that covers all tenants. In the stored form, such a realm has no tenant.
+fn with_public_policy(mut event: stored::Event) -> stored::Event {
     use stored::access_event::Event::{PolicyCreated, PolicyUpdated};
     let Some(stored::event::Event::Access(access)) = &mut event.event else {
         return event;
@@ -230,6 +230,9 @@ fn fill_in_wildcard_tenants(mut event: stored::Event) -> stored::Event {
         Some(PolicyUpdated(updated)) => &mut updated.spec,
         Some(_) | None => return event,
     };
+    if let Some(spec) = spec.as_mut() {
+        spec.scopes.append(&mut spec.newer_scopes);
+    }
     for realm in spec.iter_mut().flat_map(|spec| &mut spec.realms) {
         realm
             .tenant

@@ -5,7 +5,7 @@ mod parse;
 mod policies;
 mod tokens;
 
-use takt_domain::access::Name;
+use takt_domain::access::{AccessState, Name, Policy, TeamLead, Token};
 use tonic::Status;
 
 pub(crate) use issuers::{find as find_issuer, to_wire as issuer_to_wire};
@@ -21,6 +21,26 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
     issuers::register_handlers(methods);
 }
 
-fn parse_name(text: &str) -> Result<Name, Status> {
+pub(crate) fn parse_name(text: &str) -> Result<Name, Status> {
     Name::new(text).map_err(|rejection| command_rejection_status(&rejection.into()))
+}
+
+/// Looks up an access policy. With `lead`, finds only a policy that this team lead may see.
+pub(crate) fn find_visible_policy<'a>(
+    access: &'a AccessState,
+    lead: Option<&TeamLead>,
+    name: &Name,
+) -> Option<&'a Policy> {
+    let policy = access.policies().get(name);
+    policy.filter(|policy| lead.is_none_or(|lead| lead.can_see(&policy.spec)))
+}
+
+/// Looks up a token. With `lead`, finds only a token that this team lead may see.
+pub(crate) fn find_visible_token<'a>(
+    access: &'a AccessState,
+    lead: Option<&TeamLead>,
+    name: &Name,
+) -> Option<&'a Token> {
+    let token = access.tokens().get(name)?;
+    find_visible_policy(access, lead, &token.spec.policy).map(|_| token)
 }

@@ -18,6 +18,7 @@ mod request_tenant;
 mod rules;
 mod secret;
 mod settings;
+mod team_lead;
 pub(crate) mod token_usage;
 
 pub use authoriser::RuleEvaluationError;

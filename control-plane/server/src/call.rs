@@ -9,9 +9,10 @@ use axum::routing::post;
 use futures::Stream;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use sha2::{Digest as _, Sha256};
+use takt_domain::access::TeamLead;
 use takt_domain::licences::TrustAnchors;
 use takt_domain::{Command, CommandFingerprint, CommandId, Event, State};
-use takt_kit::{Clock, Problems};
+use takt_kit::{Clock, Problems, ReadCaller};
 use takt_log::{LogHandle, Proposal};
 use takt_model::{BlockFormat, Limits, Revision, UnixNano};
 use takt_views::Views;
@@ -51,7 +52,13 @@ pub(crate) struct HandlerState {
     pub(crate) decisions: DecisionReader,
     pub(crate) retention: Option<RetentionPreviewer>,
     /// `None` if no data plane is attached.
+    pub(crate) redaction_criteria: Option<Arc<dyn crate::RedactionCriteriaStore>>,
+    /// `None` if no data plane is attached.
     pub(crate) traffic: Option<TrafficReader>,
+    /// `None` if no data plane is attached.
+    pub(crate) volume: Option<Arc<dyn crate::VolumeReader>>,
+    /// `None` if no data plane is attached.
+    pub(crate) queries: Option<Arc<dyn crate::QueryLogReader>>,
     pub(crate) problems: Problems,
     /// Whether `storage.read_only` is set.
     pub(crate) is_read_only: bool,
@@ -145,15 +152,21 @@ impl HandlerRegistry {
 }
 
 /// The context of one request: its caller, its change options (such as a dry run) and the shared state.
-#[derive(Debug)]
+#[derive(derive_more::Debug)]
 pub(crate) struct AdminCallContext {
     pub(crate) shared: HandlerState,
     /// The tenants that the caller may see in a list.
     pub(crate) visible_tenants: VisibleTenants,
     /// Whether the response must omit all overrides except the alerting and recording rules.
     pub(crate) rules_only: bool,
+    /// Set if the caller may make this request only as a team lead. A read must then omit what the lead may not see.
+    pub(crate) lead: Option<TeamLead>,
     /// The caller, or `None` if the request did not pass through this node's authentication middleware.
     pub(crate) caller: Option<Caller>,
+    /// The request's headers and connection, from which the data plane finds the caller's rights.
+    #[debug(skip)]
+    pub(crate) headers: http::HeaderMap,
+    pub(crate) peer: Option<takt_http::Peer>,
     /// The ID of the command. Some resources, such as credits, take the ID of the command that creates them.
     pub(crate) command: CommandId,
     pub(crate) dry_run: bool,
@@ -194,10 +207,22 @@ impl AdminCallContext {
             actor,
             visible_tenants: extensions.remove().unwrap_or_default(),
             rules_only: metadata.contains_key(RULES_ONLY),
+            lead: extensions.remove(),
             caller: extensions.remove(),
+            headers: metadata.into_headers(),
+            peer: extensions.remove(),
             shared: shared.clone(),
         };
         Ok((call, request))
+    }
+
+    /// Returns the caller as the query log records it.
+    pub(crate) fn read_caller(&self) -> ReadCaller {
+        let (principal, address) = split_principal_and_address(&self.actor);
+        ReadCaller {
+            name: principal.to_owned(),
+            address: address.parse().ok(),
+        }
     }
 
     pub(crate) fn now(&self) -> UnixNano {

@@ -5,7 +5,7 @@
 //! voters may send it on that port. [`LeaderForwarder::handle_peer_request`] receives such requests.
 
 mod command_id;
-mod grace_period;
+mod new_fields;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -146,8 +146,7 @@ impl LeaderForwarder {
         let retry_until = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
             let leader = self.log.wait_for_leader(retry_until).await;
-            let supported =
-                grace_period::check_node_support(&self.log.local_state(), method, &body);
+            let supported = new_fields::check_node_support(&self.log.local_state(), method, &body);
             if let Err(status) = supported {
                 return status.into_http();
             }

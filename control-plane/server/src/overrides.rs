@@ -30,8 +30,8 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         }
         let (mut effective, mut ignored) =
             effective_overrides(&state, &layer, &call.shared.base_limits);
-        effective.retain(|field| is_override_visible(&call, &field.name));
-        ignored.retain(|name, _| is_override_visible(&call, name));
+        effective.retain(|field| is_override_visible(&call, &layer, &field.name));
+        ignored.retain(|name, _| is_override_visible(&call, &layer, name));
         Ok(wire::GetOverridesResponse {
             overrides: Some(visible_overrides(&call, &state, &layer)),
             effective,
@@ -108,7 +108,10 @@ pub(crate) fn touches_only_rules(method: AdminMethod, frame: &[u8]) -> bool {
     names.all(|name| name == RULES_FIELD)
 }
 
-fn is_override_visible(call: &AdminCallContext, field: &str) -> bool {
+fn is_override_visible(call: &AdminCallContext, layer: &OverrideLayer, field: &str) -> bool {
+    if call.lead.is_some() && *layer == OverrideLayer::Defaults {
+        return field == takt_model::attribute_rules::RULES_FIELD;
+    }
     !call.rules_only || field == RULES_FIELD
 }
 
@@ -197,7 +200,7 @@ fn visible_overrides(
     use wire::scope::Scope;
     let values = stored_overrides(state, layer);
     let mut fields = values.public_fields();
-    fields.retain(|name, _| is_override_visible(call, name));
+    fields.retain(|name, _| is_override_visible(call, layer, name));
     let scope = match layer {
         OverrideLayer::Defaults => Scope::Defaults(true),
         OverrideLayer::Tenant(tenant) => Scope::Tenant(tenant.to_string()),

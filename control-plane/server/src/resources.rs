@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::stream;
 use takt_domain::ResourceKey;
-use takt_log::LogHandle;
+use takt_log::{AppliedBatch, LogHandle};
 use takt_model::Revision;
 use takt_views::{LogPosition, ResourceFilter, Watch};
 use takt_wire::takt::admin::v1 as wire;
@@ -71,6 +71,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
             asked => page::page_size(asked),
         };
         let filter = rows::parse_filter(&request.resources, &request.tenant, String::new())?;
+        let actor = request.actor.trim().to_lowercase();
         let log = &call.shared.log;
         let (entries, next) = match request.subject {
             Some(_) if filter != ResourceFilter::default() => {
@@ -79,9 +80,9 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
                 return Err(invalid_argument("HISTORY_AMBIGUOUS", text));
             }
             Some(subject) => {
-                resource_history(log, &rows::parse_subject(subject)?, before, size).await?
+                resource_history(log, &rows::parse_subject(subject)?, &actor, before, size).await?
             }
-            None => filtered_history(log, &filter, before, size).await?,
+            None => filtered_history(log, &filter, &actor, before, size).await?,
         };
         Ok(wire::ListHistoryResponse {
             entries,
@@ -90,10 +91,16 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
     });
 }
 
-/// Returns one page of the log entries that end before revision `before` and match the filter.
+/// Returns whether the caller that made a change contains `actor`, which must be in lower case.
+fn is_made_by(recorded: &AppliedBatch, actor: &str) -> bool {
+    recorded.batch.actor.to_lowercase().contains(actor)
+}
+
+/// Returns one page of the log entries that end before revision `before` and match the filters.
 async fn filtered_history(
     log: &LogHandle,
     filter: &ResourceFilter,
+    actor: &str,
     before: Revision,
     size: usize,
 ) -> HistoryPageResult {
@@ -108,7 +115,9 @@ async fn filtered_history(
                 return Ok((found, Some(last)));
             }
             last = recorded.revision;
-            found.extend(audit_entry(recorded, filter));
+            if is_made_by(&recorded, actor) {
+                found.extend(audit_entry(recorded, filter));
+            }
         }
         if end {
             return Ok((found, None));
@@ -121,6 +130,7 @@ async fn filtered_history(
 async fn resource_history(
     log: &LogHandle,
     subject: &ResourceKey,
+    actor: &str,
     before: Revision,
     size: usize,
 ) -> HistoryPageResult {
@@ -129,8 +139,11 @@ async fn resource_history(
     let more = found.len() > size;
     found.truncate(size);
     let last = found.last().filter(|_| more).map(|last| last.revision);
-    let (found, whole) = (found.into_iter(), ResourceFilter::default());
-    let entries = found.filter_map(|recorded| audit_entry(recorded, &whole));
+    let whole = ResourceFilter::default();
+    let entries = found
+        .into_iter()
+        .filter(|recorded| is_made_by(recorded, actor))
+        .filter_map(|recorded| audit_entry(recorded, &whole));
     Ok((entries.collect(), last))
 }
 

@@ -32,8 +32,8 @@ use crate::voters::VoterAllowlist;
 use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer, TrafficReader};
 use crate::{
     access, attention, audit, billing, cluster, costs, decisions, jobs, ledger, licences, log,
-    nodes, operations, overrides, policies, presence, purge, resources, ring, session, status,
-    tenants, traffic,
+    nodes, operations, overrides, policies, presence, purge, queries, resources, ring, session,
+    status, tenants, traffic,
 };
 
 /// The default name of an installation.
@@ -67,7 +67,10 @@ impl ControlServices {
             advisor: PolicyRecommender::default(),
             decisions: DecisionReader::default(),
             retention: None,
+            redaction_criteria: None,
             traffic: None,
+            volume: None,
+            queries: None,
             problems: Problems::default(),
             is_read_only: false,
             cells: Arc::default(),
@@ -140,10 +143,34 @@ impl ControlServices {
         self
     }
 
+    /// Sets the source of the query log and of the running queries.
+    #[must_use]
+    pub fn with_query_log_reader(mut self, queries: Arc<dyn crate::QueryLogReader>) -> Self {
+        self.shared.queries = Some(queries);
+        self
+    }
+
+    /// Sets the source of the explanations of the tenants' volume.
+    #[must_use]
+    pub fn with_volume_reader(mut self, volume: Arc<dyn crate::VolumeReader>) -> Self {
+        self.shared.volume = Some(volume);
+        self
+    }
+
     /// Sets the callback with which a dry run reports how much a retention change would delete.
     #[must_use]
     pub fn with_retention_preview(mut self, preview: RetentionPreviewer) -> Self {
         self.shared.retention = Some(preview);
+        self
+    }
+
+    /// Sets the store for the queries and rules of redactions. Without it, they are rejected.
+    #[must_use]
+    pub fn with_redaction_criteria(
+        mut self,
+        store: Arc<dyn crate::RedactionCriteriaStore>,
+    ) -> Self {
+        self.shared.redaction_criteria = Some(store);
         self
     }
 
@@ -244,12 +271,18 @@ impl ControlServices {
         session::register_handlers(&mut methods, guard.clone());
         attention::register_handlers(&mut methods, guard.clone());
         traffic::register_handlers(&mut methods, guard.clone());
+        queries::register_handlers(&mut methods, guard);
         let services = methods
             .into_routes()
             .add_service(self.subscription_service());
         let forward = LeaderForwarder::new(self.shared.log.clone(), Arc::clone(&self.shared.clock));
         let guard = guard.clone();
-        let guard = from_fn(move |request, next| guard.clone().handle_request(request, next));
+        let base = Arc::clone(&self.shared.base_limits);
+        let guard = from_fn(move |request, next| {
+            guard
+                .clone()
+                .handle_request(Arc::clone(&base), request, next)
+        });
         let forward =
             from_fn(move |request, next| forward.clone().handle_public_request(request, next));
         let licences = self.licence_warning_layer();
@@ -313,7 +346,7 @@ impl ControlServices {
 
     /// Registers the API handlers, except those that use the `AuthGuard` themselves. `authenticated_router` adds those.
     fn build_handlers(&self) -> HandlerRegistry {
-        let all: [fn(&mut HandlerRegistry); 24] = [
+        let all: [fn(&mut HandlerRegistry); 25] = [
             tenants::register_handlers,
             overrides::register_handlers,
             policies::register_handlers,
@@ -322,6 +355,7 @@ impl ControlServices {
             licences::register_handlers,
             billing::register_handlers,
             costs::register_handlers,
+            crate::volume::register_handlers,
             ledger::register_handlers,
             ledger::register_usage_report_handler,
             operations::register_handlers,

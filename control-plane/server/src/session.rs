@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::ready;
 
-use takt_domain::access::{IssuerSpec, Name};
+use takt_domain::access::{IssuerSpec, Name, TeamLead};
 use takt_domain::{State, access};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::TenantId;
@@ -83,6 +83,7 @@ fn who_am_i(guard: &AuthGuard, call: &AdminCallContext) -> Result<wire::WhoAmIRe
         ));
     }
     let tenants = tenants.into_iter();
+    let max_token_expiry = caller.lead.as_ref().and_then(TeamLead::max_token_expiry);
     Ok(wire::WhoAmIResponse {
         principal: caller.principal.to_string(),
         may: guard.list_permissions(caller, None)?,
@@ -93,6 +94,7 @@ fn who_am_i(guard: &AuthGuard, call: &AdminCallContext) -> Result<wire::WhoAmIRe
             true => String::new(),
             false => TenantId::SINGLE.to_owned(),
         },
+        max_token_expiry: max_token_expiry.map(|end| end.0),
     })
 }
 

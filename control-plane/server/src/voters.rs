@@ -94,5 +94,6 @@ fn caller_from_certificate(request: &Request) -> Caller {
         principal: name.map_or(Principal::Anonymous, Principal::Certificate),
         address: address.map(|address| address.ip().to_canonical()),
         grants: Arc::default(),
+        lead: None,
     }
 }

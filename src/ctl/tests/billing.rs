@@ -179,3 +179,44 @@ async fn apply_plans_and_sets_rate_cards_and_terms() {
     );
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apply_and_flags_set_the_details_of_invoices() {
+    let server = Server::start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let apply = format!("apply -f {} --yes", file.path().display());
+    let documents = "kind: tenant\ntenant: shop\n---\n\
+        kind: rate-card\ncard: standard\ncurrency: EUR\nfrom: 2023-11\n\
+        list: { minimum: 4.50, issuer: \"Platform\\nMain Street 1\", payment_days: 30 }\n---\n\
+        kind: terms\ntenant: shop\nfrom: 2023-11\n\
+        terms: { card: standard, tax_ppm: 10%, recipient: Shop, cost_centre: \"0815\" }\n";
+    std::fs::write(&file, documents).unwrap();
+    server.ctl(&apply).await;
+    assert_eq!(server.ctl(&apply).await, "nothing to do\n");
+    server
+        .ctl("billing set-terms shop --from 2023-11 --payment-days 14 --cost-centre 4711")
+        .await;
+
+    let preview = "billing preview-invoice shop --period 2023-11 -o json";
+    let preview: Value = serde_json::from_str(&server.ctl(preview).await).unwrap();
+    let fields = [
+        "issuer",
+        "recipient",
+        "cost_centre",
+        "payment_days",
+        "net",
+        "tax",
+    ];
+    assert_eq!(
+        Value::from_iter(fields.map(|field| preview["invoice"][field].clone())),
+        serde_json::json!([
+            "Platform\nMain Street 1",
+            "Shop",
+            "4711",
+            14,
+            4_500_000,
+            450_000
+        ])
+    );
+    server.stop().await;
+}

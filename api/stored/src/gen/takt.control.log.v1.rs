@@ -121,6 +121,9 @@ pub struct AccessPolicySpec {
     pub redaction_reveal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "10")]
     pub stamps: ::prost::alloc::vec::Vec<AccessStamp>,
+    /// Scopes that release 0.2.0 does not know. It would stop on finding them in `scopes`. API responses list them there.
+    #[prost(string, repeated, tag = "11")]
+    pub newer_scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct AccessRealm {
@@ -997,7 +1000,7 @@ pub struct CompactionJob {
 /// Deletes data older than the tenant's retention period.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetentionJob {}
-/// Removes traces from a block.
+/// Removes traces, or applies attribute rules to stored spans.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RedactionJob {
     /// 16-byte ID of the block.
@@ -1006,7 +1009,8 @@ pub struct RedactionJob {
     /// IDs of the traces to remove, 16 bytes each. Empty if `query` selects the traces.
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub trace_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// A TraceQL query that selects the traces to remove.
+    /// A TraceQL query that selects the traces to remove. Takt moves it to the object store when it creates the job, and
+    /// records `@query/ID` in its place. A job that applies attribute rules has `@rules/ID`.
     #[prost(string, tag = "3")]
     pub query: ::prost::alloc::string::String,
     /// Count the matching traces without removing them.
@@ -1341,6 +1345,12 @@ pub struct PriceList {
     /// Minimum fee for a full period that starts with these prices, in micro-units.
     #[prost(int64, tag = "2")]
     pub minimum: i64,
+    /// Name and address of the issuer of invoices. It can have several lines, for example with a tax ID and a bank account.
+    #[prost(string, tag = "3")]
+    pub issuer: ::prost::alloc::string::String,
+    /// Number of days from the finalisation of an invoice to its due date. If absent, invoices have no due date.
+    #[prost(uint32, optional, tag = "4")]
+    pub payment_days: ::core::option::Option<u32>,
 }
 /// The price of one usage dimension.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
@@ -1412,6 +1422,15 @@ pub struct Terms {
     /// deleted.
     #[prost(fixed64, optional, tag = "6")]
     pub until: ::core::option::Option<u64>,
+    /// Name and address of the recipient of invoices. It can have several lines.
+    #[prost(string, tag = "7")]
+    pub recipient: ::prost::alloc::string::String,
+    /// Cost centre that invoices are charged to.
+    #[prost(string, tag = "8")]
+    pub cost_centre: ::prost::alloc::string::String,
+    /// Negotiated number of days from the finalisation of an invoice to its due date. It overrides that of the rate card.
+    #[prost(uint32, optional, tag = "9")]
+    pub payment_days: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreditGranted {
@@ -1539,6 +1558,15 @@ pub struct Bill {
     /// The sum of the lines.
     #[prost(int64, tag = "6")]
     pub total: i64,
+    /// These four fields are copies from the price list and the terms.
+    #[prost(string, tag = "7")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub recipient: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub cost_centre: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "10")]
+    pub payment_days: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BillLine {

@@ -122,6 +122,7 @@ pub enum AdminMethod {
     JobGetJob,
     JobListBacklogs,
     JobListJobs,
+    JobRedactAttributes,
     JobRedactTraces,
     JobRetryJob,
     LedgerClosePeriod,
@@ -173,6 +174,9 @@ pub enum AdminMethod {
     PolicyListRecommendations,
     PolicyReplacePolicySet,
     PolicyUpdatePolicy,
+    QueryCancelQuery,
+    QueryListQueries,
+    QueryListRunningQueries,
     ResourceListHistory,
     ResourceWatch,
     RingActivatePartition,
@@ -199,7 +203,6 @@ pub enum AdminMethod {
     TenantDeleteTenant,
     TenantGetTenant,
     TenantListTenants,
-    TenantListTraffic,
     TenantResumeTenant,
     TenantSuspendTenant,
     TenantUndeleteTenant,
@@ -209,6 +212,10 @@ pub enum AdminMethod {
     TokenGetToken,
     TokenListTokens,
     TokenRevokeToken,
+    TrafficListTraffic,
+    VolumeApplySamplingRemedy,
+    VolumeGetVolume,
+    VolumeListRemedies,
     ControlSubscribe,
     LeaseAcquireLease,
     LeaseReleaseLease,
@@ -275,6 +282,7 @@ impl AdminMethod {
         Self::JobGetJob,
         Self::JobListBacklogs,
         Self::JobListJobs,
+        Self::JobRedactAttributes,
         Self::JobRedactTraces,
         Self::JobRetryJob,
         Self::LedgerClosePeriod,
@@ -326,6 +334,9 @@ impl AdminMethod {
         Self::PolicyListRecommendations,
         Self::PolicyReplacePolicySet,
         Self::PolicyUpdatePolicy,
+        Self::QueryCancelQuery,
+        Self::QueryListQueries,
+        Self::QueryListRunningQueries,
         Self::ResourceListHistory,
         Self::ResourceWatch,
         Self::RingActivatePartition,
@@ -352,7 +363,6 @@ impl AdminMethod {
         Self::TenantDeleteTenant,
         Self::TenantGetTenant,
         Self::TenantListTenants,
-        Self::TenantListTraffic,
         Self::TenantResumeTenant,
         Self::TenantSuspendTenant,
         Self::TenantUndeleteTenant,
@@ -362,6 +372,10 @@ impl AdminMethod {
         Self::TokenGetToken,
         Self::TokenListTokens,
         Self::TokenRevokeToken,
+        Self::TrafficListTraffic,
+        Self::VolumeApplySamplingRemedy,
+        Self::VolumeGetVolume,
+        Self::VolumeListRemedies,
         Self::ControlSubscribe,
         Self::LeaseAcquireLease,
         Self::LeaseReleaseLease,
@@ -429,6 +443,7 @@ impl AdminMethod {
             Self::JobGetJob => "/takt.admin.v1.JobService/GetJob",
             Self::JobListBacklogs => "/takt.admin.v1.JobService/ListBacklogs",
             Self::JobListJobs => "/takt.admin.v1.JobService/ListJobs",
+            Self::JobRedactAttributes => "/takt.admin.v1.JobService/RedactAttributes",
             Self::JobRedactTraces => "/takt.admin.v1.JobService/RedactTraces",
             Self::JobRetryJob => "/takt.admin.v1.JobService/RetryJob",
             Self::LedgerClosePeriod => "/takt.admin.v1.LedgerService/ClosePeriod",
@@ -480,6 +495,9 @@ impl AdminMethod {
             Self::PolicyListRecommendations => "/takt.admin.v1.PolicyService/ListRecommendations",
             Self::PolicyReplacePolicySet => "/takt.admin.v1.PolicyService/ReplacePolicySet",
             Self::PolicyUpdatePolicy => "/takt.admin.v1.PolicyService/UpdatePolicy",
+            Self::QueryCancelQuery => "/takt.admin.v1.QueryService/CancelQuery",
+            Self::QueryListQueries => "/takt.admin.v1.QueryService/ListQueries",
+            Self::QueryListRunningQueries => "/takt.admin.v1.QueryService/ListRunningQueries",
             Self::ResourceListHistory => "/takt.admin.v1.ResourceService/ListHistory",
             Self::ResourceWatch => "/takt.admin.v1.ResourceService/Watch",
             Self::RingActivatePartition => "/takt.admin.v1.RingService/ActivatePartition",
@@ -506,7 +524,6 @@ impl AdminMethod {
             Self::TenantDeleteTenant => "/takt.admin.v1.TenantService/DeleteTenant",
             Self::TenantGetTenant => "/takt.admin.v1.TenantService/GetTenant",
             Self::TenantListTenants => "/takt.admin.v1.TenantService/ListTenants",
-            Self::TenantListTraffic => "/takt.admin.v1.TenantService/ListTraffic",
             Self::TenantResumeTenant => "/takt.admin.v1.TenantService/ResumeTenant",
             Self::TenantSuspendTenant => "/takt.admin.v1.TenantService/SuspendTenant",
             Self::TenantUndeleteTenant => "/takt.admin.v1.TenantService/UndeleteTenant",
@@ -516,6 +533,10 @@ impl AdminMethod {
             Self::TokenGetToken => "/takt.admin.v1.TokenService/GetToken",
             Self::TokenListTokens => "/takt.admin.v1.TokenService/ListTokens",
             Self::TokenRevokeToken => "/takt.admin.v1.TokenService/RevokeToken",
+            Self::TrafficListTraffic => "/takt.admin.v1.TrafficService/ListTraffic",
+            Self::VolumeApplySamplingRemedy => "/takt.admin.v1.VolumeService/ApplySamplingRemedy",
+            Self::VolumeGetVolume => "/takt.admin.v1.VolumeService/GetVolume",
+            Self::VolumeListRemedies => "/takt.admin.v1.VolumeService/ListRemedies",
             Self::ControlSubscribe => "/takt.control.v1.ControlService/Subscribe",
             Self::LeaseAcquireLease => "/takt.control.v1.LeaseService/AcquireLease",
             Self::LeaseReleaseLease => "/takt.control.v1.LeaseService/ReleaseLease",
@@ -584,6 +605,7 @@ impl AdminMethod {
             "/takt.admin.v1.JobService/GetJob" => Self::JobGetJob,
             "/takt.admin.v1.JobService/ListBacklogs" => Self::JobListBacklogs,
             "/takt.admin.v1.JobService/ListJobs" => Self::JobListJobs,
+            "/takt.admin.v1.JobService/RedactAttributes" => Self::JobRedactAttributes,
             "/takt.admin.v1.JobService/RedactTraces" => Self::JobRedactTraces,
             "/takt.admin.v1.JobService/RetryJob" => Self::JobRetryJob,
             "/takt.admin.v1.LedgerService/ClosePeriod" => Self::LedgerClosePeriod,
@@ -635,6 +657,9 @@ impl AdminMethod {
             "/takt.admin.v1.PolicyService/ListRecommendations" => Self::PolicyListRecommendations,
             "/takt.admin.v1.PolicyService/ReplacePolicySet" => Self::PolicyReplacePolicySet,
             "/takt.admin.v1.PolicyService/UpdatePolicy" => Self::PolicyUpdatePolicy,
+            "/takt.admin.v1.QueryService/CancelQuery" => Self::QueryCancelQuery,
+            "/takt.admin.v1.QueryService/ListQueries" => Self::QueryListQueries,
+            "/takt.admin.v1.QueryService/ListRunningQueries" => Self::QueryListRunningQueries,
             "/takt.admin.v1.ResourceService/ListHistory" => Self::ResourceListHistory,
             "/takt.admin.v1.ResourceService/Watch" => Self::ResourceWatch,
             "/takt.admin.v1.RingService/ActivatePartition" => Self::RingActivatePartition,
@@ -661,7 +686,6 @@ impl AdminMethod {
             "/takt.admin.v1.TenantService/DeleteTenant" => Self::TenantDeleteTenant,
             "/takt.admin.v1.TenantService/GetTenant" => Self::TenantGetTenant,
             "/takt.admin.v1.TenantService/ListTenants" => Self::TenantListTenants,
-            "/takt.admin.v1.TenantService/ListTraffic" => Self::TenantListTraffic,
             "/takt.admin.v1.TenantService/ResumeTenant" => Self::TenantResumeTenant,
             "/takt.admin.v1.TenantService/SuspendTenant" => Self::TenantSuspendTenant,
             "/takt.admin.v1.TenantService/UndeleteTenant" => Self::TenantUndeleteTenant,
@@ -671,6 +695,10 @@ impl AdminMethod {
             "/takt.admin.v1.TokenService/GetToken" => Self::TokenGetToken,
             "/takt.admin.v1.TokenService/ListTokens" => Self::TokenListTokens,
             "/takt.admin.v1.TokenService/RevokeToken" => Self::TokenRevokeToken,
+            "/takt.admin.v1.TrafficService/ListTraffic" => Self::TrafficListTraffic,
+            "/takt.admin.v1.VolumeService/ApplySamplingRemedy" => Self::VolumeApplySamplingRemedy,
+            "/takt.admin.v1.VolumeService/GetVolume" => Self::VolumeGetVolume,
+            "/takt.admin.v1.VolumeService/ListRemedies" => Self::VolumeListRemedies,
             "/takt.control.v1.ControlService/Subscribe" => Self::ControlSubscribe,
             "/takt.control.v1.LeaseService/AcquireLease" => Self::LeaseAcquireLease,
             "/takt.control.v1.LeaseService/ReleaseLease" => Self::LeaseReleaseLease,
@@ -713,6 +741,7 @@ impl AdminMethod {
             | Self::DecisionRetireSegment
             | Self::JobCancelJob
             | Self::JobCreateJobs
+            | Self::JobRedactAttributes
             | Self::JobRedactTraces
             | Self::JobRetryJob
             | Self::LedgerClosePeriod
@@ -755,6 +784,7 @@ impl AdminMethod {
             | Self::TokenCreateToken
             | Self::TokenDeleteToken
             | Self::TokenRevokeToken
+            | Self::VolumeApplySamplingRemedy
             | Self::LeaseAcquireLease
             | Self::LeaseReleaseLease
             | Self::PurgeRecordPurge
@@ -822,6 +852,9 @@ impl AdminMethod {
             | Self::PolicyListPolicies
             | Self::PolicyListPolicyTypes
             | Self::PolicyListRecommendations
+            | Self::QueryCancelQuery
+            | Self::QueryListQueries
+            | Self::QueryListRunningQueries
             | Self::ResourceListHistory
             | Self::ResourceWatch
             | Self::RingGetPartition
@@ -837,9 +870,11 @@ impl AdminMethod {
             | Self::StatusWatchStatus
             | Self::TenantGetTenant
             | Self::TenantListTenants
-            | Self::TenantListTraffic
             | Self::TokenGetToken
             | Self::TokenListTokens
+            | Self::TrafficListTraffic
+            | Self::VolumeGetVolume
+            | Self::VolumeListRemedies
             | Self::ControlSubscribe
             | Self::PresenceReportPresence
             | Self::SamplerFindSegments
@@ -868,6 +903,7 @@ impl AdminMethod {
             | Self::DecisionRetireSegment
             | Self::JobCancelJob
             | Self::JobCreateJobs
+            | Self::JobRedactAttributes
             | Self::JobRedactTraces
             | Self::JobRetryJob
             | Self::LedgerClosePeriod
@@ -910,6 +946,7 @@ impl AdminMethod {
             | Self::TokenCreateToken
             | Self::TokenDeleteToken
             | Self::TokenRevokeToken
+            | Self::VolumeApplySamplingRemedy
             | Self::SamplerForgetSegments
             | Self::SamplerRegisterSegments
             | Self::SamplerSupersedeSegments => true,
@@ -967,6 +1004,9 @@ impl AdminMethod {
             | Self::PolicyListPolicies
             | Self::PolicyListPolicyTypes
             | Self::PolicyListRecommendations
+            | Self::QueryCancelQuery
+            | Self::QueryListQueries
+            | Self::QueryListRunningQueries
             | Self::ResourceListHistory
             | Self::ResourceWatch
             | Self::RingGetPartition
@@ -982,9 +1022,11 @@ impl AdminMethod {
             | Self::StatusWatchStatus
             | Self::TenantGetTenant
             | Self::TenantListTenants
-            | Self::TenantListTraffic
             | Self::TokenGetToken
             | Self::TokenListTokens
+            | Self::TrafficListTraffic
+            | Self::VolumeGetVolume
+            | Self::VolumeListRemedies
             | Self::ControlSubscribe
             | Self::LeaseAcquireLease
             | Self::LeaseReleaseLease
@@ -1417,6 +1459,15 @@ impl MethodRequest for crate::takt::admin::v1::ListJobsRequest {
 
     fn change(&self) -> Change {
         Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::RedactAttributesRequest {
+    type Response = crate::takt::admin::v1::RedactAttributesResponse;
+    const METHOD: AdminMethod = AdminMethod::JobRedactAttributes;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
     }
 }
 
@@ -1879,6 +1930,33 @@ impl MethodRequest for crate::takt::admin::v1::UpdatePolicyRequest {
     }
 }
 
+impl MethodRequest for crate::takt::admin::v1::CancelQueryRequest {
+    type Response = crate::takt::admin::v1::CancelQueryResponse;
+    const METHOD: AdminMethod = AdminMethod::QueryCancelQuery;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ListQueriesRequest {
+    type Response = crate::takt::admin::v1::ListQueriesResponse;
+    const METHOD: AdminMethod = AdminMethod::QueryListQueries;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ListRunningQueriesRequest {
+    type Response = crate::takt::admin::v1::ListRunningQueriesResponse;
+    const METHOD: AdminMethod = AdminMethod::QueryListRunningQueries;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
 impl MethodRequest for crate::takt::admin::v1::ListHistoryRequest {
     type Response = crate::takt::admin::v1::ListHistoryResponse;
     const METHOD: AdminMethod = AdminMethod::ResourceListHistory;
@@ -2113,15 +2191,6 @@ impl MethodRequest for crate::takt::admin::v1::ListTenantsRequest {
     }
 }
 
-impl MethodRequest for crate::takt::admin::v1::ListTrafficRequest {
-    type Response = crate::takt::admin::v1::ListTrafficResponse;
-    const METHOD: AdminMethod = AdminMethod::TenantListTraffic;
-
-    fn change(&self) -> Change {
-        Change::default()
-    }
-}
-
 impl MethodRequest for crate::takt::admin::v1::ResumeTenantRequest {
     type Response = crate::takt::admin::v1::ResumeTenantResponse;
     const METHOD: AdminMethod = AdminMethod::TenantResumeTenant;
@@ -2200,6 +2269,42 @@ impl MethodRequest for crate::takt::admin::v1::RevokeTokenRequest {
 
     fn change(&self) -> Change {
         self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ListTrafficRequest {
+    type Response = crate::takt::admin::v1::ListTrafficResponse;
+    const METHOD: AdminMethod = AdminMethod::TrafficListTraffic;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ApplySamplingRemedyRequest {
+    type Response = crate::takt::admin::v1::ApplySamplingRemedyResponse;
+    const METHOD: AdminMethod = AdminMethod::VolumeApplySamplingRemedy;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::GetVolumeRequest {
+    type Response = crate::takt::admin::v1::GetVolumeResponse;
+    const METHOD: AdminMethod = AdminMethod::VolumeGetVolume;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ListRemediesRequest {
+    type Response = crate::takt::admin::v1::ListRemediesResponse;
+    const METHOD: AdminMethod = AdminMethod::VolumeListRemedies;
+
+    fn change(&self) -> Change {
+        Change::default()
     }
 }
 

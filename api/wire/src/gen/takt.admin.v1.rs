@@ -3108,7 +3108,8 @@ pub struct RedactTracesRequest {
     /// Hexadecimal IDs of the traces to remove, at most 10,000. Set either this or `query`.
     #[prost(string, repeated, tag = "3")]
     pub trace_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely.
+    /// A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely. The
+    /// control log and the job do not record the query.
     #[prost(string, tag = "4")]
     pub query: ::prost::alloc::string::String,
     /// Count the matching traces without removing them.
@@ -3128,6 +3129,45 @@ pub struct RedactTracesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RedactTracesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    /// The redaction job. Empty if the request is a retry with the same `change.command_id`.
+    #[prost(message, optional, tag = "2")]
+    pub job: ::core::option::Option<Job>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RedactAttributesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Names of the tenant's attribute rules to apply. Set this, `rules`, or both.
+    #[prost(string, repeated, tag = "3")]
+    pub rule_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Attribute rules for this job only, as a JSON array like the override `ingestion.attribute_rules`. The control log
+    /// and the job do not record them, so a pattern may contain the value to erase.
+    #[prost(string, tag = "4")]
+    pub rules: ::prost::alloc::string::String,
+    /// A TraceQL filter that limits the job to the matching traces. The control log and the job do not record it.
+    #[prost(string, tag = "5")]
+    pub query: ::prost::alloc::string::String,
+    /// Count the traces that would change, without changing them.
+    #[prost(bool, tag = "6")]
+    pub count_only: bool,
+    /// Start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are both 0, there is no
+    /// time limit.
+    #[prost(fixed64, tag = "7")]
+    pub start: u64,
+    /// End of the time range that traces must overlap, in Unix nanoseconds.
+    #[prost(fixed64, tag = "8")]
+    pub end: u64,
+    /// Change spans only in the local cell (this Takt deployment). Required if the tenant also has spans in other cells;
+    /// you must redact those separately.
+    #[prost(bool, tag = "9")]
+    pub here_only: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RedactAttributesResponse {
     #[prost(message, optional, tag = "1")]
     pub outcome: ::core::option::Option<Outcome>,
     /// The redaction job. Empty if the request is a retry with the same `change.command_id`.
@@ -3423,6 +3463,32 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.JobService", "RedactTraces"));
             self.inner.unary(req, path, codec).await
         }
+        /// Applies attribute rules to all of a tenant's stored spans, and keeps the spans. The job's result reports the number
+        /// of traces that changed.
+        pub async fn redact_attributes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RedactAttributesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RedactAttributesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.JobService/RedactAttributes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.JobService", "RedactAttributes"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
         /// that worker.
         pub async fn cancel_job(
@@ -3677,6 +3743,27 @@ pub struct Invoice {
     /// Version of the resource. Pass it as `if_match` to detect concurrent changes.
     #[prost(uint64, tag = "14")]
     pub version: u64,
+    /// The total without tax, in micro-units.
+    #[prost(int64, tag = "15")]
+    pub net: i64,
+    /// Sum of the tax lines, in micro-units.
+    #[prost(int64, tag = "16")]
+    pub tax: i64,
+    /// Name and address of the issuer, from the rate card.
+    #[prost(string, tag = "17")]
+    pub issuer: ::prost::alloc::string::String,
+    /// Name and address of the recipient, from the tenant's terms.
+    #[prost(string, tag = "18")]
+    pub recipient: ::prost::alloc::string::String,
+    /// Cost centre, from the tenant's terms.
+    #[prost(string, tag = "19")]
+    pub cost_centre: ::prost::alloc::string::String,
+    /// Number of days from finalisation to the due date. Absent if neither the terms nor the rate card set it.
+    #[prost(uint32, optional, tag = "20")]
+    pub payment_days: ::core::option::Option<u32>,
+    /// Time at which payment is due, in Unix nanoseconds. 0 if the invoice is not final or has no `payment_days`.
+    #[prost(fixed64, tag = "21")]
+    pub due_at: u64,
 }
 /// A line of an invoice.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7023,193 +7110,6 @@ pub mod ring_service_client {
         }
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListCostsRequest {
-    /// Maximum number of results per page. 0 means the default of 1000.
-    #[prost(uint32, tag = "1")]
-    pub page_size: u32,
-    /// The `next_page_token` from the previous page.
-    #[prost(string, tag = "2")]
-    pub page_token: ::prost::alloc::string::String,
-    /// Month in UTC, such as `2026-11`. Defaults to the current month.
-    #[prost(string, tag = "3")]
-    pub period: ::prost::alloc::string::String,
-    /// Include a breakdown by cost attribution labels, for tenants that use them.
-    #[prost(bool, tag = "4")]
-    pub parts: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListCostsResponse {
-    /// Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
-    #[prost(message, repeated, tag = "1")]
-    pub costs: ::prost::alloc::vec::Vec<Cost>,
-    /// Token for the next page. Empty on the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-}
-/// A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Cost {
-    #[prost(string, tag = "1")]
-    pub tenant: ::prost::alloc::string::String,
-    /// Size of the acknowledged spans, in bytes.
-    #[prost(uint64, tag = "2")]
-    pub received_bytes: u64,
-    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
-    /// no amounts.
-    #[prost(string, tag = "3")]
-    pub currency: ::prost::alloc::string::String,
-    /// Invoice total, including credits and tax.
-    #[prost(int64, tag = "4")]
-    pub total: i64,
-    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
-    #[prost(int64, tag = "5")]
-    pub usage: i64,
-    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
-    /// Any cost that these parts do not cover is not attributed to a label.
-    #[prost(message, repeated, tag = "6")]
-    pub parts: ::prost::alloc::vec::Vec<CostPart>,
-    /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
-    #[prost(int64, optional, tag = "7")]
-    pub forecast: ::core::option::Option<i64>,
-    /// Whether the month's invoice was voided and has no replacement. Nothing is billed then, so `total` is 0.
-    #[prost(bool, tag = "8")]
-    pub invoice_voided: bool,
-}
-/// The cost of usage with one set of cost attribution labels.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CostPart {
-    /// Cost attribution labels and their values. Empty for unattributed usage.
-    #[prost(btree_map = "string, string", tag = "1")]
-    pub labels: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(uint64, tag = "2")]
-    pub received_bytes: u64,
-    /// Cost of this usage, in micro-units.
-    #[prost(int64, tag = "3")]
-    pub amount: i64,
-}
-/// Generated client implementations.
-pub mod cost_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Reports monthly costs per tenant.
-    #[derive(Debug, Clone)]
-    pub struct CostServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl CostServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> CostServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> CostServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            CostServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing.
-        pub async fn list_costs(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListCostsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListCostsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.CostService/ListCosts",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("takt.admin.v1.CostService", "ListCosts"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
 /// A team or customer whose traces and settings are separate from those of others.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Tenant {
@@ -7349,83 +7249,6 @@ pub struct ListTenantsResponse {
     /// Number of matching tenants across all pages.
     #[prost(uint64, tag = "3")]
     pub total: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListTrafficRequest {
-    /// Maximum number of results per page. 0 means the default of 1000.
-    #[prost(uint32, tag = "1")]
-    pub page_size: u32,
-    /// The `next_page_token` from the previous page.
-    #[prost(string, tag = "2")]
-    pub page_token: ::prost::alloc::string::String,
-    /// Return only this tenant.
-    #[prost(string, tag = "3")]
-    pub tenant: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListTrafficResponse {
-    /// The tenants that exist or have sent spans in the last hour, sorted by ID.
-    #[prost(message, repeated, tag = "1")]
-    pub tenants: ::prost::alloc::vec::Vec<TenantTraffic>,
-    /// Token for the next page. Empty on the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// Processes that did not respond. The traffic and rejections omit their part.
-    #[prost(string, repeated, tag = "3")]
-    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// A tenant's recent traffic, and its cost and budgets. Each process counts traffic and rejections in memory, so a
-/// restart resets its part.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TenantTraffic {
-    #[prost(string, tag = "1")]
-    pub tenant: ::prost::alloc::string::String,
-    /// Accepted spans per second, averaged over the last five minutes.
-    #[prost(double, tag = "2")]
-    pub spans_per_second: f64,
-    /// Accepted bytes per second, averaged over the last five minutes.
-    #[prost(double, tag = "3")]
-    pub bytes_per_second: f64,
-    /// Spans accepted in the last hour.
-    #[prost(uint64, tag = "4")]
-    pub received_spans: u64,
-    /// Bytes accepted in the last hour, as uncompressed OTLP.
-    #[prost(uint64, tag = "5")]
-    pub received_bytes: u64,
-    /// Rejections in the last hour, by reason.
-    #[prost(message, repeated, tag = "6")]
-    pub rejections: ::prost::alloc::vec::Vec<Rejection>,
-    /// Cost of the current month. Absent if the month has neither usage nor charges.
-    #[prost(message, optional, tag = "7")]
-    pub cost: ::core::option::Option<Cost>,
-    /// Budgets for the current month.
-    #[prost(message, repeated, tag = "8")]
-    pub budgets: ::prost::alloc::vec::Vec<Budget>,
-}
-/// The spans of a tenant that were rejected for one reason. Spans that a sender retries count each time.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Rejection {
-    /// Reason code in lower case, such as `rate_limited`.
-    #[prost(string, tag = "1")]
-    pub reason: ::prost::alloc::string::String,
-    /// Number of rejected spans, except those of `uncounted_requests`.
-    #[prost(uint64, tag = "2")]
-    pub spans: u64,
-    /// Rejected bytes. A request that was rejected before decompression counts with its compressed size.
-    #[prost(uint64, tag = "3")]
-    pub bytes: u64,
-    /// Number of requests that were rejected as a whole.
-    #[prost(uint64, tag = "4")]
-    pub requests: u64,
-    /// Whether `spans` includes an estimate for requests that were rejected unread.
-    #[prost(bool, tag = "5")]
-    pub estimated: bool,
-    /// Number of rejected requests whose spans could be neither counted nor estimated.
-    #[prost(uint64, tag = "6")]
-    pub uncounted_requests: u64,
-    /// Time of the last rejection, in Unix nanoseconds.
-    #[prost(fixed64, tag = "7")]
-    pub last_rejected_at: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateTenantRequest {
@@ -7801,32 +7624,6 @@ pub mod tenant_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.TenantService", "ListTenants"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
-        /// to read usage, but not to read traces.
-        pub async fn list_traffic(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListTrafficRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListTrafficResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.TenantService/ListTraffic",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("takt.admin.v1.TenantService", "ListTraffic"));
-            self.inner.unary(req, path, codec).await
-        }
         /// Updates the fields that the request sets. Other fields stay unchanged.
         pub async fn update_tenant(
             &mut self,
@@ -8120,6 +7917,10 @@ pub struct ListHistoryRequest {
     /// Return only changes up to this revision. 0 means no limit.
     #[prost(uint64, tag = "7")]
     pub max_revision: u64,
+    /// Return only changes whose caller contains this text, ignoring case. A caller is written with its network address,
+    /// such as `token:ci@10.0.0.1`.
+    #[prost(string, tag = "8")]
+    pub actor: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListHistoryResponse {
@@ -8921,6 +8722,193 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("takt.admin.v1.ClusterService", "TransferLeader"),
                 );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListCostsRequest {
+    /// Maximum number of results per page. 0 means the default of 1000.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The `next_page_token` from the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Month in UTC, such as `2026-11`. Defaults to the current month.
+    #[prost(string, tag = "3")]
+    pub period: ::prost::alloc::string::String,
+    /// Include a breakdown by cost attribution labels, for tenants that use them.
+    #[prost(bool, tag = "4")]
+    pub parts: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListCostsResponse {
+    /// Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
+    #[prost(message, repeated, tag = "1")]
+    pub costs: ::prost::alloc::vec::Vec<Cost>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Cost {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Size of the acknowledged spans, in bytes.
+    #[prost(uint64, tag = "2")]
+    pub received_bytes: u64,
+    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
+    /// no amounts.
+    #[prost(string, tag = "3")]
+    pub currency: ::prost::alloc::string::String,
+    /// Invoice total, including credits and tax.
+    #[prost(int64, tag = "4")]
+    pub total: i64,
+    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
+    #[prost(int64, tag = "5")]
+    pub usage: i64,
+    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
+    /// Any cost that these parts do not cover is not attributed to a label.
+    #[prost(message, repeated, tag = "6")]
+    pub parts: ::prost::alloc::vec::Vec<CostPart>,
+    /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
+    #[prost(int64, optional, tag = "7")]
+    pub forecast: ::core::option::Option<i64>,
+    /// Whether the month's invoice was voided and has no replacement. Nothing is billed then, so `total` is 0.
+    #[prost(bool, tag = "8")]
+    pub invoice_voided: bool,
+}
+/// The cost of usage with one set of cost attribution labels.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CostPart {
+    /// Cost attribution labels and their values. Empty for unattributed usage.
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, tag = "2")]
+    pub received_bytes: u64,
+    /// Cost of this usage, in micro-units.
+    #[prost(int64, tag = "3")]
+    pub amount: i64,
+}
+/// Generated client implementations.
+pub mod cost_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reports monthly costs per tenant.
+    #[derive(Debug, Clone)]
+    pub struct CostServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl CostServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> CostServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> CostServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            CostServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing.
+        pub async fn list_costs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListCostsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListCostsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.CostService/ListCosts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.CostService", "ListCosts"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -10002,6 +9990,405 @@ pub mod overrides_service_client {
         }
     }
 }
+/// One read of a tenant's traces. The tenant's attribute rules and redactions apply to its texts.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryRecord {
+    /// UUID of the query.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Start of the query, in Unix nanoseconds.
+    #[prost(fixed64, tag = "2")]
+    pub started_at: u64,
+    /// Duration of the query, or its age if it is running.
+    #[prost(uint64, tag = "3")]
+    pub duration_ns: u64,
+    /// The caller, such as `token:ci`. It is `ruler` for alerting and recording rules.
+    #[prost(string, tag = "4")]
+    pub caller: ::prost::alloc::string::String,
+    /// Network address of the caller, if known.
+    #[prost(string, tag = "5")]
+    pub address: ::prost::alloc::string::String,
+    /// The interface that the caller used.
+    #[prost(enumeration = "QueryApi", tag = "6")]
+    pub api: i32,
+    /// The HTTP route or the gRPC method.
+    #[prost(string, tag = "7")]
+    pub operation: ::prost::alloc::string::String,
+    /// The TraceQL query, if there is one. It is truncated to 8 KiB.
+    #[prost(string, tag = "8")]
+    pub query: ::prost::alloc::string::String,
+    /// The other parameters, such as `traceId` or `start`. Repeated values are joined with commas.
+    #[prost(btree_map = "string, string", tag = "9")]
+    pub parameters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Whether an attribute rule or a redaction has changed the query or a parameter.
+    #[prost(bool, tag = "10")]
+    pub masked: bool,
+    /// Bytes of span data that the query has inspected in this installation.
+    #[prost(uint64, tag = "11")]
+    pub bytes_read: u64,
+    /// How the query ended.
+    #[prost(enumeration = "QueryOutcome", tag = "12")]
+    pub outcome: i32,
+    /// The error that the caller received, or the auditor who cancelled the query.
+    #[prost(string, tag = "13")]
+    pub message: ::prost::alloc::string::String,
+    /// Number of tenants that the query read. The log of each has the same entry.
+    #[prost(uint32, tag = "14")]
+    pub tenant_count: u32,
+    /// Number of reads. It is 1, except for a rule: one entry adds up the durations and bytes of up to an hour.
+    #[prost(uint64, tag = "15")]
+    pub count: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListQueriesRequest {
+    /// Tenant ID.
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Maximum number of entries per page. The default is 100 and the maximum 1000. A page before the last may have fewer
+    /// entries or none.
+    #[prost(uint32, tag = "2")]
+    pub page_size: u32,
+    /// The `next_page_token` from the previous page.
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Return only the queries of this caller, such as token:ci.
+    #[prost(string, tag = "4")]
+    pub caller: ::prost::alloc::string::String,
+    /// Return only the queries with this outcome.
+    #[prost(enumeration = "QueryOutcome", tag = "5")]
+    pub outcome: i32,
+    /// Return only the queries that started at or after this time, in Unix nanoseconds. Without it, `takt ctl` shows one
+    /// page.
+    #[prost(fixed64, optional, tag = "6")]
+    pub from: ::core::option::Option<u64>,
+    /// Return only the queries that started before this time, in Unix nanoseconds.
+    #[prost(fixed64, optional, tag = "7")]
+    pub to: ::core::option::Option<u64>,
+    /// Also return the evaluations of alerting and recording rules.
+    #[prost(bool, tag = "8")]
+    pub include_rules: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListQueriesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub queries: ::prost::alloc::vec::Vec<QueryRecord>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The processes that did not respond. Their latest queries may be missing.
+    #[prost(string, repeated, tag = "3")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Number of the log's objects that were skipped, because they are damaged or have a newer format.
+    #[prost(uint32, tag = "4")]
+    pub unreadable_objects: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRunningQueriesRequest {
+    /// Tenant ID.
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRunningQueriesResponse {
+    /// The oldest running queries, at most 1000.
+    #[prost(message, repeated, tag = "1")]
+    pub queries: ::prost::alloc::vec::Vec<QueryRecord>,
+    /// Number of further running queries, which are not listed.
+    #[prost(uint32, tag = "2")]
+    pub omitted: u32,
+    /// The processes that did not respond. Their queries are missing.
+    #[prost(string, repeated, tag = "3")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelQueryRequest {
+    /// Tenant ID.
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// UUID of the running query.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CancelQueryResponse {
+    /// The query as it was when it was cancelled.
+    #[prost(message, optional, tag = "1")]
+    pub query: ::core::option::Option<QueryRecord>,
+}
+/// The interface through which a query arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum QueryApi {
+    Unspecified = 0,
+    /// The HTTP API.
+    Http = 1,
+    /// Tempo's streaming gRPC API.
+    Grpc = 2,
+    /// A tool of the MCP server.
+    Mcp = 3,
+    /// A method of the admin API that reads spans.
+    Admin = 4,
+    /// An evaluation of an alerting or recording rule.
+    Rule = 5,
+}
+impl QueryApi {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "QUERY_API_UNSPECIFIED",
+            Self::Http => "QUERY_API_HTTP",
+            Self::Grpc => "QUERY_API_GRPC",
+            Self::Mcp => "QUERY_API_MCP",
+            Self::Admin => "QUERY_API_ADMIN",
+            Self::Rule => "QUERY_API_RULE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "QUERY_API_UNSPECIFIED" => Some(Self::Unspecified),
+            "QUERY_API_HTTP" => Some(Self::Http),
+            "QUERY_API_GRPC" => Some(Self::Grpc),
+            "QUERY_API_MCP" => Some(Self::Mcp),
+            "QUERY_API_ADMIN" => Some(Self::Admin),
+            "QUERY_API_RULE" => Some(Self::Rule),
+            _ => None,
+        }
+    }
+}
+/// How a query ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum QueryOutcome {
+    Unspecified = 0,
+    /// The query has not ended.
+    Running = 1,
+    /// The caller received a result, which may be empty or partial.
+    Succeeded = 2,
+    /// The query or a parameter was invalid.
+    Invalid = 3,
+    /// The caller lacked a permission or exceeded a limit.
+    Rejected = 4,
+    /// Takt could not compute the result.
+    Failed = 5,
+    /// The query exceeded `query.api_timeout`.
+    TimedOut = 6,
+    /// An auditor cancelled the query.
+    Cancelled = 7,
+    /// The caller disconnected, or lost its access, before the query ended.
+    Disconnected = 8,
+}
+impl QueryOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "QUERY_OUTCOME_UNSPECIFIED",
+            Self::Running => "QUERY_OUTCOME_RUNNING",
+            Self::Succeeded => "QUERY_OUTCOME_SUCCEEDED",
+            Self::Invalid => "QUERY_OUTCOME_INVALID",
+            Self::Rejected => "QUERY_OUTCOME_REJECTED",
+            Self::Failed => "QUERY_OUTCOME_FAILED",
+            Self::TimedOut => "QUERY_OUTCOME_TIMED_OUT",
+            Self::Cancelled => "QUERY_OUTCOME_CANCELLED",
+            Self::Disconnected => "QUERY_OUTCOME_DISCONNECTED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "QUERY_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "QUERY_OUTCOME_RUNNING" => Some(Self::Running),
+            "QUERY_OUTCOME_SUCCEEDED" => Some(Self::Succeeded),
+            "QUERY_OUTCOME_INVALID" => Some(Self::Invalid),
+            "QUERY_OUTCOME_REJECTED" => Some(Self::Rejected),
+            "QUERY_OUTCOME_FAILED" => Some(Self::Failed),
+            "QUERY_OUTCOME_TIMED_OUT" => Some(Self::TimedOut),
+            "QUERY_OUTCOME_CANCELLED" => Some(Self::Cancelled),
+            "QUERY_OUTCOME_DISCONNECTED" => Some(Self::Disconnected),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod query_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Shows who has read a tenant's traces, and cancels running queries. Every method needs the scope `queries:audit`.
+    #[derive(Debug, Clone)]
+    pub struct QueryServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl QueryServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> QueryServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> QueryServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            QueryServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the entries of a tenant's query log, newest first.
+        pub async fn list_queries(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListQueriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListQueriesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.QueryService/ListQueries",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.QueryService", "ListQueries"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists a tenant's running queries in all processes, oldest first.
+        pub async fn list_running_queries(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRunningQueriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRunningQueriesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.QueryService/ListRunningQueries",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.QueryService", "ListRunningQueries"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stops a running query. Its caller receives an error, and the query log names the auditor.
+        pub async fn cancel_query(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelQueryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelQueryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.QueryService/CancelQuery",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.QueryService", "CancelQuery"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WhoAmIRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10018,6 +10405,10 @@ pub struct WhoAmIResponse {
     /// In single-tenant mode, the tenant that owns all spans. Empty in multi-tenant mode.
     #[prost(string, tag = "4")]
     pub only_tenant: ::prost::alloc::string::String,
+    /// For a team lead (scope `tenant:lead`) whose own access expires, the latest expiry that they can give a token, in
+    /// Unix nanoseconds.
+    #[prost(fixed64, optional, tag = "5")]
+    pub max_token_expiry: ::core::option::Option<u64>,
 }
 /// A caller's permissions on a tenant.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10416,6 +10807,665 @@ pub mod status_service_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("takt.admin.v1.StatusService", "WatchStatus"));
             self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTrafficRequest {
+    /// Maximum number of results per page. 0 means the default of 1000.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The `next_page_token` from the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Return only this tenant.
+    #[prost(string, tag = "3")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTrafficResponse {
+    /// The tenants that exist or have sent spans in the last hour, sorted by ID.
+    #[prost(message, repeated, tag = "1")]
+    pub tenants: ::prost::alloc::vec::Vec<TenantTraffic>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Processes that did not respond. The traffic and rejections omit their part.
+    #[prost(string, repeated, tag = "3")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A tenant's recent traffic, and its cost and budgets. Each process counts traffic and rejections in memory, so a
+/// restart resets its part.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantTraffic {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Accepted spans per second, averaged over the last five minutes.
+    #[prost(double, tag = "2")]
+    pub spans_per_second: f64,
+    /// Accepted bytes per second, averaged over the last five minutes.
+    #[prost(double, tag = "3")]
+    pub bytes_per_second: f64,
+    /// Spans accepted in the last hour.
+    #[prost(uint64, tag = "4")]
+    pub received_spans: u64,
+    /// Bytes accepted in the last hour, as uncompressed OTLP.
+    #[prost(uint64, tag = "5")]
+    pub received_bytes: u64,
+    /// Rejections in the last hour, by reason.
+    #[prost(message, repeated, tag = "6")]
+    pub rejections: ::prost::alloc::vec::Vec<Rejection>,
+    /// Cost of the current month. Absent if the month has neither usage nor charges.
+    #[prost(message, optional, tag = "7")]
+    pub cost: ::core::option::Option<Cost>,
+    /// Budgets for the current month.
+    #[prost(message, repeated, tag = "8")]
+    pub budgets: ::prost::alloc::vec::Vec<Budget>,
+}
+/// The spans of a tenant that were rejected for one reason. Spans that a sender retries count each time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rejection {
+    /// Reason code in lower case, such as `rate_limited`.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// Number of rejected spans, except those of `uncounted_requests`.
+    #[prost(uint64, tag = "2")]
+    pub spans: u64,
+    /// Rejected bytes. A request that was rejected before decompression counts with its compressed size.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Number of requests that were rejected as a whole.
+    #[prost(uint64, tag = "4")]
+    pub requests: u64,
+    /// Whether `spans` includes an estimate for requests that were rejected unread.
+    #[prost(bool, tag = "5")]
+    pub estimated: bool,
+    /// Number of rejected requests whose spans could be neither counted nor estimated.
+    #[prost(uint64, tag = "6")]
+    pub uncounted_requests: u64,
+    /// Time of the last rejection, in Unix nanoseconds.
+    #[prost(fixed64, tag = "7")]
+    pub last_rejected_at: u64,
+}
+/// Generated client implementations.
+pub mod traffic_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reports the recent traffic of tenants.
+    #[derive(Debug, Clone)]
+    pub struct TrafficServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl TrafficServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> TrafficServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TrafficServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TrafficServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
+        /// to read usage, but not to read traces.
+        pub async fn list_traffic(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTrafficRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTrafficResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.TrafficService/ListTraffic",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.TrafficService", "ListTraffic"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetVolumeRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Start of the period, in Unix nanoseconds. Defaults to 31 days before its end. Takt keeps 62 days.
+    #[prost(fixed64, optional, tag = "2")]
+    pub start: ::core::option::Option<u64>,
+    /// End of the period, in Unix nanoseconds. Defaults to now.
+    #[prost(fixed64, optional, tag = "3")]
+    pub end: ::core::option::Option<u64>,
+    /// Offset from UTC of the times in `summary`, in minutes.
+    #[prost(sint32, optional, tag = "4")]
+    pub utc_offset_minutes: ::core::option::Option<i32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetVolumeResponse {
+    /// One sentence on the largest change. Names are in backquotes.
+    #[prost(string, tag = "1")]
+    pub summary: ::prost::alloc::string::String,
+    /// The largest increase or, without one, the largest decrease. Unset if the volume is steady.
+    #[prost(message, optional, tag = "2")]
+    pub change: ::core::option::Option<VolumeChange>,
+    /// The hours that have spans, the oldest first. A span counts in the hour in which it ended.
+    #[prost(message, repeated, tag = "3")]
+    pub hours: ::prost::alloc::vec::Vec<HourlyVolume>,
+    /// What the current volume consists of. Unset if there are no spans, or if names are hidden.
+    #[prost(message, optional, tag = "4")]
+    pub breakdown: ::core::option::Option<VolumeBreakdown>,
+    /// Whether names are omitted, because the caller may not read all of the tenant's traces.
+    #[prost(bool, tag = "5")]
+    pub names_hidden: bool,
+    /// Reasons why the figures may be too low, such as a process that did not respond.
+    #[prost(string, repeated, tag = "6")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The accepted spans of one hour.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HourlyVolume {
+    /// Start of the hour, in Unix nanoseconds.
+    #[prost(fixed64, tag = "1")]
+    pub start: u64,
+    /// Size of the spans, as it is billed.
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    /// Number of spans.
+    #[prost(uint64, tag = "3")]
+    pub spans: u64,
+}
+/// A period in which the volume differs from that at the same time on earlier days, or else from the time before.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeChange {
+    /// Start of the period, in Unix nanoseconds.
+    #[prost(fixed64, tag = "1")]
+    pub since: u64,
+    /// End of the period, in Unix nanoseconds. Unset if the change lasts.
+    #[prost(fixed64, optional, tag = "2")]
+    pub until: ::core::option::Option<u64>,
+    /// The changed volume divided by the usual one.
+    #[prost(double, tag = "3")]
+    pub ratio: f64,
+    /// The causes, the largest first.
+    #[prost(message, repeated, tag = "4")]
+    pub causes: ::prost::alloc::vec::Vec<VolumeCause>,
+}
+/// A part of a change.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeCause {
+    #[prost(enumeration = "VolumeCauseKind", tag = "1")]
+    pub kind: i32,
+    /// Whether the service, span or attribute is new or, after a decrease, gone.
+    #[prost(bool, tag = "2")]
+    pub is_new: bool,
+    /// The service, if one has most of this part.
+    #[prost(string, tag = "3")]
+    pub service: ::prost::alloc::string::String,
+    /// The version of the service that introduced the change, if any.
+    #[prost(string, tag = "4")]
+    pub version: ::prost::alloc::string::String,
+    /// The span name, for the kind `SPAN`. Empty if there are many rare names.
+    #[prost(string, tag = "5")]
+    pub span_name: ::prost::alloc::string::String,
+    /// The attribute key, for the kind `ATTRIBUTE`.
+    #[prost(string, tag = "6")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Fraction of the change that this cause explains, from 0 to 1.
+    #[prost(double, tag = "7")]
+    pub share_of_change: f64,
+    /// Bytes that this cause adds or removes, as a fraction of the higher volume.
+    #[prost(double, tag = "8")]
+    pub share_of_bytes: f64,
+}
+/// The bytes since the largest change, or of the last day with spans if that is shorter. Each table has at most 50 rows,
+/// the largest first.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeBreakdown {
+    /// Start of the period, in Unix nanoseconds.
+    #[prost(fixed64, tag = "1")]
+    pub start: u64,
+    /// End of the period, in Unix nanoseconds.
+    #[prost(fixed64, tag = "2")]
+    pub end: u64,
+    /// All bytes of the period.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Bytes by service, including its resources.
+    #[prost(message, repeated, tag = "4")]
+    pub services: ::prost::alloc::vec::Vec<VolumeRow>,
+    /// Bytes by service and span name.
+    #[prost(message, repeated, tag = "5")]
+    pub spans: ::prost::alloc::vec::Vec<VolumeRow>,
+    /// Bytes by attribute key, in resources, scopes, spans, events and links.
+    #[prost(message, repeated, tag = "6")]
+    pub attributes: ::prost::alloc::vec::Vec<VolumeRow>,
+}
+/// The bytes of one service, span name or attribute key.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeRow {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub span_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    /// Fraction of all bytes of the period, from 0 to 1.
+    #[prost(double, tag = "5")]
+    pub share: f64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRemediesRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Reduce the traces that have a span of this service.
+    #[prost(string, tag = "2")]
+    pub service: ::prost::alloc::string::String,
+    /// Reduce the traces that have a span of this name, in `service` if that is set.
+    #[prost(string, tag = "3")]
+    pub span_name: ::prost::alloc::string::String,
+    /// Reduce the attribute with this key. Cannot be combined with `service` or `span_name`.
+    #[prost(string, tag = "4")]
+    pub attribute: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRemediesResponse {
+    /// The remedies, the gentlest first.
+    #[prost(message, repeated, tag = "1")]
+    pub remedies: ::prost::alloc::vec::Vec<Remedy>,
+    /// Reasons why the savings may be inaccurate, such as a process that did not respond.
+    #[prost(string, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A way to reduce a tenant's volume.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Remedy {
+    /// What the remedy does. Names are in backquotes.
+    #[prost(string, tag = "1")]
+    pub description: ::prost::alloc::string::String,
+    /// The attribute rule to add to the override `ingestion.attribute_rules`, as JSON. Empty for a sampling remedy.
+    #[prost(string, tag = "2")]
+    pub attribute_rule: ::prost::alloc::string::String,
+    /// The action to pass to `ApplySamplingRemedy`. Unset for an attribute rule.
+    #[prost(enumeration = "SamplingRemedyAction", tag = "3")]
+    pub sampling_action: i32,
+    /// Whether the tenant already has this remedy.
+    #[prost(bool, tag = "4")]
+    pub applied: bool,
+    #[prost(message, optional, tag = "5")]
+    pub saving: ::core::option::Option<RemedySaving>,
+}
+/// What a remedy would save in 30 days at the current volume.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemedySaving {
+    /// Bytes that Takt no longer receives. Sampling saves none.
+    #[prost(uint64, tag = "1")]
+    pub received_bytes: u64,
+    /// Bytes that Takt no longer keeps.
+    #[prost(uint64, tag = "2")]
+    pub kept_bytes: u64,
+    /// The bytes that Takt no longer keeps, as a fraction of those that it keeps now.
+    #[prost(double, tag = "3")]
+    pub share: f64,
+    /// ISO 4217 currency code. Empty if the tenant has no prices.
+    #[prost(string, tag = "4")]
+    pub currency: ::prost::alloc::string::String,
+    /// Money at the tenant's prices, before credits and tax, in micro-units: millionths of the currency unit.
+    #[prost(int64, tag = "5")]
+    pub amount: i64,
+    /// The reason why `amount` is zero.
+    #[prost(string, tag = "6")]
+    pub zero_reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ApplySamplingRemedyRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Select the traces that have a span of this service.
+    #[prost(string, tag = "3")]
+    pub service: ::prost::alloc::string::String,
+    /// Select the traces that have a span of this name, in `service` if that is set.
+    #[prost(string, tag = "4")]
+    pub span_name: ::prost::alloc::string::String,
+    #[prost(enumeration = "SamplingRemedyAction", tag = "5")]
+    pub action: i32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplySamplingRemedyResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
+/// What has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum VolumeCauseKind {
+    Unspecified = 0,
+    /// A service began or stopped to send spans.
+    Service = 1,
+    /// Requests have more or fewer spans of one name.
+    Span = 2,
+    /// Spans have more or fewer bytes in one attribute.
+    Attribute = 3,
+    /// There are more or fewer requests.
+    Requests = 4,
+    /// Many small differences.
+    Other = 5,
+}
+impl VolumeCauseKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VOLUME_CAUSE_KIND_UNSPECIFIED",
+            Self::Service => "VOLUME_CAUSE_KIND_SERVICE",
+            Self::Span => "VOLUME_CAUSE_KIND_SPAN",
+            Self::Attribute => "VOLUME_CAUSE_KIND_ATTRIBUTE",
+            Self::Requests => "VOLUME_CAUSE_KIND_REQUESTS",
+            Self::Other => "VOLUME_CAUSE_KIND_OTHER",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VOLUME_CAUSE_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "VOLUME_CAUSE_KIND_SERVICE" => Some(Self::Service),
+            "VOLUME_CAUSE_KIND_SPAN" => Some(Self::Span),
+            "VOLUME_CAUSE_KIND_ATTRIBUTE" => Some(Self::Attribute),
+            "VOLUME_CAUSE_KIND_REQUESTS" => Some(Self::Requests),
+            "VOLUME_CAUSE_KIND_OTHER" => Some(Self::Other),
+            _ => None,
+        }
+    }
+}
+/// What happens to the selected traces. Traces with an error are exempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SamplingRemedyAction {
+    Unspecified = 0,
+    /// Keep one trace in ten. Metrics still estimate all of them.
+    Sample = 1,
+    /// Drop the traces.
+    Drop = 2,
+}
+impl SamplingRemedyAction {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SAMPLING_REMEDY_ACTION_UNSPECIFIED",
+            Self::Sample => "SAMPLING_REMEDY_ACTION_SAMPLE",
+            Self::Drop => "SAMPLING_REMEDY_ACTION_DROP",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SAMPLING_REMEDY_ACTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "SAMPLING_REMEDY_ACTION_SAMPLE" => Some(Self::Sample),
+            "SAMPLING_REMEDY_ACTION_DROP" => Some(Self::Drop),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod volume_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Explains a tenant's volume of spans, and proposes ways to reduce it. All figures are estimates from a sample of the
+    /// received bytes. Names from spans need a token that may read all of the tenant's traces. That is either the caller's
+    /// token, or a second one in the metadata `takt-trace-token`.
+    #[derive(Debug, Clone)]
+    pub struct VolumeServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl VolumeServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> VolumeServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> VolumeServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            VolumeServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns a tenant's volume by hour, its largest change with the cause, and its bytes by service, span name and
+        /// attribute key.
+        pub async fn get_volume(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetVolumeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetVolumeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.VolumeService/GetVolume",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.VolumeService", "GetVolume"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the ways to reduce the bytes of a service, span name or attribute, and what each would save. Changes nothing.
+        pub async fn list_remedies(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRemediesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRemediesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.VolumeService/ListRemedies",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.VolumeService", "ListRemedies"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Adds the sampling policies of a remedy. `change.if_match` is the version of the tenant's policy set.
+        pub async fn apply_sampling_remedy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ApplySamplingRemedyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplySamplingRemedyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.VolumeService/ApplySamplingRemedy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.VolumeService", "ApplySamplingRemedy"),
+                );
+            self.inner.unary(req, path, codec).await
         }
     }
 }

@@ -859,6 +859,22 @@ pub struct FailJobResponse {
     #[prost(fixed64, tag = "2")]
     pub retry_at: u64,
 }
+/// The object `@redactions/TENANT/ID` in the store, with the parts of a redaction job that may contain personal data.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RedactionCriteria {
+    /// A TraceQL query that selects traces.
+    #[prost(string, tag = "1")]
+    pub query: ::prost::alloc::string::String,
+    /// Attribute rules as a JSON array. Empty if the job deletes traces.
+    #[prost(string, tag = "2")]
+    pub rules: ::prost::alloc::string::String,
+    /// IDs of the traces that earlier attempts have selected, 16 bytes each. A partly redacted trace may no longer match.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub trace_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Replaces all other fields when the work is done.
+    #[prost(message, optional, tag = "4")]
+    pub result: ::core::option::Option<super::log::v1::JobResult>,
+}
 /// Generated client implementations.
 pub mod worker_service_client {
     #![allow(

@@ -5,6 +5,7 @@
 
 mod attribution;
 mod compose;
+pub(super) mod details;
 mod storage;
 
 use takt_model::{Revision, UnixNano};
@@ -12,6 +13,7 @@ use uuid::Uuid;
 
 pub use attribution::{AttributedCost, split_by_labels};
 pub use compose::compute_bill;
+pub use details::InvoiceDetails;
 
 use super::entry::{Account, EntryCause, LedgerEntry, check_memo_length};
 use super::names::{CardName, Dimension, Sku};
@@ -61,6 +63,17 @@ pub struct ItemisedCharges {
     pub lines: Vec<LineItem>,
     /// The sum of the lines.
     pub total: i64,
+    pub details: InvoiceDetails,
+}
+
+impl ItemisedCharges {
+    /// Returns the part of the total that is tax.
+    #[must_use]
+    pub fn tax(&self) -> i64 {
+        let lines = self.lines.iter();
+        let taxes = lines.filter(|line| matches!(line, LineItem::Tax { .. }));
+        taxes.map(LineItem::amount).fold(0, i64::saturating_add)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,6 +121,13 @@ impl LineItem {
 }
 
 impl Invoice {
+    /// Returns when payment is due, or `None` for a draft or an invoice without a payment term.
+    #[must_use]
+    pub fn due_at(&self) -> Option<UnixNano> {
+        let days = self.bill.details.payment_days?;
+        Some(self.finalised_at?.plus(crate::time::DAY * days))
+    }
+
     /// Returns the credits that the invoice uses, with the amount taken from each.
     pub fn credits_used(&self) -> impl Iterator<Item = (Uuid, i64)> + '_ {
         self.bill.lines.iter().filter_map(|line| match line {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use takt_model::{Revision, UnixNano};
 
+use super::invoice::details::{check_address, check_cost_centre, check_payment_days};
 use super::money::Ratio;
 use super::names::{CardName, Dimension, Sku};
 use super::{BillingPeriod, Currency, EffectiveDate, LedgerError, MAX_AMOUNT};
@@ -33,6 +34,10 @@ pub struct RateCardPrices {
     /// Minimum charge for a full month, in millionths of a currency unit. If the price list changes during a month,
     /// the minimum of the list in effect on the first day applies.
     pub minimum: i64,
+    /// Name and address of the issuer of invoices. As for the minimum, a month's first list applies.
+    pub issuer: String,
+    /// Number of days from the finalisation of an invoice to its due date.
+    pub payment_days: Option<u32>,
 }
 
 /// The price of one billable item (SKU).
@@ -80,6 +85,11 @@ pub struct BillingTerms {
     pub since: Option<UnixNano>,
     /// End of service. The minimum charge and the free quantities are prorated up to this time, and zero after it.
     pub until: Option<UnixNano>,
+    /// Name and address of the recipient of invoices.
+    pub recipient: String,
+    pub cost_centre: String,
+    /// Negotiated number of days until an invoice is due, which takes precedence over that of the rate card.
+    pub payment_days: Option<u32>,
 }
 
 impl BillingRateCard {
@@ -115,6 +125,8 @@ impl BillingRateCard {
 impl RateCardPrices {
     pub(super) fn check(&self) -> Result<(), LedgerError> {
         check_price_range("minimum", self.minimum)?;
+        check_address("list.issuer", &self.issuer)?;
+        check_payment_days("list.payment_days", self.payment_days)?;
         check_prices(&self.prices)
     }
 }
@@ -138,6 +150,9 @@ impl BillingTerms {
         {
             return Err(LedgerError::UntilBeforeSince);
         }
+        check_address("terms.recipient", &self.recipient)?;
+        check_cost_centre(&self.cost_centre)?;
+        check_payment_days("terms.payment_days", self.payment_days)?;
         check_prices(&self.overrides)
     }
 

@@ -230,6 +230,11 @@ rejections! {
     EntryTooLong(usize) => Invalid.into_field_details("lines", "ENTRY_TOO_LONG"),
     #[error("the memo is {0} bytes long, but the limit is {MAX_MEMO_BYTES}")]
     MemoTooLong(usize) => Invalid.into_field_details("memo", "MEMO_TOO_LONG"),
+    #[error("`{field}` must {rule}")]
+    DetailInvalid {
+        field: &'static str,
+        rule: String,
+    } as Self::DetailInvalid { field, .. } => Invalid.into_field_details(field, "INVOICE_DETAIL_INVALID"),
     #[error("ledger entry `{0}` is not among the tenant's last {KEPT_ENTRIES} entries")]
     EntryUnknown(u64) => NotFound.into_field_details("number", "ENTRY_UNKNOWN"),
     #[error("ledger entry `{0}` is not a manual entry and cannot be reversed; void the credit or invoice that created it")]

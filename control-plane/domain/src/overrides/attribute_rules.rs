@@ -6,50 +6,19 @@ use takt_model::Secret;
 use takt_model::attribute_rules::{AttributeRules, HASH_SECRET_FIELD, RULES_FIELD};
 
 use super::{Event, LayerOverrides, OverrideLayer, override_set_event};
-use crate::nodes::Role;
+use crate::nodes::NewFeature;
 use crate::{CommandError, State};
 
-/// The lowest feature level of a process that applies attribute rules. Earlier releases report 0.
-const MIN_FEATURE_LEVEL: u32 = 8;
-
-/// The keys by which rules select the fields outside attributes.
-const FIELD_KEYS: [&str; 9] = [
-    "span:name",
-    "span:statusMessage",
-    "span:traceState",
-    "event:name",
-    "link:traceState",
-    "resource:schemaUrl",
-    "instrumentation:name",
-    "instrumentation:version",
-    "instrumentation:schemaUrl",
-];
-
-/// Checks that each key with the prefix of a field, such as `span:`, names a field.
-///
-/// # Errors
-/// Fails on a key such as `span:title`, which would silently select nothing.
-pub fn check_field_keys(rules: &AttributeRules) -> Result<(), String> {
-    let has_field_prefix = |key: &str| {
-        let colon = key.find(':');
-        colon.is_some_and(|at| FIELD_KEYS.iter().any(|it| it.starts_with(&key[..=at])))
-    };
-    for rule in rules.as_slice() {
-        let mut keys = rule.keys.iter().chain(&rule.except_keys);
-        let unknown = keys.find(|key| has_field_prefix(key) && !FIELD_KEYS.contains(&key.as_str()));
-        if let Some(key) = unknown {
-            return Err(format!(
-                "rule `{}`: `{key:.64}` is not a field; use one of `{}`",
-                rule.name,
-                FIELD_KEYS.join("`, `")
-            ));
-        }
-    }
-    Ok(())
+/// Whether the defaults or any tenant's overrides have attribute rules.
+#[must_use]
+pub fn has_attribute_rules(state: &State) -> bool {
+    let layers = state.overrides.values();
+    let mut lists = layers.filter_map(|layer| layer.fields.get(RULES_FIELD));
+    lists.any(|list| list != "[]")
 }
 
 /// Fails if `events` add or change a rule while a process would ignore it. Rules can always be
-/// removed. Voters count too, because an old one would show or delete the secret for hashes.
+/// removed.
 pub(super) fn check_node_support(
     state: &State,
     current: &LayerOverrides,
@@ -64,16 +33,7 @@ pub(super) fn check_node_support(
     if rules.all(|rule| old.as_slice().contains(rule)) {
         return Ok(());
     }
-
-    let outdated = state.nodes.by_name.iter().find(|(_, node)| {
-        let roles = &node.profile.roles;
-        let is_involved = roles.contains(&Role::Distributor) || roles.contains(&Role::Control);
-        is_involved && node.status.is_member() && node.profile.feature_level < MIN_FEATURE_LEVEL
-    });
-    match outdated {
-        Some((name, _)) => Err(CommandError::AttributeRulesUnsupported(name.clone())),
-        None => Ok(()),
-    }
+    NewFeature::AttributeRules.check_support(state)
 }
 
 /// Returns the event that stores `secret`, if `events` set a rule that hashes and `layer` has no

@@ -562,6 +562,8 @@ fn prices(from: impl Into<EffectiveDate>, unit: u64, price: i64, minimum: i64) -
         list: RateCardPrices {
             prices: [(sku(), price)].into(),
             minimum,
+            issuer: String::new(),
+            payment_days: None,
         },
         if_match: None,
     }
@@ -576,6 +578,9 @@ fn terms(from: BillingPeriod, tax_ppm: u32) -> Command {
         tax_ppm,
         since: None,
         until: None,
+        recipient: String::new(),
+        cost_centre: String::new(),
+        payment_days: None,
     };
     Command::SetTerms {
         tenant: tenant(),

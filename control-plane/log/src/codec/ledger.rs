@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use takt_domain::ledger::credit::{self, CreditSpec, SpendCommitmentSpec};
 use takt_domain::ledger::entry::{self, Account};
-use takt_domain::ledger::invoice::{self, ItemisedCharges};
+use takt_domain::ledger::invoice::{self, InvoiceDetails, ItemisedCharges};
 use takt_domain::ledger::rate_card::{
     BillingRateCard, Price, PricingTier, RateCardPrices, TieredPricingModel,
 };
@@ -50,12 +50,14 @@ row! { u64, source: Source = SourceRetired(epoch) }
 // Prices.
 row! { BillingRateCard, card: CardName = RateCard { currency, lists, version } }
 row! { RateCardPrices, from: EffectiveDate = DatedPriceList(list) }
-message! { RateCardPrices = PriceList { prices, minimum } }
+message! { RateCardPrices = PriceList { prices, minimum, issuer, payment_days } }
 message! { Price = Price { dimension, unit, included, scheme, tiers } }
 names! { TieredPricingModel = PriceScheme { Graduated, Volume } }
 message! { PricingTier = PriceTier { up_to, unit_price } }
 row! { BillingTerms, from: BillingPeriod = DatedTerms(terms) }
-message! { BillingTerms = Terms { card, overrides, minimum, tax_ppm, since, until } }
+message! {
+    BillingTerms = Terms { card, overrides, minimum, tax_ppm, since, until, recipient, cost_centre, payment_days }
+}
 
 // Credits and commitments.
 row! { Credit, credit: Uuid = Credit { grant, remaining, granted_at, version; status = standing } }
@@ -71,7 +73,10 @@ row! {
     }
 }
 names! { invoice::InvoiceStatus = InvoiceStanding { Draft, Final, Paid, Void, WrittenOff } }
-message! { ItemisedCharges = Bill { period, currency, card, list, lines, total } }
+message! {
+    ItemisedCharges = Bill { period, currency, card, list, lines, total }
+    + details: InvoiceDetails { issuer, recipient, cost_centre, payment_days }
+}
 variants! { invoice::LineItem = BillLine { line: bill_line::Line } {
     Usage = BilledUsage { sku, dimension, unit, tier, quantity, unit_price, amount, from }
     Minimum = BilledMinimum { amount }
@@ -133,5 +138,28 @@ impl Stored<u32> for BillingPeriod {
     fn from_stored(number: u32) -> Result<Self, DecodeError> {
         let period = Self::from_month_number(number);
         period.ok_or_else(|| illegal(format!("`{number}` is not a valid billing period number")))
+    }
+}
+
+/// Clears the fields for the details of invoices, which release 0.2.0 does not store.
+pub(super) fn clear_invoice_details(ledger: &mut stored::Ledger) {
+    let lists = ledger.cards.iter_mut().flat_map(|card| &mut card.lists);
+    for list in lists.filter_map(|dated| dated.list.as_mut()) {
+        list.issuer.clear();
+        list.payment_days = None;
+    }
+
+    for book in &mut ledger.books {
+        for terms in book.terms.iter_mut().filter_map(|it| it.terms.as_mut()) {
+            terms.recipient.clear();
+            terms.cost_centre.clear();
+            terms.payment_days = None;
+        }
+        for bill in book.invoices.iter_mut().filter_map(|it| it.bill.as_mut()) {
+            bill.issuer.clear();
+            bill.recipient.clear();
+            bill.cost_centre.clear();
+            bill.payment_days = None;
+        }
     }
 }

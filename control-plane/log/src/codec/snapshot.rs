@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 use takt_domain::State;
 use takt_wire::takt::control::log::v1 as stored;
 
+use super::ledger::clear_invoice_details;
 use super::state::{StateDecoder, split_state};
 use super::{DecodeError, applied_position_from_stored, applied_position_to_stored};
 use crate::types::AppliedRaftPosition;
@@ -23,7 +24,7 @@ const STATE: u32 = 5;
 ///
 /// The digest excludes the fingerprints of recent commands (hashes of the caller and the request). Older versions do
 /// not store them, so during an upgrade they would make equal states look different. The same applies to the
-/// suspension of a deleted tenant.
+/// suspension of a deleted tenant, the newer scopes, and the details of invoices.
 pub(crate) fn state_digest(state: &State) -> [u8; 32] {
     let mut digest = Sha256::new();
     for mut part in split_state(state) {
@@ -32,6 +33,13 @@ pub(crate) fn state_digest(state: &State) -> [u8; 32] {
         }
         for purge in part.tenants.iter_mut().filter_map(|it| it.purge.as_mut()) {
             purge.suspension = None;
+        }
+        let policies = part.access.iter_mut().flat_map(|it| &mut it.policies);
+        for spec in policies.filter_map(|policy| policy.spec.as_mut()) {
+            spec.newer_scopes.clear();
+        }
+        if let Some(ledger) = &mut part.ledger {
+            clear_invoice_details(ledger);
         }
         digest.update(part.encode_to_vec());
     }

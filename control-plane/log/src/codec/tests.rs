@@ -20,6 +20,7 @@ mod first;
 mod jobs;
 mod ledger;
 mod licences;
+mod newer_fields;
 mod nodes;
 mod overrides;
 mod policies;

@@ -54,6 +54,8 @@ fn agreed() -> State {
     let list = RateCardPrices {
         prices: BTreeMap::new(),
         minimum: 5_000_000,
+        issuer: String::new(),
+        payment_days: None,
     };
     let terms = BillingTerms {
         card: card.clone(),
@@ -62,6 +64,9 @@ fn agreed() -> State {
         tax_ppm: 0,
         since: None,
         until: None,
+        recipient: String::new(),
+        cost_centre: String::new(),
+        payment_days: None,
     };
     let spec = Spec {
         name: "mortal".into(),

@@ -6,9 +6,10 @@ use takt_domain::access::{
     Scope, Selector, SpanRedactionMode,
 };
 use takt_wire::takt::admin::v1 as wire;
+use tonic::Status;
 
-use super::{parse, parse_name};
-use crate::call::HandlerRegistry;
+use super::{find_visible_policy, parse, parse_name};
+use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::require_found;
 use crate::page::PageRequest;
 use crate::request::parse_optional_tenant;
@@ -33,28 +34,12 @@ pub(super) fn register_handlers(methods: &mut HandlerRegistry) {
     methods.add_unary(|call, request: wire::GetAccessPolicyRequest| async move {
         let name = parse_name(&request.name)?;
         let state = call.read_state().await?;
-        let access_policy = require_found(find(&state, &name), AccessError::PolicyUnknown(name))?;
+        let policy = find_visible_policy(&state.access, call.lead.as_ref(), &name);
+        let policy = policy.map(|policy| to_wire(&name, policy));
+        let access_policy = require_found(policy, AccessError::PolicyUnknown(name))?;
         Ok(wire::GetAccessPolicyResponse { access_policy })
     });
-    methods.add_unary(
-        |call, request: wire::ListAccessPoliciesRequest| async move {
-            let page = PageRequest::parse(request.page_size, &request.page_token, Name::new)?;
-            let only = parse_optional_tenant(&request.tenant)?;
-            let reaches = |policy: &Policy| {
-                only.as_ref()
-                    .is_none_or(|only| policy.spec.includes_tenant(only))
-            };
-            let state = call.read_state().await?;
-            let rows = state.access.policies().range(page.key_range());
-            let rows = rows.filter(|(_, policy)| reaches(policy));
-            let rows = rows.map(|(name, policy)| (name.clone(), to_wire(name, policy)));
-            let (access_policies, next_page_token) = page.take_page(rows);
-            Ok(wire::ListAccessPoliciesResponse {
-                access_policies,
-                next_page_token,
-            })
-        },
-    );
+    methods.add_unary(list);
     methods.add_unary(
         |call, request: wire::UpdateAccessPolicyRequest| async move {
             let name = parse_name(&request.name)?;
@@ -90,6 +75,28 @@ pub(super) fn register_handlers(methods: &mut HandlerRegistry) {
         let scopes = scopes.collect();
         Ok(wire::ListScopesResponse { scopes })
     });
+}
+
+async fn list(
+    call: AdminCallContext,
+    request: wire::ListAccessPoliciesRequest,
+) -> Result<wire::ListAccessPoliciesResponse, Status> {
+    let page = PageRequest::parse(request.page_size, &request.page_token, Name::new)?;
+    let only = parse_optional_tenant(&request.tenant)?;
+    let is_listed = |spec: &PolicySpec| {
+        only.as_ref().is_none_or(|only| spec.includes_tenant(only))
+            && call.lead.as_ref().is_none_or(|lead| lead.can_see(spec))
+    };
+
+    let state = call.read_state().await?;
+    let rows = state.access.policies().range(page.key_range());
+    let rows = rows.filter(|(_, policy)| is_listed(&policy.spec));
+    let rows = rows.map(|(name, policy)| (name.clone(), to_wire(name, policy)));
+    let (access_policies, next_page_token) = page.take_page(rows);
+    Ok(wire::ListAccessPoliciesResponse {
+        access_policies,
+        next_page_token,
+    })
 }
 
 /// Looks up an access policy and converts it to its API message.

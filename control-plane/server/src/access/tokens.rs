@@ -8,7 +8,7 @@ use takt_model::UnixNano;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use super::parse_name;
+use super::{find_visible_policy, find_visible_token, parse_name};
 use crate::auth::generate_secret;
 use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::{require_found, resource_gone_error};
@@ -20,7 +20,9 @@ pub(super) fn register_handlers(methods: &mut HandlerRegistry) {
     methods.add_unary(|call, request: wire::GetTokenRequest| async move {
         let name = parse_name(&request.name)?;
         let state = call.read_state().await?;
-        let token = require_found(find(&state, &name), AccessError::TokenUnknown(name))?;
+        let token = find_visible_token(&state.access, call.lead.as_ref(), &name);
+        let token = token.map(|token| to_wire(&name, token));
+        let token = require_found(token, AccessError::TokenUnknown(name))?;
         Ok(wire::GetTokenResponse { token })
     });
     methods.add_unary(|call, request: wire::ListTokensRequest| async move {
@@ -28,7 +30,11 @@ pub(super) fn register_handlers(methods: &mut HandlerRegistry) {
         let only = parse_optional(&request.policy, parse_name)?;
         let state = call.read_state().await?;
         let rows = state.access.tokens().range(page.key_range());
+        let is_visible = |token: &Token| {
+            find_visible_policy(&state.access, call.lead.as_ref(), &token.spec.policy).is_some()
+        };
         let rows = rows
+            .filter(|(_, token)| is_visible(token))
             .filter(|(_, token)| only.is_none() || only.as_ref() == Some(&token.spec.policy))
             .map(|(name, token)| (name.clone(), to_wire(name, token)));
         let (tokens, next_page_token) = page.take_page(rows);

@@ -210,7 +210,7 @@ fn list_worst_first(
 
     let rest = needs.split_off(MAX_LISTED_TENANTS);
     let what = format!("{} more tenants are {condition}", rest.len());
-    let why = "`takt ctl tenant list-traffic` lists all tenants.";
+    let why = "`takt ctl traffic list` lists all tenants.";
     needs.push(wire::Need {
         grave: rest.iter().any(|need| need.grave),
         ..critical_problem(&ResourceKey::named(resource, ""), what, why)

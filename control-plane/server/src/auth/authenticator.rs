@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::HeaderMap;
 use http::header::{HOST, ORIGIN};
 use takt_domain::State;
-use takt_domain::access::{self, AccessState, Day, Name, PolicySpec};
+use takt_domain::access::{self, AccessState, Day, Name, PolicySpec, TeamLead};
 use takt_http::Peer;
 use takt_kit::Clock;
 use takt_kit::token_use::{TokenUseRecorder, UsedToken};
@@ -62,9 +62,7 @@ impl ApiAuthenticator {
             Ok(Credentials::Nothing) => self
                 .authenticate_certificate(peer)
                 .or_else(|| self.authenticate_anonymous(headers, address))
-                .map(|(principal, role)| {
-                    new_caller(principal, address, [RoleGrant::for_installation(role)])
-                })
+                .map(|(principal, role)| caller_with_role(principal, address, role))
                 .ok_or_else(|| unknown("CREDENTIALS_MISSING", None)),
             Ok(Credentials::Secret { secret, tenants }) => {
                 let found = self.authenticate_token(access, &secret, &tenants, address, now);
@@ -107,8 +105,7 @@ impl ApiAuthenticator {
     ) -> Result<Caller, (&'static str, Option<Name>)> {
         let admin = self.settings.admin.as_ref();
         if admin.is_some_and(|admin| admin.matches(secret)) {
-            let all = [RoleGrant::for_installation(Role::Admin)];
-            return Ok(new_caller(Principal::Admin, address, all));
+            return Ok(caller_with_role(Principal::Admin, address, Role::Admin));
         }
         let found = access::authenticate(access, &secret.hash(), now);
         let found = found.map_err(|error| (error.reason(), None))?;
@@ -122,7 +119,8 @@ impl ApiAuthenticator {
             return Err(("TENANT_OUT_OF_REALM", named()));
         }
 
-        if let Some(token) = access.tokens().get(found.token) {
+        let token = access.tokens().get(found.token);
+        if let Some(token) = token {
             let used = UsedToken {
                 hash: token.spec.hash.0,
                 created_at: token.created_at,
@@ -131,7 +129,8 @@ impl ApiAuthenticator {
             self.uses.record(used, self.clock.now()).await;
         }
         let principal = Principal::Token(found.token.clone());
-        Ok(new_caller(principal, address, RoleGrant::from_policy(spec)))
+        let expiry = token.and_then(|token| token.spec.expires_at);
+        Ok(caller_with_policies(principal, address, &[spec], expiry))
     }
 
     /// Builds the caller for a verified JWT. Ignores access policies that do not exist, are not in force or exclude
@@ -147,13 +146,12 @@ impl ApiAuthenticator {
             let spec = access.policies().get(&name).map(|policy| &policy.spec)?;
             is_policy_usable(spec, now, address).then_some(spec)
         };
-        let policies = verified_token.policies.iter().filter_map(given);
-        let grants = policies.flat_map(|spec| RoleGrant::from_policy(spec));
+        let policies: Vec<_> = verified_token.policies.iter().filter_map(given).collect();
         let principal = Principal::Oidc {
             issuer: verified_token.issuer.clone(),
             subject: verified_token.subject.clone(),
         };
-        new_caller(principal, address, grants)
+        caller_with_policies(principal, address, &policies, None)
     }
 }
 
@@ -208,15 +206,33 @@ fn is_address_allowed(spec: &PolicySpec, address: Option<IpAddr>) -> bool {
     spec.networks.is_empty() || address.is_some_and(inside)
 }
 
-fn new_caller(
-    principal: Principal,
-    address: Option<IpAddr>,
-    grants: impl IntoIterator<Item = RoleGrant>,
-) -> Caller {
+/// Creates a caller with a configured role. An anonymous admin may also audit queries, because
+/// authentication is then off and there is no other way to get that role.
+fn caller_with_role(principal: Principal, address: Option<IpAddr>, role: Role) -> Caller {
+    let mut grants = vec![RoleGrant::for_installation(role)];
+    if principal == Principal::Anonymous && role == Role::Admin {
+        grants.push(RoleGrant::for_installation(Role::QueryAuditor));
+    }
     Caller {
         principal,
         address,
-        grants: grants.into_iter().collect(),
+        grants: grants.into(),
+        lead: None,
+    }
+}
+
+fn caller_with_policies(
+    principal: Principal,
+    address: Option<IpAddr>,
+    policies: &[&Arc<PolicySpec>],
+    token_expiry: Option<UnixNano>,
+) -> Caller {
+    let grants = policies.iter().flat_map(|it| RoleGrant::from_policy(it));
+    Caller {
+        principal,
+        address,
+        grants: grants.collect(),
+        lead: TeamLead::new(policies.iter().copied(), token_expiry),
     }
 }
 

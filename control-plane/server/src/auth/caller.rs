@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use takt_domain::access::{Name, PolicySpec, RealmTenants, Scope};
+use takt_domain::access::{Name, PolicySpec, RealmTenants, Scope, TeamLead};
 use takt_model::{TenantId, named};
 use takt_policy::credentials::sanitize_name;
 
@@ -14,6 +14,8 @@ pub struct Caller {
     pub principal: Principal,
     pub address: Option<IpAddr>,
     pub grants: Arc<[RoleGrant]>,
+    /// The caller's rights as a team lead, if it has any.
+    pub lead: Option<TeamLead>,
 }
 
 /// The identity of a caller, by authentication method.
@@ -61,6 +63,8 @@ named! {
         RulesWriter => "rules-writer",
         UsageReader => "usage-reader",
         BillingAdmin => "billing-admin",
+        TenantLead => "tenant-lead",
+        QueryAuditor => "query-auditor",
     }
 }
 
@@ -69,7 +73,12 @@ impl Role {
     /// even when it is granted for all tenants.
     pub(super) fn is_tenant_scoped(self) -> bool {
         match self {
-            Self::TenantAdmin | Self::SamplingAdmin | Self::RulesWriter | Self::UsageReader => true,
+            Self::TenantAdmin
+            | Self::SamplingAdmin
+            | Self::RulesWriter
+            | Self::UsageReader
+            | Self::TenantLead
+            | Self::QueryAuditor => true,
             Self::Admin | Self::BillingAdmin | Self::Operator | Self::Viewer | Self::Node => false,
         }
     }
@@ -86,6 +95,8 @@ impl Role {
             Scope::RulesWrite => Some(Self::RulesWriter),
             Scope::UsageRead => Some(Self::UsageReader),
             Scope::BillingAdmin => Some(Self::BillingAdmin),
+            Scope::TenantLead => Some(Self::TenantLead),
+            Scope::QueriesAudit => Some(Self::QueryAuditor),
             Scope::MetricsRead
             | Scope::RulesRead
             | Scope::TracesForward

@@ -14,14 +14,14 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use prometheus_client::registry::Registry;
 use takt_domain::State;
-use takt_domain::access::AccessState;
+use takt_domain::access::{AccessState, TeamLead};
 use takt_http::{BodyError, Peer, read_body};
 use takt_kit::token_use::TokenUseRecorder;
 use takt_kit::{
     ApiError, BudgetExhausted, Clock, ErrorCode, MemoryBudget, MemoryReservation, Tasks,
 };
 use takt_log::LogHandle;
-use takt_model::TenantId;
+use takt_model::{Limits, TenantId};
 use takt_oidc::{
     IssuerClient, KEYS_UNAVAILABLE, KeyCache, NullIssuerClient, SignInFlow, keys_unavailable_error,
 };
@@ -40,7 +40,9 @@ use super::rules::{
     MethodAccessRule, PermissionResource, PermissionVerb, RequiredAccess, permission_rule, rule_for,
 };
 use super::settings::Settings;
+use super::team_lead::LeadRequest;
 use super::token_usage::store_report;
+use crate::errors::read_error_status;
 use crate::forward::is_dry_run;
 use crate::overrides::touches_only_rules;
 use crate::request::{AuditActorName, RULES_ONLY, VisibleTenants};
@@ -92,6 +94,8 @@ struct RequestAuditDetails {
     tenant: Option<TenantId>,
     /// Whether the caller's access to the tenant's overrides is limited to the alerting and recording rules.
     rules_only: bool,
+    /// The request and the caller's rights, if the caller may make the request only as a team lead.
+    as_lead: Option<(LeadRequest, TeamLead)>,
 }
 
 impl RequestAuditDetails {
@@ -102,6 +106,7 @@ impl RequestAuditDetails {
             is_authenticated: false,
             tenant: None,
             rules_only: false,
+            as_lead: None,
         }
     }
 }
@@ -179,8 +184,13 @@ impl AuthGuard {
     }
 
     /// Authenticates and authorises a request, and passes it to `next` with its [`Caller`] attached. Records rejected
-    /// requests, including changes that the handler rejects, and dry runs.
-    pub(crate) async fn handle_request(self, request: Request, next: Next) -> Response {
+    /// requests, including changes that the handler rejects, and dry runs. `base` has the configured limits.
+    pub(crate) async fn handle_request(
+        self,
+        base: Arc<Limits>,
+        request: Request,
+        next: Next,
+    ) -> Response {
         let Some(method) = AdminMethod::of_path(request.uri().path()) else {
             // Never serve a path that has no authorisation rule.
             return Status::unimplemented("unknown API method").into_http();
@@ -190,10 +200,17 @@ impl AuthGuard {
         let is_authenticated = request.extensions().get::<Caller>().is_some();
         let credentials =
             (!is_authenticated).then(|| RequestToReauthorise::from_request(method, &request));
-        let (request, frame) = match self.authenticate_and_authorise(request, &mut call).await {
+        let (mut request, frame) = match self.authenticate_and_authorise(request, &mut call).await {
             Ok(admitted) => admitted,
             Err((status, reason)) => return self.reject(call, status, reason),
         };
+        if let Some((lead_request, lead)) = call.as_lead.take() {
+            if let Err(status) = self.check_lead_request(&lead_request, &lead, &base).await {
+                let reason = status.get_details_error_info().map(|info| info.reason);
+                return self.reject(call, status, &reason.unwrap_or_default());
+            }
+            request.extensions_mut().insert(lead);
+        }
         let response = match credentials {
             None => next.run(request).await,
             Some(credentials) => {
@@ -215,6 +232,18 @@ impl AuthGuard {
                 response
             }
         }
+    }
+
+    /// Checks a team lead's request against the newest state, because a policy may just have changed.
+    async fn check_lead_request(
+        &self,
+        request: &LeadRequest,
+        lead: &TeamLead,
+        base: &Limits,
+    ) -> Result<(), Status> {
+        let state = self.0.log.read_state().await;
+        let state = state.map_err(|error| read_error_status(&error))?;
+        request.check(lead, &state, base)
     }
 
     /// Authenticates the caller of an HTTP request that will become a call of the gRPC `method`, before the body is
@@ -312,6 +341,7 @@ impl AuthGuard {
                 principal: Principal::Anonymous,
                 address: peer.map(|peer| peer.address),
                 grants: Arc::default(),
+                lead: None,
             };
             call.actor = caller.to_string();
             return Ok(caller);
@@ -365,6 +395,12 @@ impl AuthGuard {
             )?
         {
             call.rules_only = true;
+            return Ok(VisibleTenants::All);
+        }
+        if let Some((lead, frame)) = caller.lead.as_ref().zip(frame)
+            && let Some(request) = LeadRequest::decode(lead, call.method, frame)
+        {
+            call.as_lead = Some((request, lead.clone()));
             return Ok(VisibleTenants::All);
         }
         if rule.filters_by_tenant {

@@ -57,6 +57,8 @@ named! {
         Licence => "licence",
         Node => "node",
         Overrides => "overrides",
+        /// The query log and the running queries. A rule for any resource (`*`) does not cover them.
+        Queries => "queries",
         /// Permission for the methods that cover resources of any kind: watches, past revisions and long-running
         /// operations.
         Resource => "resource",
@@ -65,6 +67,9 @@ named! {
         Rules => "rules",
         Sampling => "sampling",
         Status => "status",
+        /// The tokens, budget and attribute rules of a tenant, for its team lead. A rule for any resource (`*`) does
+        /// not cover them.
+        Team => "team",
         Tenant => "tenant",
         View => "view",
     }
@@ -136,7 +141,7 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         M::JobCancelJob | M::JobCreateJobs | M::JobRetryJob => {
             write_permission_rule(PermissionResource::Job)
         }
-        M::JobRedactTraces => {
+        M::JobRedactAttributes | M::JobRedactTraces => {
             write_permission_rule(PermissionResource::Job).with_tenant_field("tenant")
         }
         M::JobGetJob => read_permission_rule(PermissionResource::Job),
@@ -172,6 +177,8 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         }
         M::LedgerGetAccount
         | M::LedgerGetUsage
+        | M::VolumeGetVolume
+        | M::VolumeListRemedies
         | M::LedgerListPostings
         | M::BillingGetInvoice
         | M::BillingListCommitments
@@ -184,7 +191,7 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
             .with_tenant_field("tenant")
             .with_global_field("card"),
         M::CostListCosts => read_permission_rule(PermissionResource::Ledger).filtered_by_tenant(),
-        M::TenantListTraffic => read_permission_rule(PermissionResource::Ledger)
+        M::TrafficListTraffic => read_permission_rule(PermissionResource::Ledger)
             .with_tenant_field("tenant")
             .filtered_by_tenant(),
         M::UsagePostUsage => permission_rule(PermissionVerb::Report, PermissionResource::Ledger),
@@ -234,6 +241,7 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         | M::PolicyDismissRecommendation
         | M::PolicyDeletePolicy
         | M::PolicyReplacePolicySet
+        | M::VolumeApplySamplingRemedy
         | M::PolicyUpdatePolicy => {
             write_permission_rule(PermissionResource::Sampling).with_tenant_field("tenant")
         }
@@ -246,6 +254,13 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         }
         M::PolicyListPolicyTypes => {
             read_permission_rule(PermissionResource::Sampling).filtered_by_tenant()
+        }
+
+        M::QueryListQueries | M::QueryListRunningQueries => {
+            read_permission_rule(PermissionResource::Queries).with_tenant_field("tenant")
+        }
+        M::QueryCancelQuery => {
+            write_permission_rule(PermissionResource::Queries).with_tenant_field("tenant")
         }
 
         M::RingActivatePartition

@@ -67,6 +67,7 @@ pub(crate) fn find_invoice(state: &State, tenant: &TenantId, id: Uuid) -> Option
         number: stored.number.unwrap_or_default(),
         drafted_at: stored.drafted_at,
         finalised_at: stored.finalised_at.unwrap_or_default(),
+        due_at: invoice.due_at().map_or(0, |due| due.0),
         settled_at: stored.settled_at.unwrap_or_default(),
         reference: stored.reference,
         version: stored.version,
@@ -83,6 +84,12 @@ pub(crate) fn bill_to_wire(tenant: &TenantId, bill: &ItemisedCharges) -> wire::I
         card: bill.card.to_string(),
         lines: bill.lines.iter().map(invoice_line_to_wire).collect(),
         total: bill.total,
+        net: bill.total.saturating_sub(bill.tax()),
+        tax: bill.tax(),
+        issuer: bill.details.issuer.clone(),
+        recipient: bill.details.recipient.clone(),
+        cost_centre: bill.details.cost_centre.clone(),
+        payment_days: bill.details.payment_days,
         ..wire::Invoice::default()
     }
 }

@@ -14,6 +14,7 @@ mod rules;
 mod session;
 mod stock;
 mod streams;
+mod team_lead;
 mod tokens;
 mod traffic;
 
@@ -90,7 +91,7 @@ async fn who_is_known_gets_no_further_than_allowed() {
         // These lists show each caller only its own tenants, or data that is the same for all tenants.
         let of_all = [
             AdminMethod::TenantListTenants,
-            AdminMethod::TenantListTraffic,
+            AdminMethod::TrafficListTraffic,
             AdminMethod::CostListCosts,
             AdminMethod::OverridesListOverrideFields,
             AdminMethod::PolicyListPolicyTypes,

@@ -31,10 +31,13 @@ use takt_test_network::{Host, Link};
 use takt_views::Views;
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::access_policy_service_client::AccessPolicyServiceClient;
+use takt_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
 use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
 use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
+use takt_wire::takt::admin::v1::session_service_client::SessionServiceClient;
 use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
 use takt_wire::takt::admin::v1::token_service_client::TokenServiceClient;
+use takt_wire::takt::control::log::v1 as stored;
 use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
 use takt_wire::takt::control::v1::{PostUsageRequest, UsageRange};
 use tokio::time::Instant;
@@ -89,6 +92,115 @@ async fn a_grace_period_is_rejected_while_a_node_is_too_old() {
 
     report_feature_level(&nodes, takt_log::LEVEL).await;
     delete(follower, "a", 1).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_scopes_and_invoice_details_are_rejected_while_a_node_is_too_old() {
+    let nodes = cluster(3).await;
+    let follower = follower(&nodes).await;
+    let try_all = async || {
+        follower.log.read_state().await.unwrap();
+        let mut policies = AccessPolicyServiceClient::new(follower.routes.clone());
+        let mut billing = BillingServiceClient::new(follower.routes.clone());
+        let prices = wire::UpdateRateCardRequest {
+            card: "standard".into(),
+            currency: "EUR".into(),
+            from: "2023-11".into(),
+            list: Some(stored::PriceList {
+                payment_days: Some(30),
+                ..stored::PriceList::default()
+            }),
+            change: None,
+        };
+        let terms = wire::SetTermsRequest {
+            tenant: "a".into(),
+            from: "2023-11".into(),
+            terms: Some(stored::Terms {
+                card: "standard".into(),
+                cost_centre: "4711".into(),
+                ..stored::Terms::default()
+            }),
+            change: None,
+        };
+        let lead = create_policy("lead", "tenant:lead", "a");
+        let auditor = create_policy("auditor", "queries:audit", "a");
+        [
+            policies.create_access_policy(lead).await.err(),
+            policies.create_access_policy(auditor).await.err(),
+            billing.update_rate_card(prices).await.err(),
+            billing.set_terms(terms).await.err(),
+        ]
+    };
+    follower.tenants().create_tenant(create("a")).await.unwrap();
+
+    report_feature_level(&nodes, 0).await;
+    for error in try_all().await {
+        let error = error.unwrap();
+        assert!(error.message().contains("`old` is too old"), "{error}");
+    }
+    report_feature_level(&nodes, takt_log::LEVEL).await;
+    let errors = try_all().await;
+    assert!(errors.iter().all(Option::is_none), "{errors:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_node_limits_a_team_lead_before_it_forwards_a_change() {
+    let nodes = cluster(3).await;
+    let mut policies = AccessPolicyServiceClient::new(nodes[0].routes.clone());
+    for request in [
+        create_policy("lead", "tenant:lead", "a"),
+        create_policy("stronger", "tenant:admin", "a"),
+    ] {
+        policies.create_access_policy(request).await.unwrap();
+    }
+    let token = |name: &str, policy: &str| wire::CreateTokenRequest {
+        name: name.into(),
+        policy: policy.into(),
+        ..wire::CreateTokenRequest::default()
+    };
+    let mut tokens = TokenServiceClient::new(nodes[0].routes.clone());
+    let lead = tokens.create_token(token("lead", "lead")).await.unwrap();
+    let authorization = format!("Bearer {}", lead.into_inner().secret);
+
+    for (number, node) in nodes.iter().enumerate() {
+        node.log.read_state().await.unwrap();
+        let create_as_lead = async |policy| {
+            let mut request = tonic::Request::new(token(&format!("new-{number}"), policy));
+            let headers = request.metadata_mut();
+            headers.insert("authorization", authorization.parse().unwrap());
+            headers.insert("takt-forwarded-by", "1".parse().unwrap());
+            headers.insert("takt-forwarded-for", "admin".parse().unwrap());
+            let mut tokens = TokenServiceClient::new(node.routes.clone());
+            tokens.create_token(request).await
+        };
+        let error = create_as_lead("stronger").await.unwrap_err();
+        assert_eq!(error.code(), Code::PermissionDenied, "{error}");
+        create_as_lead("lead").await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_anonymous_admin_may_audit_queries() {
+    let nodes = cluster(1).await;
+    let mut session = SessionServiceClient::new(nodes[0].routes.clone());
+    let who = session.who_am_i(wire::WhoAmIRequest {}).await.unwrap();
+    assert!(who.into_inner().may.contains(&"queries:write".into()));
+}
+
+fn create_policy(name: &str, scope: &str, tenant: &str) -> wire::CreateAccessPolicyRequest {
+    let spec = wire::AccessPolicySpec {
+        scopes: vec![scope.into()],
+        realms: vec![wire::Realm {
+            tenant: tenant.into(),
+            ..wire::Realm::default()
+        }],
+        ..wire::AccessPolicySpec::default()
+    };
+    wire::CreateAccessPolicyRequest {
+        name: name.into(),
+        spec: Some(spec),
+        change: None,
+    }
 }
 
 /// Registers the node `old` with the role that a voter reports in a cluster without Kafka.
@@ -339,6 +451,8 @@ async fn agree(log: &LogHandle, tenants: usize) {
         list: RateCardPrices {
             prices: BTreeMap::new(),
             minimum: 5_000_000,
+            issuer: String::new(),
+            payment_days: None,
         },
         if_match: None,
     };
@@ -360,6 +474,9 @@ async fn agree(log: &LogHandle, tenants: usize) {
                 tax_ppm: 0,
                 since: None,
                 until: None,
+                recipient: String::new(),
+                cost_centre: String::new(),
+                payment_days: None,
             },
             if_match: None,
         };

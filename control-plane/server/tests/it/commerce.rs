@@ -555,6 +555,7 @@ impl Node {
             list: Some(stored::PriceList {
                 prices: [("ingest".to_owned(), price)].into(),
                 minimum: 0,
+                ..stored::PriceList::default()
             }),
             ..wire::UpdateRateCardRequest::default()
         };

@@ -522,3 +522,20 @@ async fn who_did_it_stands_in_the_log() {
     );
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_team_lead_cannot_manage_tokens_through_this_api() {
+    let node = Node::start().await;
+    let lead = node.token("lead", &["tenant:lead"], "team-a").await;
+    let lead = format!("Bearer {lead}");
+    let token = json!({"name": "stronger", "access_policy": "viewer"});
+    for request in [
+        node.ask(Method::GET, "tokens", &lead),
+        node.ask(Method::POST, "tokens", &lead).json(&token),
+        node.ask(Method::DELETE, "tokens/viewer", &lead),
+    ] {
+        let answer = node.unchanged(node::answer(request)).await;
+        answer.refused(403, "NOT_ALLOWED");
+    }
+    node.stop().await;
+}

@@ -362,6 +362,15 @@ impl crate::Method for admin::v1::RedactTracesRequest {
 }
 impl crate::Unary for admin::v1::RedactTracesRequest {}
 
+impl crate::Method for admin::v1::RedactAttributesRequest {
+    type Response = admin::v1::RedactAttributesResponse;
+    const PATH: &'static str = "/takt.admin.v1.JobService/RedactAttributes";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::RedactAttributesRequest {}
+
 impl crate::Method for admin::v1::CancelJobRequest {
     type Response = admin::v1::CancelJobResponse;
     const PATH: &'static str = "/takt.admin.v1.JobService/CancelJob";
@@ -908,22 +917,6 @@ impl crate::Method for admin::v1::GetTenantShardRequest {
 }
 impl crate::Unary for admin::v1::GetTenantShardRequest {}
 
-impl crate::Method for admin::v1::ListCostsRequest {
-    type Response = admin::v1::ListCostsResponse;
-    const PATH: &'static str = "/takt.admin.v1.CostService/ListCosts";
-    const READS: bool = true;
-}
-impl crate::Unary for admin::v1::ListCostsRequest {}
-impl crate::Paged for admin::v1::ListCostsRequest {
-    type Item = admin::v1::Cost;
-    fn set_page_token(&mut self, token: String) {
-        self.page_token = token;
-    }
-    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
-        (page.costs, page.next_page_token)
-    }
-}
-
 impl crate::Method for admin::v1::CreateTenantRequest {
     type Response = admin::v1::CreateTenantResponse;
     const PATH: &'static str = "/takt.admin.v1.TenantService/CreateTenant";
@@ -948,22 +941,6 @@ impl crate::Method for admin::v1::ListTenantsRequest {
 impl crate::Unary for admin::v1::ListTenantsRequest {}
 impl crate::Paged for admin::v1::ListTenantsRequest {
     type Item = admin::v1::Tenant;
-    fn set_page_token(&mut self, token: String) {
-        self.page_token = token;
-    }
-    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
-        (page.tenants, page.next_page_token)
-    }
-}
-
-impl crate::Method for admin::v1::ListTrafficRequest {
-    type Response = admin::v1::ListTrafficResponse;
-    const PATH: &'static str = "/takt.admin.v1.TenantService/ListTraffic";
-    const READS: bool = true;
-}
-impl crate::Unary for admin::v1::ListTrafficRequest {}
-impl crate::Paged for admin::v1::ListTrafficRequest {
-    type Item = admin::v1::TenantTraffic;
     fn set_page_token(&mut self, token: String) {
         self.page_token = token;
     }
@@ -1099,6 +1076,22 @@ impl crate::Method for admin::v1::TransferLeaderRequest {
 }
 impl crate::Unary for admin::v1::TransferLeaderRequest {}
 
+impl crate::Method for admin::v1::ListCostsRequest {
+    type Response = admin::v1::ListCostsResponse;
+    const PATH: &'static str = "/takt.admin.v1.CostService/ListCosts";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListCostsRequest {}
+impl crate::Paged for admin::v1::ListCostsRequest {
+    type Item = admin::v1::Cost;
+    fn set_page_token(&mut self, token: String) {
+        self.page_token = token;
+    }
+    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
+        (page.costs, page.next_page_token)
+    }
+}
+
 impl crate::Method for admin::v1::ShowLogRequest {
     type Response = admin::v1::ShowLogResponse;
     const PATH: &'static str = "/takt.admin.v1.LogService/ShowLog";
@@ -1193,6 +1186,35 @@ impl crate::Method for admin::v1::RollbackOverridesRequest {
 }
 impl crate::Unary for admin::v1::RollbackOverridesRequest {}
 
+impl crate::Method for admin::v1::ListQueriesRequest {
+    type Response = admin::v1::ListQueriesResponse;
+    const PATH: &'static str = "/takt.admin.v1.QueryService/ListQueries";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListQueriesRequest {}
+impl crate::Paged for admin::v1::ListQueriesRequest {
+    type Item = admin::v1::QueryRecord;
+    fn set_page_token(&mut self, token: String) {
+        self.page_token = token;
+    }
+    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
+        (page.queries, page.next_page_token)
+    }
+}
+
+impl crate::Method for admin::v1::ListRunningQueriesRequest {
+    type Response = admin::v1::ListRunningQueriesResponse;
+    const PATH: &'static str = "/takt.admin.v1.QueryService/ListRunningQueries";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListRunningQueriesRequest {}
+
+impl crate::Method for admin::v1::CancelQueryRequest {
+    type Response = admin::v1::CancelQueryResponse;
+    const PATH: &'static str = "/takt.admin.v1.QueryService/CancelQuery";
+}
+impl crate::Unary for admin::v1::CancelQueryRequest {}
+
 impl crate::Method for admin::v1::WhoAmIRequest {
     type Response = admin::v1::WhoAmIResponse;
     const PATH: &'static str = "/takt.admin.v1.SessionService/WhoAmI";
@@ -1224,6 +1246,45 @@ impl crate::Method for admin::v1::WatchStatusRequest {
     const PATH: &'static str = "/takt.admin.v1.StatusService/WatchStatus";
 }
 impl crate::Streaming for admin::v1::WatchStatusRequest {}
+
+impl crate::Method for admin::v1::ListTrafficRequest {
+    type Response = admin::v1::ListTrafficResponse;
+    const PATH: &'static str = "/takt.admin.v1.TrafficService/ListTraffic";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListTrafficRequest {}
+impl crate::Paged for admin::v1::ListTrafficRequest {
+    type Item = admin::v1::TenantTraffic;
+    fn set_page_token(&mut self, token: String) {
+        self.page_token = token;
+    }
+    fn split(page: Self::Response) -> (Vec<Self::Item>, String) {
+        (page.tenants, page.next_page_token)
+    }
+}
+
+impl crate::Method for admin::v1::GetVolumeRequest {
+    type Response = admin::v1::GetVolumeResponse;
+    const PATH: &'static str = "/takt.admin.v1.VolumeService/GetVolume";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::GetVolumeRequest {}
+
+impl crate::Method for admin::v1::ListRemediesRequest {
+    type Response = admin::v1::ListRemediesResponse;
+    const PATH: &'static str = "/takt.admin.v1.VolumeService/ListRemedies";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListRemediesRequest {}
+
+impl crate::Method for admin::v1::ApplySamplingRemedyRequest {
+    type Response = admin::v1::ApplySamplingRemedyResponse;
+    const PATH: &'static str = "/takt.admin.v1.VolumeService/ApplySamplingRemedy";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::ApplySamplingRemedyRequest {}
 
 impl std::fmt::Debug for admin::v1::CreateTokenResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -347,6 +347,15 @@ pub enum Reason {
     InternalError = 338,
     GracePeriodTooLong = 339,
     TenantInGracePeriod = 340,
+    InvoiceDetailInvalid = 341,
+    RedactionNotSaved = 342,
+    RedactionRulesInvalid = 343,
+    QueryFilterInvalid = 344,
+    QueryIdInvalid = 345,
+    QueryLogUnavailable = 346,
+    QueryNotRunning = 347,
+    RemedyInvalid = 348,
+    TimeRangeInvalid = 349,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -696,6 +705,15 @@ impl Reason {
             Self::InternalError => "REASON_INTERNAL_ERROR",
             Self::GracePeriodTooLong => "REASON_GRACE_PERIOD_TOO_LONG",
             Self::TenantInGracePeriod => "REASON_TENANT_IN_GRACE_PERIOD",
+            Self::InvoiceDetailInvalid => "REASON_INVOICE_DETAIL_INVALID",
+            Self::RedactionNotSaved => "REASON_REDACTION_NOT_SAVED",
+            Self::RedactionRulesInvalid => "REASON_REDACTION_RULES_INVALID",
+            Self::QueryFilterInvalid => "REASON_QUERY_FILTER_INVALID",
+            Self::QueryIdInvalid => "REASON_QUERY_ID_INVALID",
+            Self::QueryLogUnavailable => "REASON_QUERY_LOG_UNAVAILABLE",
+            Self::QueryNotRunning => "REASON_QUERY_NOT_RUNNING",
+            Self::RemedyInvalid => "REASON_REMEDY_INVALID",
+            Self::TimeRangeInvalid => "REASON_TIME_RANGE_INVALID",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1048,6 +1066,15 @@ impl Reason {
             "REASON_INTERNAL_ERROR" => Some(Self::InternalError),
             "REASON_GRACE_PERIOD_TOO_LONG" => Some(Self::GracePeriodTooLong),
             "REASON_TENANT_IN_GRACE_PERIOD" => Some(Self::TenantInGracePeriod),
+            "REASON_INVOICE_DETAIL_INVALID" => Some(Self::InvoiceDetailInvalid),
+            "REASON_REDACTION_NOT_SAVED" => Some(Self::RedactionNotSaved),
+            "REASON_REDACTION_RULES_INVALID" => Some(Self::RedactionRulesInvalid),
+            "REASON_QUERY_FILTER_INVALID" => Some(Self::QueryFilterInvalid),
+            "REASON_QUERY_ID_INVALID" => Some(Self::QueryIdInvalid),
+            "REASON_QUERY_LOG_UNAVAILABLE" => Some(Self::QueryLogUnavailable),
+            "REASON_QUERY_NOT_RUNNING" => Some(Self::QueryNotRunning),
+            "REASON_REMEDY_INVALID" => Some(Self::RemedyInvalid),
+            "REASON_TIME_RANGE_INVALID" => Some(Self::TimeRangeInvalid),
             _ => None,
         }
     }

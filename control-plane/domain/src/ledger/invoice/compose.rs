@@ -68,6 +68,9 @@ fn build_bill(
                 tax_ppm: agreed.map_or(0, |(_, terms)| terms.tax_ppm),
                 since: agreed.and_then(|(_, terms)| terms.since),
                 until: agreed.and_then(|(_, terms)| terms.until),
+                recipient: String::new(),
+                cost_centre: String::new(),
+                payment_days: None,
             };
             (agreed.map_or(period, |(from, _)| from), terms)
         }
@@ -120,6 +123,7 @@ fn build_bill(
         list: since,
         total: amount_to_i64(amounts().sum())?,
         lines,
+        details: super::InvoiceDetails::new(list, &terms),
     })
 }
 

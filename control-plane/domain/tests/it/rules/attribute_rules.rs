@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_domain::nodes::{self, NodeInfo, NodeName, Role};
+use takt_domain::nodes::{self, NewFeature, NodeInfo, NodeName, Role};
 use takt_domain::overrides::{self, OverridesCommand};
 use takt_domain::{CommandError, Event, OverrideLayer};
 use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
@@ -66,16 +66,19 @@ fn old_node(role: Role) -> Event {
 }
 
 #[test]
-fn an_old_ingesting_process_blocks_new_rules_but_not_their_removal() {
+fn an_old_process_blocks_new_rules_but_not_their_removal() {
     let cluster = |role| {
         let rules = stored(shop(), RULES_FIELD, MASK);
         given([created("shop"), rules, old_node(role)])
     };
-    let too_old = CommandError::AttributeRulesUnsupported(NodeName::new("old").unwrap());
+    let too_old = CommandError::NodeOutdated {
+        node: NodeName::new("old").unwrap(),
+        feature: NewFeature::AttributeRules,
+    };
     for command in [set(RULES_FIELD, BOTH), roll_back_to(HASH)] {
-        let outcome = cluster(Role::Distributor).when(command.clone());
-        outcome.refused(too_old.clone());
-        cluster(Role::Querier).when(command).after();
+        for role in [Role::Distributor, Role::Ingester] {
+            cluster(role).when(command.clone()).refused(too_old.clone());
+        }
     }
 
     cluster(Role::Distributor)

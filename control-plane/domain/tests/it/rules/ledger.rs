@@ -4,6 +4,7 @@ mod bounds;
 mod budgets;
 mod corrections;
 mod credits;
+mod details;
 mod entries;
 mod invoices;
 mod prices;
@@ -245,6 +246,8 @@ pub(crate) fn list<const N: usize>(prices: [(&str, Price); N]) -> RateCardPrices
             .map(|(name, price)| (sku(name), price))
             .collect(),
         minimum: 0,
+        issuer: String::new(),
+        payment_days: None,
     }
 }
 
@@ -266,6 +269,9 @@ pub(crate) fn agreed() -> BillingTerms {
         tax_ppm: 0,
         since: None,
         until: None,
+        recipient: String::new(),
+        cost_centre: String::new(),
+        payment_days: None,
     }
 }
 

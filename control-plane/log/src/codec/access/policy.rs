@@ -10,10 +10,46 @@ use takt_wire::takt::control::log::v1::access_matcher::Value as StoredValue;
 use crate::codec::DecodeError;
 use crate::codec::mapping::{Stored, field, illegal, message, names, required};
 
-message! {
-    PolicySpec = AccessPolicySpec { display_name, scopes, realms, networks, expires_at, inactive, labels, stamps }
-    + redaction: Redaction { ; mode = redaction_mode, reveal = redaction_reveal }
+/// Stores the scopes that release 0.2.0 does not know in a field that it skips. After a rollback, the
+/// policy then has fewer rights, instead of making the log unreadable.
+impl Stored<stored::AccessPolicySpec> for PolicySpec {
+    fn to_stored(&self) -> stored::AccessPolicySpec {
+        let (newer, older): (Vec<Scope>, Vec<Scope>) =
+            self.scopes.iter().partition(|it| it.is_newer_than_0_2());
+        stored::AccessPolicySpec {
+            display_name: self.display_name.to_stored(),
+            scopes: older.to_stored(),
+            newer_scopes: newer.to_stored(),
+            realms: self.realms.to_stored(),
+            networks: self.networks.to_stored(),
+            expires_at: self.expires_at.to_stored(),
+            inactive: self.inactive,
+            labels: self.labels.to_stored(),
+            stamps: self.stamps.to_stored(),
+            redaction_mode: self.redaction.mode.to_stored(),
+            redaction_reveal: self.redaction.reveal.to_stored(),
+        }
+    }
+
+    fn from_stored(spec: stored::AccessPolicySpec) -> Result<Self, DecodeError> {
+        Ok(Self {
+            display_name: spec.display_name,
+            scopes: field("scopes", [spec.scopes, spec.newer_scopes].concat())?,
+            realms: field("realms", spec.realms)?,
+            networks: field("networks", spec.networks)?,
+            expires_at: field("expires_at", spec.expires_at)?,
+            inactive: spec.inactive,
+            labels: field("labels", spec.labels)?,
+            stamps: field("stamps", spec.stamps)?,
+            redaction: Redaction {
+                mode: field("redaction_mode", spec.redaction_mode)?,
+                reveal: field("redaction_reveal", spec.redaction_reveal)?,
+            },
+        })
+    }
 }
+required!(PolicySpec = AccessPolicySpec);
+
 message! { EnforcedAttribute = AccessStamp { key, values; on_mismatch = otherwise } }
 message! { Realm = AccessRealm { allow, deny; tenants = tenant } }
 message! { Matcher = AccessMatcher { key, or_missing, comparison, value; scope = place } }

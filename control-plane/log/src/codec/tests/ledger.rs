@@ -7,7 +7,7 @@ use takt_domain::ledger::chain::{
 };
 use takt_domain::ledger::credit::{CreditSpec, SpendCommitmentSpec};
 use takt_domain::ledger::entry::{Account, EntryCause, EntryLine, LedgerEntry};
-use takt_domain::ledger::invoice::{ItemisedCharges, LineItem as BillLine};
+use takt_domain::ledger::invoice::{InvoiceDetails, ItemisedCharges, LineItem as BillLine};
 use takt_domain::ledger::rate_card::{Price, PricingTier, RateCardPrices, TieredPricingModel};
 use takt_domain::ledger::usage::OffsetRangeUsage;
 use takt_domain::ledger::{
@@ -74,6 +74,8 @@ pub(super) fn repriced() -> Corpus {
         list: RateCardPrices {
             prices: [(sku(), price())].into(),
             minimum: 0,
+            issuer: String::new(),
+            payment_days: None,
         },
     };
     let mut bill = bill();
@@ -185,6 +187,8 @@ fn terms_and_prices() -> Corpus {
                 list: RateCardPrices {
                     prices: [(sku(), price())].into(),
                     minimum: 5_000_000,
+                    issuer: String::new(),
+                    payment_days: None,
                 },
             }
             .into(),
@@ -212,6 +216,9 @@ fn terms_and_prices() -> Corpus {
                     tax_ppm: 190_000,
                     since: Some(UnixNano(1_793_500_000_000_000_000)),
                     until: None,
+                    recipient: String::new(),
+                    cost_centre: String::new(),
+                    payment_days: None,
                 },
             }
             .into(),
@@ -366,6 +373,7 @@ fn bill() -> ItemisedCharges {
             },
         ],
         total: 833,
+        details: InvoiceDetails::default(),
     }
 }
 
@@ -434,6 +442,8 @@ fn commands() -> Vec<Command> {
             list: RateCardPrices {
                 prices: [(sku(), price())].into(),
                 minimum: 3000,
+                issuer: String::new(),
+                payment_days: None,
             },
             if_match,
         },
@@ -447,6 +457,9 @@ fn commands() -> Vec<Command> {
                 tax_ppm: 70_000,
                 since: None,
                 until: None,
+                recipient: String::new(),
+                cost_centre: String::new(),
+                payment_days: None,
             },
             if_match,
         },

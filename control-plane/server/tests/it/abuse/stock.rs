@@ -220,6 +220,13 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
             tenant: tenant(),
             recommendation: "errors".into(),
         }),
+        M::VolumeApplySamplingRemedy => mismatched(&wire::ApplySamplingRemedyRequest {
+            change,
+            tenant: tenant(),
+            service: "web".into(),
+            span_name: String::new(),
+            action: wire::SamplingRemedyAction::Drop.into(),
+        }),
         M::PolicyDismissRecommendation => mismatched(&wire::DismissRecommendationRequest {
             change,
             tenant: tenant(),
@@ -333,6 +340,12 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
             job: stock.job.clone(),
         }),
         M::JobCreateJobs => unfit(&jobs(change)),
+        M::JobRedactAttributes => unfit(&wire::RedactAttributesRequest {
+            change,
+            tenant: tenant(),
+            rules: r#"[{"name": "id", "action": "drop", "keys": ["id"]}]"#.to_owned(),
+            ..wire::RedactAttributesRequest::default()
+        }),
         M::JobRedactTraces => unfit(&wire::RedactTracesRequest {
             change,
             tenant: tenant(),
@@ -567,6 +580,7 @@ fn card(change: Option<wire::Change>) -> wire::UpdateRateCardRequest {
         list: Some(stored::PriceList {
             prices: [("ingest".to_owned(), price)].into(),
             minimum: 1,
+            ..stored::PriceList::default()
         }),
     }
 }

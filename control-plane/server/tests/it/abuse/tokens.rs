@@ -178,7 +178,7 @@ impl Corp {
         }
     }
 
-    fn token(&self, kid: &str, claims: &Map<String, Value>) -> String {
+    pub(super) fn token(&self, kid: &str, claims: &Map<String, Value>) -> String {
         let mut header = Header::new(Algorithm::ES256);
         header.kid = Some(kid.to_owned());
         jsonwebtoken::encode(&header, claims, &self.key).unwrap()
@@ -229,7 +229,7 @@ impl IssuerClient for Corp {
 }
 
 /// Returns valid JWT claims for the user `ada`, who is a viewer.
-fn claims() -> Map<String, Value> {
+pub(super) fn claims() -> Map<String, Value> {
     let now = NOW.as_secs();
     let claims = json!({
         "iss": "https://accounts.example",

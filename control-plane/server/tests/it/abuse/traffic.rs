@@ -13,7 +13,7 @@ async fn only_callers_that_may_read_nodes_learn_which_ones_did_not_respond() {
     let usage_reader = node.token("usage", &policy(&["usage:read"], "*")).await;
     let missing_nodes = async |token: &str| {
         let request = wire::ListTrafficRequest::default().encode_to_vec();
-        let method = AdminMethod::TenantListTraffic;
+        let method = AdminMethod::TrafficListTraffic;
         let answer = node.call(method, &bearer(token), &request).await;
         answer.read::<wire::ListTrafficResponse>().missing_nodes
     };

@@ -15,12 +15,15 @@ import takt.admin.v1.nodes_pb2
 import takt.admin.v1.operations_pb2
 import takt.admin.v1.overrides_pb2
 import takt.admin.v1.policies_pb2
+import takt.admin.v1.queries_pb2
 import takt.admin.v1.resources_pb2
 import takt.admin.v1.ring_pb2
 import takt.admin.v1.session_pb2
 import takt.admin.v1.status_pb2
 import takt.admin.v1.subjects_pb2
 import takt.admin.v1.tenants_pb2
+import takt.admin.v1.traffic_pb2
+import takt.admin.v1.volume_pb2
 import takt.control.log.v1.access_pb2
 import takt.control.log.v1.cluster_pb2
 import takt.control.log.v1.decisions_pb2
@@ -153,6 +156,9 @@ class JobService:
         self.redact_traces = Unary(caller, "/takt.admin.v1.JobService/RedactTraces", takt.admin.v1.jobs_pb2.RedactTracesRequest, takt.admin.v1.jobs_pb2.RedactTracesResponse)
         """Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
         number of traces."""
+        self.redact_attributes = Unary(caller, "/takt.admin.v1.JobService/RedactAttributes", takt.admin.v1.jobs_pb2.RedactAttributesRequest, takt.admin.v1.jobs_pb2.RedactAttributesResponse)
+        """Applies attribute rules to all of a tenant's stored spans, and keeps the spans. The job's result reports the number
+        of traces that changed."""
         self.cancel_job = Unary(caller, "/takt.admin.v1.JobService/CancelJob", takt.admin.v1.jobs_pb2.CancelJobRequest, takt.admin.v1.jobs_pb2.CancelJobResponse)
         """Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
         that worker."""
@@ -337,6 +343,16 @@ class PolicyService:
         """Hides this recommendation and future ones of the same kind. You can still apply a hidden recommendation."""
 
 
+class QueryService:
+    def __init__(self, caller: Caller) -> None:
+        self.list_queries = Paged(caller, "/takt.admin.v1.QueryService/ListQueries", takt.admin.v1.queries_pb2.ListQueriesRequest, takt.admin.v1.queries_pb2.ListQueriesResponse, takt.admin.v1.queries_pb2.QueryRecord)
+        """Lists the entries of a tenant's query log, newest first."""
+        self.list_running_queries = Unary(caller, "/takt.admin.v1.QueryService/ListRunningQueries", takt.admin.v1.queries_pb2.ListRunningQueriesRequest, takt.admin.v1.queries_pb2.ListRunningQueriesResponse)
+        """Lists a tenant's running queries in all processes, oldest first."""
+        self.cancel_query = Unary(caller, "/takt.admin.v1.QueryService/CancelQuery", takt.admin.v1.queries_pb2.CancelQueryRequest, takt.admin.v1.queries_pb2.CancelQueryResponse)
+        """Stops a running query. Its caller receives an error, and the query log names the auditor."""
+
+
 class ResourceService:
     def __init__(self, caller: Caller) -> None:
         self.watch = Stream(caller, "/takt.admin.v1.ResourceService/Watch", takt.admin.v1.resources_pb2.WatchRequest, takt.admin.v1.resources_pb2.WatchResponse)
@@ -411,9 +427,6 @@ class TenantService:
         """Returns one tenant."""
         self.list_tenants = Paged(caller, "/takt.admin.v1.TenantService/ListTenants", takt.admin.v1.tenants_pb2.ListTenantsRequest, takt.admin.v1.tenants_pb2.ListTenantsResponse, takt.admin.v1.tenants_pb2.Tenant)
         """Lists tenants, optionally filtered."""
-        self.list_traffic = Paged(caller, "/takt.admin.v1.TenantService/ListTraffic", takt.admin.v1.tenants_pb2.ListTrafficRequest, takt.admin.v1.tenants_pb2.ListTrafficResponse, takt.admin.v1.tenants_pb2.TenantTraffic)
-        """Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
-        to read usage, but not to read traces."""
         self.update_tenant = Unary(caller, "/takt.admin.v1.TenantService/UpdateTenant", takt.admin.v1.tenants_pb2.UpdateTenantRequest, takt.admin.v1.tenants_pb2.UpdateTenantResponse)
         """Updates the fields that the request sets. Other fields stay unchanged."""
         self.suspend_tenant = Unary(caller, "/takt.admin.v1.TenantService/SuspendTenant", takt.admin.v1.tenants_pb2.SuspendTenantRequest, takt.admin.v1.tenants_pb2.SuspendTenantResponse)
@@ -426,6 +439,24 @@ class TenantService:
         self.undelete_tenant = Unary(caller, "/takt.admin.v1.TenantService/UndeleteTenant", takt.admin.v1.tenants_pb2.UndeleteTenantRequest, takt.admin.v1.tenants_pb2.UndeleteTenantResponse)
         """Undoes a tenant's deletion if no data has been purged yet. The tenant keeps its overrides and sampling policies.
         If it was suspended before, it is suspended again."""
+
+
+class TrafficService:
+    def __init__(self, caller: Caller) -> None:
+        self.list_traffic = Paged(caller, "/takt.admin.v1.TrafficService/ListTraffic", takt.admin.v1.traffic_pb2.ListTrafficRequest, takt.admin.v1.traffic_pb2.ListTrafficResponse, takt.admin.v1.traffic_pb2.TenantTraffic)
+        """Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
+        to read usage, but not to read traces."""
+
+
+class VolumeService:
+    def __init__(self, caller: Caller) -> None:
+        self.get_volume = Unary(caller, "/takt.admin.v1.VolumeService/GetVolume", takt.admin.v1.volume_pb2.GetVolumeRequest, takt.admin.v1.volume_pb2.GetVolumeResponse)
+        """Returns a tenant's volume by hour, its largest change with the cause, and its bytes by service, span name and
+        attribute key."""
+        self.list_remedies = Unary(caller, "/takt.admin.v1.VolumeService/ListRemedies", takt.admin.v1.volume_pb2.ListRemediesRequest, takt.admin.v1.volume_pb2.ListRemediesResponse)
+        """Lists the ways to reduce the bytes of a service, span name or attribute, and what each would save. Changes nothing."""
+        self.apply_sampling_remedy = Unary(caller, "/takt.admin.v1.VolumeService/ApplySamplingRemedy", takt.admin.v1.volume_pb2.ApplySamplingRemedyRequest, takt.admin.v1.volume_pb2.ApplySamplingRemedyResponse)
+        """Adds the sampling policies of a remedy. `change.if_match` is the version of the tenant's policy set."""
 
 
 class Services:
@@ -483,6 +514,8 @@ class Services:
         """Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
         matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
         shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped."""
+        self.query = QueryService(caller)
+        """Shows who has read a tenant's traces, and cancels running queries. Every method needs the scope `queries:audit`."""
         self.resource = ResourceService(caller)
         """Watches control-plane resources of any kind and reads their change history."""
         self.ring = RingService(caller)
@@ -499,3 +532,9 @@ class Services:
         """Manages the tenants of this installation.
 
         Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code."""
+        self.traffic = TrafficService(caller)
+        """Reports the recent traffic of tenants."""
+        self.volume = VolumeService(caller)
+        """Explains a tenant's volume of spans, and proposes ways to reduce it. All figures are estimates from a sample of the
+        received bytes. Names from spans need a token that may read all of the tenant's traces. That is either the caller's
+        token, or a second one in the metadata `takt-trace-token`."""

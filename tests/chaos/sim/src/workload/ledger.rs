@@ -114,6 +114,8 @@ fn prices_command(rng: &mut SmallRng, known: &State) -> Wish {
         list: RateCardPrices {
             prices: BTreeMap::from([(sku(), price)]),
             minimum: rng.random_range(0..1_000),
+            issuer: String::new(),
+            payment_days: None,
         },
         if_match: random_if_match(rng, version),
     }
@@ -130,6 +132,9 @@ fn terms_command(rng: &mut SmallRng, tenant: TenantId, book: &TenantLedger) -> W
             tax_ppm: *pick(rng, &[0, 190_000]),
             since: None,
             until: None,
+            recipient: String::new(),
+            cost_centre: String::new(),
+            payment_days: None,
         },
         if_match: random_if_match(rng, Some(book.version)),
     }

@@ -909,7 +909,8 @@ type RedactTracesRequest struct {
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Hexadecimal IDs of the traces to remove, at most 10,000. Set either this or `query`.
 	TraceIds []string `protobuf:"bytes,3,rep,name=trace_ids,json=traceIds,proto3" json:"trace_ids,omitempty"`
-	// A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely.
+	// A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely. The
+	// control log and the job do not record the query.
 	Query string `protobuf:"bytes,4,opt,name=query,proto3" json:"query,omitempty"`
 	// Count the matching traces without removing them.
 	CountOnly bool `protobuf:"varint,5,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
@@ -1064,6 +1065,177 @@ func (x *RedactTracesResponse) GetJob() *Job {
 	return nil
 }
 
+type RedactAttributesRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Names of the tenant's attribute rules to apply. Set this, `rules`, or both.
+	RuleNames []string `protobuf:"bytes,3,rep,name=rule_names,json=ruleNames,proto3" json:"rule_names,omitempty"`
+	// Attribute rules for this job only, as a JSON array like the override `ingestion.attribute_rules`. The control log
+	// and the job do not record them, so a pattern may contain the value to erase.
+	Rules string `protobuf:"bytes,4,opt,name=rules,proto3" json:"rules,omitempty"`
+	// A TraceQL filter that limits the job to the matching traces. The control log and the job do not record it.
+	Query string `protobuf:"bytes,5,opt,name=query,proto3" json:"query,omitempty"`
+	// Count the traces that would change, without changing them.
+	CountOnly bool `protobuf:"varint,6,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
+	// Start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are both 0, there is no
+	// time limit.
+	Start uint64 `protobuf:"fixed64,7,opt,name=start,proto3" json:"start,omitempty"`
+	// End of the time range that traces must overlap, in Unix nanoseconds.
+	End uint64 `protobuf:"fixed64,8,opt,name=end,proto3" json:"end,omitempty"`
+	// Change spans only in the local cell (this Takt deployment). Required if the tenant also has spans in other cells;
+	// you must redact those separately.
+	HereOnly      bool `protobuf:"varint,9,opt,name=here_only,json=hereOnly,proto3" json:"here_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedactAttributesRequest) Reset() {
+	*x = RedactAttributesRequest{}
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedactAttributesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedactAttributesRequest) ProtoMessage() {}
+
+func (x *RedactAttributesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedactAttributesRequest.ProtoReflect.Descriptor instead.
+func (*RedactAttributesRequest) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RedactAttributesRequest) GetChange() *Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *RedactAttributesRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *RedactAttributesRequest) GetRuleNames() []string {
+	if x != nil {
+		return x.RuleNames
+	}
+	return nil
+}
+
+func (x *RedactAttributesRequest) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
+}
+
+func (x *RedactAttributesRequest) GetQuery() string {
+	if x != nil {
+		return x.Query
+	}
+	return ""
+}
+
+func (x *RedactAttributesRequest) GetCountOnly() bool {
+	if x != nil {
+		return x.CountOnly
+	}
+	return false
+}
+
+func (x *RedactAttributesRequest) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *RedactAttributesRequest) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *RedactAttributesRequest) GetHereOnly() bool {
+	if x != nil {
+		return x.HereOnly
+	}
+	return false
+}
+
+type RedactAttributesResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// The redaction job. Empty if the request is a retry with the same `change.command_id`.
+	Job           *Job `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedactAttributesResponse) Reset() {
+	*x = RedactAttributesResponse{}
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedactAttributesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedactAttributesResponse) ProtoMessage() {}
+
+func (x *RedactAttributesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedactAttributesResponse.ProtoReflect.Descriptor instead.
+func (*RedactAttributesResponse) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RedactAttributesResponse) GetOutcome() *Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return nil
+}
+
+func (x *RedactAttributesResponse) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
 type CancelJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Change        *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
@@ -1074,7 +1246,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[13]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1258,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[13]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1271,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CancelJobRequest) GetChange() *Change {
@@ -1126,7 +1298,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[14]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1310,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[14]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1323,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CancelJobResponse) GetOutcome() *Outcome {
@@ -1178,7 +1350,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[15]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1362,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[15]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1375,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RetryJobRequest) GetChange() *Change {
@@ -1230,7 +1402,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[16]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1414,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_jobs_proto_msgTypes[16]
+	mi := &file_takt_admin_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1427,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{16}
+	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RetryJobResponse) GetOutcome() *Outcome {
@@ -1353,6 +1525,21 @@ const file_takt_admin_v1_jobs_proto_rawDesc = "" +
 	"\there_only\x18\b \x01(\bR\bhereOnly\"n\n" +
 	"\x14RedactTracesResponse\x120\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome\x12$\n" +
+	"\x03job\x18\x02 \x01(\v2\x12.takt.admin.v1.JobR\x03job\"\x8f\x02\n" +
+	"\x17RedactAttributesRequest\x12-\n" +
+	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1d\n" +
+	"\n" +
+	"rule_names\x18\x03 \x03(\tR\truleNames\x12\x14\n" +
+	"\x05rules\x18\x04 \x01(\tR\x05rules\x12\x14\n" +
+	"\x05query\x18\x05 \x01(\tR\x05query\x12\x1d\n" +
+	"\n" +
+	"count_only\x18\x06 \x01(\bR\tcountOnly\x12\x14\n" +
+	"\x05start\x18\a \x01(\x06R\x05start\x12\x10\n" +
+	"\x03end\x18\b \x01(\x06R\x03end\x12\x1b\n" +
+	"\there_only\x18\t \x01(\bR\bhereOnly\"r\n" +
+	"\x18RedactAttributesResponse\x120\n" +
+	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome\x12$\n" +
 	"\x03job\x18\x02 \x01(\v2\x12.takt.admin.v1.JobR\x03job\"S\n" +
 	"\x10CancelJobRequest\x12-\n" +
 	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x10\n" +
@@ -1372,7 +1559,7 @@ const file_takt_admin_v1_jobs_proto_rawDesc = "" +
 	"\x10JOB_STATE_LEASED\x10\x02\x12\x12\n" +
 	"\x0eJOB_STATE_DONE\x10\x03\x12\x16\n" +
 	"\x12JOB_STATE_POISONED\x10\x04\x12\x17\n" +
-	"\x13JOB_STATE_CANCELLED\x10\x052\xc2\x04\n" +
+	"\x13JOB_STATE_CANCELLED\x10\x052\xa7\x05\n" +
 	"\n" +
 	"JobService\x12E\n" +
 	"\x06GetJob\x12\x1c.takt.admin.v1.GetJobRequest\x1a\x1d.takt.admin.v1.GetJobResponse\x12K\n" +
@@ -1380,7 +1567,8 @@ const file_takt_admin_v1_jobs_proto_rawDesc = "" +
 	"\fListBacklogs\x12\".takt.admin.v1.ListBacklogsRequest\x1a#.takt.admin.v1.ListBacklogsResponse\x12Q\n" +
 	"\n" +
 	"CreateJobs\x12 .takt.admin.v1.CreateJobsRequest\x1a!.takt.admin.v1.CreateJobsResponse\x12W\n" +
-	"\fRedactTraces\x12\".takt.admin.v1.RedactTracesRequest\x1a#.takt.admin.v1.RedactTracesResponse\x12N\n" +
+	"\fRedactTraces\x12\".takt.admin.v1.RedactTracesRequest\x1a#.takt.admin.v1.RedactTracesResponse\x12c\n" +
+	"\x10RedactAttributes\x12&.takt.admin.v1.RedactAttributesRequest\x1a'.takt.admin.v1.RedactAttributesResponse\x12N\n" +
 	"\tCancelJob\x12\x1f.takt.admin.v1.CancelJobRequest\x1a .takt.admin.v1.CancelJobResponse\x12K\n" +
 	"\bRetryJob\x12\x1e.takt.admin.v1.RetryJobRequest\x1a\x1f.takt.admin.v1.RetryJobResponseB\xab\x01\n" +
 	"\x11com.takt.admin.v1B\tJobsProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
@@ -1398,72 +1586,79 @@ func file_takt_admin_v1_jobs_proto_rawDescGZIP() []byte {
 }
 
 var file_takt_admin_v1_jobs_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_takt_admin_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_takt_admin_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_takt_admin_v1_jobs_proto_goTypes = []any{
-	(JobState)(0),                // 0: takt.admin.v1.JobState
-	(*Job)(nil),                  // 1: takt.admin.v1.Job
-	(*JobDraft)(nil),             // 2: takt.admin.v1.JobDraft
-	(*GetJobRequest)(nil),        // 3: takt.admin.v1.GetJobRequest
-	(*GetJobResponse)(nil),       // 4: takt.admin.v1.GetJobResponse
-	(*ListJobsRequest)(nil),      // 5: takt.admin.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),     // 6: takt.admin.v1.ListJobsResponse
-	(*ListBacklogsRequest)(nil),  // 7: takt.admin.v1.ListBacklogsRequest
-	(*ListBacklogsResponse)(nil), // 8: takt.admin.v1.ListBacklogsResponse
-	(*Backlog)(nil),              // 9: takt.admin.v1.Backlog
-	(*CreateJobsRequest)(nil),    // 10: takt.admin.v1.CreateJobsRequest
-	(*CreateJobsResponse)(nil),   // 11: takt.admin.v1.CreateJobsResponse
-	(*RedactTracesRequest)(nil),  // 12: takt.admin.v1.RedactTracesRequest
-	(*RedactTracesResponse)(nil), // 13: takt.admin.v1.RedactTracesResponse
-	(*CancelJobRequest)(nil),     // 14: takt.admin.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),    // 15: takt.admin.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),      // 16: takt.admin.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),     // 17: takt.admin.v1.RetryJobResponse
-	(*v1.JobPayload)(nil),        // 18: takt.control.log.v1.JobPayload
-	(*v1.JobResult)(nil),         // 19: takt.control.log.v1.JobResult
-	(*Change)(nil),               // 20: takt.admin.v1.Change
-	(*Outcome)(nil),              // 21: takt.admin.v1.Outcome
+	(JobState)(0),                    // 0: takt.admin.v1.JobState
+	(*Job)(nil),                      // 1: takt.admin.v1.Job
+	(*JobDraft)(nil),                 // 2: takt.admin.v1.JobDraft
+	(*GetJobRequest)(nil),            // 3: takt.admin.v1.GetJobRequest
+	(*GetJobResponse)(nil),           // 4: takt.admin.v1.GetJobResponse
+	(*ListJobsRequest)(nil),          // 5: takt.admin.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 6: takt.admin.v1.ListJobsResponse
+	(*ListBacklogsRequest)(nil),      // 7: takt.admin.v1.ListBacklogsRequest
+	(*ListBacklogsResponse)(nil),     // 8: takt.admin.v1.ListBacklogsResponse
+	(*Backlog)(nil),                  // 9: takt.admin.v1.Backlog
+	(*CreateJobsRequest)(nil),        // 10: takt.admin.v1.CreateJobsRequest
+	(*CreateJobsResponse)(nil),       // 11: takt.admin.v1.CreateJobsResponse
+	(*RedactTracesRequest)(nil),      // 12: takt.admin.v1.RedactTracesRequest
+	(*RedactTracesResponse)(nil),     // 13: takt.admin.v1.RedactTracesResponse
+	(*RedactAttributesRequest)(nil),  // 14: takt.admin.v1.RedactAttributesRequest
+	(*RedactAttributesResponse)(nil), // 15: takt.admin.v1.RedactAttributesResponse
+	(*CancelJobRequest)(nil),         // 16: takt.admin.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 17: takt.admin.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),          // 18: takt.admin.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),         // 19: takt.admin.v1.RetryJobResponse
+	(*v1.JobPayload)(nil),            // 20: takt.control.log.v1.JobPayload
+	(*v1.JobResult)(nil),             // 21: takt.control.log.v1.JobResult
+	(*Change)(nil),                   // 22: takt.admin.v1.Change
+	(*Outcome)(nil),                  // 23: takt.admin.v1.Outcome
 }
 var file_takt_admin_v1_jobs_proto_depIdxs = []int32{
 	0,  // 0: takt.admin.v1.Job.state:type_name -> takt.admin.v1.JobState
-	18, // 1: takt.admin.v1.Job.payload:type_name -> takt.control.log.v1.JobPayload
-	19, // 2: takt.admin.v1.Job.result:type_name -> takt.control.log.v1.JobResult
-	18, // 3: takt.admin.v1.JobDraft.payload:type_name -> takt.control.log.v1.JobPayload
+	20, // 1: takt.admin.v1.Job.payload:type_name -> takt.control.log.v1.JobPayload
+	21, // 2: takt.admin.v1.Job.result:type_name -> takt.control.log.v1.JobResult
+	20, // 3: takt.admin.v1.JobDraft.payload:type_name -> takt.control.log.v1.JobPayload
 	1,  // 4: takt.admin.v1.GetJobResponse.job:type_name -> takt.admin.v1.Job
 	0,  // 5: takt.admin.v1.ListJobsRequest.states:type_name -> takt.admin.v1.JobState
 	1,  // 6: takt.admin.v1.ListJobsResponse.jobs:type_name -> takt.admin.v1.Job
 	9,  // 7: takt.admin.v1.ListBacklogsResponse.backlogs:type_name -> takt.admin.v1.Backlog
-	20, // 8: takt.admin.v1.CreateJobsRequest.change:type_name -> takt.admin.v1.Change
+	22, // 8: takt.admin.v1.CreateJobsRequest.change:type_name -> takt.admin.v1.Change
 	2,  // 9: takt.admin.v1.CreateJobsRequest.jobs:type_name -> takt.admin.v1.JobDraft
-	21, // 10: takt.admin.v1.CreateJobsResponse.outcome:type_name -> takt.admin.v1.Outcome
+	23, // 10: takt.admin.v1.CreateJobsResponse.outcome:type_name -> takt.admin.v1.Outcome
 	1,  // 11: takt.admin.v1.CreateJobsResponse.jobs:type_name -> takt.admin.v1.Job
-	20, // 12: takt.admin.v1.RedactTracesRequest.change:type_name -> takt.admin.v1.Change
-	21, // 13: takt.admin.v1.RedactTracesResponse.outcome:type_name -> takt.admin.v1.Outcome
+	22, // 12: takt.admin.v1.RedactTracesRequest.change:type_name -> takt.admin.v1.Change
+	23, // 13: takt.admin.v1.RedactTracesResponse.outcome:type_name -> takt.admin.v1.Outcome
 	1,  // 14: takt.admin.v1.RedactTracesResponse.job:type_name -> takt.admin.v1.Job
-	20, // 15: takt.admin.v1.CancelJobRequest.change:type_name -> takt.admin.v1.Change
-	21, // 16: takt.admin.v1.CancelJobResponse.outcome:type_name -> takt.admin.v1.Outcome
-	1,  // 17: takt.admin.v1.CancelJobResponse.job:type_name -> takt.admin.v1.Job
-	20, // 18: takt.admin.v1.RetryJobRequest.change:type_name -> takt.admin.v1.Change
-	21, // 19: takt.admin.v1.RetryJobResponse.outcome:type_name -> takt.admin.v1.Outcome
-	1,  // 20: takt.admin.v1.RetryJobResponse.job:type_name -> takt.admin.v1.Job
-	3,  // 21: takt.admin.v1.JobService.GetJob:input_type -> takt.admin.v1.GetJobRequest
-	5,  // 22: takt.admin.v1.JobService.ListJobs:input_type -> takt.admin.v1.ListJobsRequest
-	7,  // 23: takt.admin.v1.JobService.ListBacklogs:input_type -> takt.admin.v1.ListBacklogsRequest
-	10, // 24: takt.admin.v1.JobService.CreateJobs:input_type -> takt.admin.v1.CreateJobsRequest
-	12, // 25: takt.admin.v1.JobService.RedactTraces:input_type -> takt.admin.v1.RedactTracesRequest
-	14, // 26: takt.admin.v1.JobService.CancelJob:input_type -> takt.admin.v1.CancelJobRequest
-	16, // 27: takt.admin.v1.JobService.RetryJob:input_type -> takt.admin.v1.RetryJobRequest
-	4,  // 28: takt.admin.v1.JobService.GetJob:output_type -> takt.admin.v1.GetJobResponse
-	6,  // 29: takt.admin.v1.JobService.ListJobs:output_type -> takt.admin.v1.ListJobsResponse
-	8,  // 30: takt.admin.v1.JobService.ListBacklogs:output_type -> takt.admin.v1.ListBacklogsResponse
-	11, // 31: takt.admin.v1.JobService.CreateJobs:output_type -> takt.admin.v1.CreateJobsResponse
-	13, // 32: takt.admin.v1.JobService.RedactTraces:output_type -> takt.admin.v1.RedactTracesResponse
-	15, // 33: takt.admin.v1.JobService.CancelJob:output_type -> takt.admin.v1.CancelJobResponse
-	17, // 34: takt.admin.v1.JobService.RetryJob:output_type -> takt.admin.v1.RetryJobResponse
-	28, // [28:35] is the sub-list for method output_type
-	21, // [21:28] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	22, // 15: takt.admin.v1.RedactAttributesRequest.change:type_name -> takt.admin.v1.Change
+	23, // 16: takt.admin.v1.RedactAttributesResponse.outcome:type_name -> takt.admin.v1.Outcome
+	1,  // 17: takt.admin.v1.RedactAttributesResponse.job:type_name -> takt.admin.v1.Job
+	22, // 18: takt.admin.v1.CancelJobRequest.change:type_name -> takt.admin.v1.Change
+	23, // 19: takt.admin.v1.CancelJobResponse.outcome:type_name -> takt.admin.v1.Outcome
+	1,  // 20: takt.admin.v1.CancelJobResponse.job:type_name -> takt.admin.v1.Job
+	22, // 21: takt.admin.v1.RetryJobRequest.change:type_name -> takt.admin.v1.Change
+	23, // 22: takt.admin.v1.RetryJobResponse.outcome:type_name -> takt.admin.v1.Outcome
+	1,  // 23: takt.admin.v1.RetryJobResponse.job:type_name -> takt.admin.v1.Job
+	3,  // 24: takt.admin.v1.JobService.GetJob:input_type -> takt.admin.v1.GetJobRequest
+	5,  // 25: takt.admin.v1.JobService.ListJobs:input_type -> takt.admin.v1.ListJobsRequest
+	7,  // 26: takt.admin.v1.JobService.ListBacklogs:input_type -> takt.admin.v1.ListBacklogsRequest
+	10, // 27: takt.admin.v1.JobService.CreateJobs:input_type -> takt.admin.v1.CreateJobsRequest
+	12, // 28: takt.admin.v1.JobService.RedactTraces:input_type -> takt.admin.v1.RedactTracesRequest
+	14, // 29: takt.admin.v1.JobService.RedactAttributes:input_type -> takt.admin.v1.RedactAttributesRequest
+	16, // 30: takt.admin.v1.JobService.CancelJob:input_type -> takt.admin.v1.CancelJobRequest
+	18, // 31: takt.admin.v1.JobService.RetryJob:input_type -> takt.admin.v1.RetryJobRequest
+	4,  // 32: takt.admin.v1.JobService.GetJob:output_type -> takt.admin.v1.GetJobResponse
+	6,  // 33: takt.admin.v1.JobService.ListJobs:output_type -> takt.admin.v1.ListJobsResponse
+	8,  // 34: takt.admin.v1.JobService.ListBacklogs:output_type -> takt.admin.v1.ListBacklogsResponse
+	11, // 35: takt.admin.v1.JobService.CreateJobs:output_type -> takt.admin.v1.CreateJobsResponse
+	13, // 36: takt.admin.v1.JobService.RedactTraces:output_type -> takt.admin.v1.RedactTracesResponse
+	15, // 37: takt.admin.v1.JobService.RedactAttributes:output_type -> takt.admin.v1.RedactAttributesResponse
+	17, // 38: takt.admin.v1.JobService.CancelJob:output_type -> takt.admin.v1.CancelJobResponse
+	19, // 39: takt.admin.v1.JobService.RetryJob:output_type -> takt.admin.v1.RetryJobResponse
+	32, // [32:40] is the sub-list for method output_type
+	24, // [24:32] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_takt_admin_v1_jobs_proto_init() }
@@ -1478,7 +1673,7 @@ func file_takt_admin_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_admin_v1_jobs_proto_rawDesc), len(file_takt_admin_v1_jobs_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,13 +19,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	JobService_GetJob_FullMethodName       = "/takt.admin.v1.JobService/GetJob"
-	JobService_ListJobs_FullMethodName     = "/takt.admin.v1.JobService/ListJobs"
-	JobService_ListBacklogs_FullMethodName = "/takt.admin.v1.JobService/ListBacklogs"
-	JobService_CreateJobs_FullMethodName   = "/takt.admin.v1.JobService/CreateJobs"
-	JobService_RedactTraces_FullMethodName = "/takt.admin.v1.JobService/RedactTraces"
-	JobService_CancelJob_FullMethodName    = "/takt.admin.v1.JobService/CancelJob"
-	JobService_RetryJob_FullMethodName     = "/takt.admin.v1.JobService/RetryJob"
+	JobService_GetJob_FullMethodName           = "/takt.admin.v1.JobService/GetJob"
+	JobService_ListJobs_FullMethodName         = "/takt.admin.v1.JobService/ListJobs"
+	JobService_ListBacklogs_FullMethodName     = "/takt.admin.v1.JobService/ListBacklogs"
+	JobService_CreateJobs_FullMethodName       = "/takt.admin.v1.JobService/CreateJobs"
+	JobService_RedactTraces_FullMethodName     = "/takt.admin.v1.JobService/RedactTraces"
+	JobService_RedactAttributes_FullMethodName = "/takt.admin.v1.JobService/RedactAttributes"
+	JobService_CancelJob_FullMethodName        = "/takt.admin.v1.JobService/CancelJob"
+	JobService_RetryJob_FullMethodName         = "/takt.admin.v1.JobService/RetryJob"
 )
 
 // JobServiceClient is the client API for JobService service.
@@ -47,6 +48,9 @@ type JobServiceClient interface {
 	// Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
 	// number of traces.
 	RedactTraces(ctx context.Context, in *RedactTracesRequest, opts ...grpc.CallOption) (*RedactTracesResponse, error)
+	// Applies attribute rules to all of a tenant's stored spans, and keeps the spans. The job's result reports the number
+	// of traces that changed.
+	RedactAttributes(ctx context.Context, in *RedactAttributesRequest, opts ...grpc.CallOption) (*RedactAttributesResponse, error)
 	// Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
 	// that worker.
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
@@ -112,6 +116,16 @@ func (c *jobServiceClient) RedactTraces(ctx context.Context, in *RedactTracesReq
 	return out, nil
 }
 
+func (c *jobServiceClient) RedactAttributes(ctx context.Context, in *RedactAttributesRequest, opts ...grpc.CallOption) (*RedactAttributesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RedactAttributesResponse)
+	err := c.cc.Invoke(ctx, JobService_RedactAttributes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *jobServiceClient) CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CancelJobResponse)
@@ -151,6 +165,9 @@ type JobServiceServer interface {
 	// Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
 	// number of traces.
 	RedactTraces(context.Context, *RedactTracesRequest) (*RedactTracesResponse, error)
+	// Applies attribute rules to all of a tenant's stored spans, and keeps the spans. The job's result reports the number
+	// of traces that changed.
+	RedactAttributes(context.Context, *RedactAttributesRequest) (*RedactAttributesResponse, error)
 	// Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
 	// that worker.
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
@@ -180,6 +197,9 @@ func (UnimplementedJobServiceServer) CreateJobs(context.Context, *CreateJobsRequ
 }
 func (UnimplementedJobServiceServer) RedactTraces(context.Context, *RedactTracesRequest) (*RedactTracesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RedactTraces not implemented")
+}
+func (UnimplementedJobServiceServer) RedactAttributes(context.Context, *RedactAttributesRequest) (*RedactAttributesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RedactAttributes not implemented")
 }
 func (UnimplementedJobServiceServer) CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelJob not implemented")
@@ -298,6 +318,24 @@ func _JobService_RedactTraces_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_RedactAttributes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RedactAttributesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).RedactAttributes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_RedactAttributes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).RedactAttributes(ctx, req.(*RedactAttributesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _JobService_CancelJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CancelJobRequest)
 	if err := dec(in); err != nil {
@@ -360,6 +398,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RedactTraces",
 			Handler:    _JobService_RedactTraces_Handler,
+		},
+		{
+			MethodName: "RedactAttributes",
+			Handler:    _JobService_RedactAttributes_Handler,
 		},
 		{
 			MethodName: "CancelJob",

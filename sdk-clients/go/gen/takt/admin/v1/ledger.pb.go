@@ -768,7 +768,21 @@ type Invoice struct {
 	// The payment reference, or the reason why the invoice was voided or written off.
 	Reference string `protobuf:"bytes,13,opt,name=reference,proto3" json:"reference,omitempty"`
 	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
-	Version       uint64 `protobuf:"varint,14,opt,name=version,proto3" json:"version,omitempty"`
+	Version uint64 `protobuf:"varint,14,opt,name=version,proto3" json:"version,omitempty"`
+	// The total without tax, in micro-units.
+	Net int64 `protobuf:"varint,15,opt,name=net,proto3" json:"net,omitempty"`
+	// Sum of the tax lines, in micro-units.
+	Tax int64 `protobuf:"varint,16,opt,name=tax,proto3" json:"tax,omitempty"`
+	// Name and address of the issuer, from the rate card.
+	Issuer string `protobuf:"bytes,17,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// Name and address of the recipient, from the tenant's terms.
+	Recipient string `protobuf:"bytes,18,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	// Cost centre, from the tenant's terms.
+	CostCentre string `protobuf:"bytes,19,opt,name=cost_centre,json=costCentre,proto3" json:"cost_centre,omitempty"`
+	// Number of days from finalisation to the due date. Absent if neither the terms nor the rate card set it.
+	PaymentDays *uint32 `protobuf:"varint,20,opt,name=payment_days,json=paymentDays,proto3,oneof" json:"payment_days,omitempty"`
+	// Time at which payment is due, in Unix nanoseconds. 0 if the invoice is not final or has no `payment_days`.
+	DueAt         uint64 `protobuf:"fixed64,21,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -897,6 +911,55 @@ func (x *Invoice) GetReference() string {
 func (x *Invoice) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
+	}
+	return 0
+}
+
+func (x *Invoice) GetNet() int64 {
+	if x != nil {
+		return x.Net
+	}
+	return 0
+}
+
+func (x *Invoice) GetTax() int64 {
+	if x != nil {
+		return x.Tax
+	}
+	return 0
+}
+
+func (x *Invoice) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Invoice) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *Invoice) GetCostCentre() string {
+	if x != nil {
+		return x.CostCentre
+	}
+	return ""
+}
+
+func (x *Invoice) GetPaymentDays() uint32 {
+	if x != nil && x.PaymentDays != nil {
+		return *x.PaymentDays
+	}
+	return 0
+}
+
+func (x *Invoice) GetDueAt() uint64 {
+	if x != nil {
+		return x.DueAt
 	}
 	return 0
 }
@@ -4378,7 +4441,7 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x18\n" +
 	"\aversion\x18\t \x01(\x04R\aversion\x12\x1a\n" +
 	"\bunbilled\x18\n" +
-	" \x01(\bR\bunbilled\"\xbe\x03\n" +
+	" \x01(\bR\bunbilled\"\x89\x05\n" +
 	"\aInvoice\x12\x18\n" +
 	"\ainvoice\x18\x01 \x01(\tR\ainvoice\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
@@ -4396,7 +4459,16 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\n" +
 	"settled_at\x18\f \x01(\x06R\tsettledAt\x12\x1c\n" +
 	"\treference\x18\r \x01(\tR\treference\x12\x18\n" +
-	"\aversion\x18\x0e \x01(\x04R\aversion\"\xe8\x02\n" +
+	"\aversion\x18\x0e \x01(\x04R\aversion\x12\x10\n" +
+	"\x03net\x18\x0f \x01(\x03R\x03net\x12\x10\n" +
+	"\x03tax\x18\x10 \x01(\x03R\x03tax\x12\x16\n" +
+	"\x06issuer\x18\x11 \x01(\tR\x06issuer\x12\x1c\n" +
+	"\trecipient\x18\x12 \x01(\tR\trecipient\x12\x1f\n" +
+	"\vcost_centre\x18\x13 \x01(\tR\n" +
+	"costCentre\x12&\n" +
+	"\fpayment_days\x18\x14 \x01(\rH\x00R\vpaymentDays\x88\x01\x01\x12\x15\n" +
+	"\x06due_at\x18\x15 \x01(\x06R\x05dueAtB\x0f\n" +
+	"\r_payment_days\"\xe8\x02\n" +
 	"\vInvoiceLine\x122\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1e.takt.admin.v1.InvoiceLineKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -4925,6 +4997,7 @@ func file_takt_admin_v1_ledger_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_ledger_proto_msgTypes[8].OneofWrappers = []any{}
 	file_takt_admin_v1_ledger_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -754,7 +754,10 @@ type ListHistoryRequest struct {
 	// pass the revision from the response to that change.
 	MinRevision uint64 `protobuf:"varint,6,opt,name=min_revision,json=minRevision,proto3" json:"min_revision,omitempty"`
 	// Return only changes up to this revision. 0 means no limit.
-	MaxRevision   uint64 `protobuf:"varint,7,opt,name=max_revision,json=maxRevision,proto3" json:"max_revision,omitempty"`
+	MaxRevision uint64 `protobuf:"varint,7,opt,name=max_revision,json=maxRevision,proto3" json:"max_revision,omitempty"`
+	// Return only changes whose caller contains this text, ignoring case. A caller is written with its network address,
+	// such as `token:ci@10.0.0.1`.
+	Actor         string `protobuf:"bytes,8,opt,name=actor,proto3" json:"actor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -836,6 +839,13 @@ func (x *ListHistoryRequest) GetMaxRevision() uint64 {
 		return x.MaxRevision
 	}
 	return 0
+}
+
+func (x *ListHistoryRequest) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
 }
 
 type ListHistoryResponse struct {
@@ -1051,7 +1061,7 @@ const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\x0eResourceChange\x120\n" +
 	"\asubject\x18\x01 \x01(\v2\x16.takt.admin.v1.SubjectR\asubject\x12$\n" +
 	"\x03row\x18\x02 \x01(\v2\x12.takt.admin.v1.RowR\x03row\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"\x97\x02\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\"\xad\x02\n" +
 	"\x12ListHistoryRequest\x120\n" +
 	"\asubject\x18\x01 \x01(\v2\x16.takt.admin.v1.SubjectR\asubject\x125\n" +
 	"\tresources\x18\x02 \x03(\x0e2\x17.takt.admin.v1.ResourceR\tresources\x12\x16\n" +
@@ -1060,7 +1070,8 @@ const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12!\n" +
 	"\fmin_revision\x18\x06 \x01(\x04R\vminRevision\x12!\n" +
-	"\fmax_revision\x18\a \x01(\x04R\vmaxRevision\"r\n" +
+	"\fmax_revision\x18\a \x01(\x04R\vmaxRevision\x12\x14\n" +
+	"\x05actor\x18\b \x01(\tR\x05actor\"r\n" +
 	"\x13ListHistoryResponse\x123\n" +
 	"\aentries\x18\x01 \x03(\v2\x19.takt.admin.v1.AuditEntryR\aentries\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe1\x01\n" +

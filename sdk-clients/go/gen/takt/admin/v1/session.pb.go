@@ -66,9 +66,12 @@ type WhoAmIResponse struct {
 	// The caller's permissions on individual tenants.
 	Tenants []*TenantRights `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	// In single-tenant mode, the tenant that owns all spans. Empty in multi-tenant mode.
-	OnlyTenant    string `protobuf:"bytes,4,opt,name=only_tenant,json=onlyTenant,proto3" json:"only_tenant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OnlyTenant string `protobuf:"bytes,4,opt,name=only_tenant,json=onlyTenant,proto3" json:"only_tenant,omitempty"`
+	// For a team lead (scope `tenant:lead`) whose own access expires, the latest expiry that they can give a token, in
+	// Unix nanoseconds.
+	MaxTokenExpiry *uint64 `protobuf:"fixed64,5,opt,name=max_token_expiry,json=maxTokenExpiry,proto3,oneof" json:"max_token_expiry,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WhoAmIResponse) Reset() {
@@ -127,6 +130,13 @@ func (x *WhoAmIResponse) GetOnlyTenant() string {
 		return x.OnlyTenant
 	}
 	return ""
+}
+
+func (x *WhoAmIResponse) GetMaxTokenExpiry() uint64 {
+	if x != nil && x.MaxTokenExpiry != nil {
+		return *x.MaxTokenExpiry
+	}
+	return 0
 }
 
 // A caller's permissions on a tenant.
@@ -460,13 +470,15 @@ var File_takt_admin_v1_session_proto protoreflect.FileDescriptor
 const file_takt_admin_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"\x1btakt/admin/v1/session.proto\x12\rtakt.admin.v1\"\x0f\n" +
-	"\rWhoAmIRequest\"\x98\x01\n" +
+	"\rWhoAmIRequest\"\xdc\x01\n" +
 	"\x0eWhoAmIResponse\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x10\n" +
 	"\x03may\x18\x02 \x03(\tR\x03may\x125\n" +
 	"\atenants\x18\x03 \x03(\v2\x1b.takt.admin.v1.TenantRightsR\atenants\x12\x1f\n" +
 	"\vonly_tenant\x18\x04 \x01(\tR\n" +
-	"onlyTenant\"8\n" +
+	"onlyTenant\x12-\n" +
+	"\x10max_token_expiry\x18\x05 \x01(\x06H\x00R\x0emaxTokenExpiry\x88\x01\x01B\x13\n" +
+	"\x11_max_token_expiry\"8\n" +
 	"\fTenantRights\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03may\x18\x02 \x03(\tR\x03may\"\x14\n" +
@@ -535,6 +547,7 @@ func file_takt_admin_v1_session_proto_init() {
 	if File_takt_admin_v1_session_proto != nil {
 		return
 	}
+	file_takt_admin_v1_session_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -806,341 +806,6 @@ func (x *ListTenantsResponse) GetTotal() uint64 {
 	return 0
 }
 
-type ListTrafficRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Maximum number of results per page. 0 means the default of 1000.
-	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// The `next_page_token` from the previous page.
-	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Return only this tenant.
-	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListTrafficRequest) Reset() {
-	*x = ListTrafficRequest{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListTrafficRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListTrafficRequest) ProtoMessage() {}
-
-func (x *ListTrafficRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListTrafficRequest.ProtoReflect.Descriptor instead.
-func (*ListTrafficRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *ListTrafficRequest) GetPageSize() uint32 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *ListTrafficRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
-func (x *ListTrafficRequest) GetTenant() string {
-	if x != nil {
-		return x.Tenant
-	}
-	return ""
-}
-
-type ListTrafficResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The tenants that exist or have sent spans in the last hour, sorted by ID.
-	Tenants []*TenantTraffic `protobuf:"bytes,1,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	// Token for the next page. Empty on the last page.
-	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Processes that did not respond. The traffic and rejections omit their part.
-	MissingNodes  []string `protobuf:"bytes,3,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListTrafficResponse) Reset() {
-	*x = ListTrafficResponse{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListTrafficResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListTrafficResponse) ProtoMessage() {}
-
-func (x *ListTrafficResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListTrafficResponse.ProtoReflect.Descriptor instead.
-func (*ListTrafficResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *ListTrafficResponse) GetTenants() []*TenantTraffic {
-	if x != nil {
-		return x.Tenants
-	}
-	return nil
-}
-
-func (x *ListTrafficResponse) GetNextPageToken() string {
-	if x != nil {
-		return x.NextPageToken
-	}
-	return ""
-}
-
-func (x *ListTrafficResponse) GetMissingNodes() []string {
-	if x != nil {
-		return x.MissingNodes
-	}
-	return nil
-}
-
-// A tenant's recent traffic, and its cost and budgets. Each process counts traffic and rejections in memory, so a
-// restart resets its part.
-type TenantTraffic struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Accepted spans per second, averaged over the last five minutes.
-	SpansPerSecond float64 `protobuf:"fixed64,2,opt,name=spans_per_second,json=spansPerSecond,proto3" json:"spans_per_second,omitempty"`
-	// Accepted bytes per second, averaged over the last five minutes.
-	BytesPerSecond float64 `protobuf:"fixed64,3,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	// Spans accepted in the last hour.
-	ReceivedSpans uint64 `protobuf:"varint,4,opt,name=received_spans,json=receivedSpans,proto3" json:"received_spans,omitempty"`
-	// Bytes accepted in the last hour, as uncompressed OTLP.
-	ReceivedBytes uint64 `protobuf:"varint,5,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
-	// Rejections in the last hour, by reason.
-	Rejections []*Rejection `protobuf:"bytes,6,rep,name=rejections,proto3" json:"rejections,omitempty"`
-	// Cost of the current month. Absent if the month has neither usage nor charges.
-	Cost *Cost `protobuf:"bytes,7,opt,name=cost,proto3" json:"cost,omitempty"`
-	// Budgets for the current month.
-	Budgets       []*Budget `protobuf:"bytes,8,rep,name=budgets,proto3" json:"budgets,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TenantTraffic) Reset() {
-	*x = TenantTraffic{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TenantTraffic) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TenantTraffic) ProtoMessage() {}
-
-func (x *TenantTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TenantTraffic.ProtoReflect.Descriptor instead.
-func (*TenantTraffic) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *TenantTraffic) GetTenant() string {
-	if x != nil {
-		return x.Tenant
-	}
-	return ""
-}
-
-func (x *TenantTraffic) GetSpansPerSecond() float64 {
-	if x != nil {
-		return x.SpansPerSecond
-	}
-	return 0
-}
-
-func (x *TenantTraffic) GetBytesPerSecond() float64 {
-	if x != nil {
-		return x.BytesPerSecond
-	}
-	return 0
-}
-
-func (x *TenantTraffic) GetReceivedSpans() uint64 {
-	if x != nil {
-		return x.ReceivedSpans
-	}
-	return 0
-}
-
-func (x *TenantTraffic) GetReceivedBytes() uint64 {
-	if x != nil {
-		return x.ReceivedBytes
-	}
-	return 0
-}
-
-func (x *TenantTraffic) GetRejections() []*Rejection {
-	if x != nil {
-		return x.Rejections
-	}
-	return nil
-}
-
-func (x *TenantTraffic) GetCost() *Cost {
-	if x != nil {
-		return x.Cost
-	}
-	return nil
-}
-
-func (x *TenantTraffic) GetBudgets() []*Budget {
-	if x != nil {
-		return x.Budgets
-	}
-	return nil
-}
-
-// The spans of a tenant that were rejected for one reason. Spans that a sender retries count each time.
-type Rejection struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Reason code in lower case, such as `rate_limited`.
-	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Number of rejected spans, except those of `uncounted_requests`.
-	Spans uint64 `protobuf:"varint,2,opt,name=spans,proto3" json:"spans,omitempty"`
-	// Rejected bytes. A request that was rejected before decompression counts with its compressed size.
-	Bytes uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Number of requests that were rejected as a whole.
-	Requests uint64 `protobuf:"varint,4,opt,name=requests,proto3" json:"requests,omitempty"`
-	// Whether `spans` includes an estimate for requests that were rejected unread.
-	Estimated bool `protobuf:"varint,5,opt,name=estimated,proto3" json:"estimated,omitempty"`
-	// Number of rejected requests whose spans could be neither counted nor estimated.
-	UncountedRequests uint64 `protobuf:"varint,6,opt,name=uncounted_requests,json=uncountedRequests,proto3" json:"uncounted_requests,omitempty"`
-	// Time of the last rejection, in Unix nanoseconds.
-	LastRejectedAt uint64 `protobuf:"fixed64,7,opt,name=last_rejected_at,json=lastRejectedAt,proto3" json:"last_rejected_at,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
-}
-
-func (x *Rejection) Reset() {
-	*x = Rejection{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Rejection) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Rejection) ProtoMessage() {}
-
-func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
-func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *Rejection) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *Rejection) GetSpans() uint64 {
-	if x != nil {
-		return x.Spans
-	}
-	return 0
-}
-
-func (x *Rejection) GetBytes() uint64 {
-	if x != nil {
-		return x.Bytes
-	}
-	return 0
-}
-
-func (x *Rejection) GetRequests() uint64 {
-	if x != nil {
-		return x.Requests
-	}
-	return 0
-}
-
-func (x *Rejection) GetEstimated() bool {
-	if x != nil {
-		return x.Estimated
-	}
-	return false
-}
-
-func (x *Rejection) GetUncountedRequests() uint64 {
-	if x != nil {
-		return x.UncountedRequests
-	}
-	return 0
-}
-
-func (x *Rejection) GetLastRejectedAt() uint64 {
-	if x != nil {
-		return x.LastRejectedAt
-	}
-	return 0
-}
-
 type UpdateTenantRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Change      *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
@@ -1162,7 +827,7 @@ type UpdateTenantRequest struct {
 
 func (x *UpdateTenantRequest) Reset() {
 	*x = UpdateTenantRequest{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[12]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +839,7 @@ func (x *UpdateTenantRequest) String() string {
 func (*UpdateTenantRequest) ProtoMessage() {}
 
 func (x *UpdateTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[12]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +852,7 @@ func (x *UpdateTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTenantRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTenantRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{12}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UpdateTenantRequest) GetChange() *Change {
@@ -1256,7 +921,7 @@ type UpdateTenantResponse struct {
 
 func (x *UpdateTenantResponse) Reset() {
 	*x = UpdateTenantResponse{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[13]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +933,7 @@ func (x *UpdateTenantResponse) String() string {
 func (*UpdateTenantResponse) ProtoMessage() {}
 
 func (x *UpdateTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[13]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +946,7 @@ func (x *UpdateTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTenantResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTenantResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{13}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UpdateTenantResponse) GetOutcome() *Outcome {
@@ -1310,7 +975,7 @@ type SuspendTenantRequest struct {
 
 func (x *SuspendTenantRequest) Reset() {
 	*x = SuspendTenantRequest{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[14]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +987,7 @@ func (x *SuspendTenantRequest) String() string {
 func (*SuspendTenantRequest) ProtoMessage() {}
 
 func (x *SuspendTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[14]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1000,7 @@ func (x *SuspendTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendTenantRequest.ProtoReflect.Descriptor instead.
 func (*SuspendTenantRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{14}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SuspendTenantRequest) GetChange() *Change {
@@ -1369,7 +1034,7 @@ type SuspendTenantResponse struct {
 
 func (x *SuspendTenantResponse) Reset() {
 	*x = SuspendTenantResponse{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[15]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1046,7 @@ func (x *SuspendTenantResponse) String() string {
 func (*SuspendTenantResponse) ProtoMessage() {}
 
 func (x *SuspendTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[15]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1059,7 @@ func (x *SuspendTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendTenantResponse.ProtoReflect.Descriptor instead.
 func (*SuspendTenantResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{15}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SuspendTenantResponse) GetOutcome() *Outcome {
@@ -1421,7 +1086,7 @@ type ResumeTenantRequest struct {
 
 func (x *ResumeTenantRequest) Reset() {
 	*x = ResumeTenantRequest{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[16]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1098,7 @@ func (x *ResumeTenantRequest) String() string {
 func (*ResumeTenantRequest) ProtoMessage() {}
 
 func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[16]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1111,7 @@ func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResumeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{16}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ResumeTenantRequest) GetChange() *Change {
@@ -1473,7 +1138,7 @@ type ResumeTenantResponse struct {
 
 func (x *ResumeTenantResponse) Reset() {
 	*x = ResumeTenantResponse{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[17]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1150,7 @@ func (x *ResumeTenantResponse) String() string {
 func (*ResumeTenantResponse) ProtoMessage() {}
 
 func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[17]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1163,7 @@ func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResumeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{17}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResumeTenantResponse) GetOutcome() *Outcome {
@@ -1528,7 +1193,7 @@ type DeleteTenantRequest struct {
 
 func (x *DeleteTenantRequest) Reset() {
 	*x = DeleteTenantRequest{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[18]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1205,7 @@ func (x *DeleteTenantRequest) String() string {
 func (*DeleteTenantRequest) ProtoMessage() {}
 
 func (x *DeleteTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[18]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1218,7 @@ func (x *DeleteTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTenantRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTenantRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{18}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteTenantRequest) GetChange() *Change {
@@ -1587,7 +1252,7 @@ type DeleteTenantResponse struct {
 
 func (x *DeleteTenantResponse) Reset() {
 	*x = DeleteTenantResponse{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[19]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1264,7 @@ func (x *DeleteTenantResponse) String() string {
 func (*DeleteTenantResponse) ProtoMessage() {}
 
 func (x *DeleteTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[19]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1277,7 @@ func (x *DeleteTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTenantResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTenantResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{19}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteTenantResponse) GetOutcome() *Outcome {
@@ -1639,7 +1304,7 @@ type UndeleteTenantRequest struct {
 
 func (x *UndeleteTenantRequest) Reset() {
 	*x = UndeleteTenantRequest{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[20]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1316,7 @@ func (x *UndeleteTenantRequest) String() string {
 func (*UndeleteTenantRequest) ProtoMessage() {}
 
 func (x *UndeleteTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[20]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1329,7 @@ func (x *UndeleteTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteTenantRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteTenantRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{20}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UndeleteTenantRequest) GetChange() *Change {
@@ -1691,7 +1356,7 @@ type UndeleteTenantResponse struct {
 
 func (x *UndeleteTenantResponse) Reset() {
 	*x = UndeleteTenantResponse{}
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[21]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1368,7 @@ func (x *UndeleteTenantResponse) String() string {
 func (*UndeleteTenantResponse) ProtoMessage() {}
 
 func (x *UndeleteTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_tenants_proto_msgTypes[21]
+	mi := &file_takt_admin_v1_tenants_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1381,7 @@ func (x *UndeleteTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteTenantResponse.ProtoReflect.Descriptor instead.
 func (*UndeleteTenantResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{21}
+	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UndeleteTenantResponse) GetOutcome() *Outcome {
@@ -1737,7 +1402,7 @@ var File_takt_admin_v1_tenants_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_tenants_proto_rawDesc = "" +
 	"\n" +
-	"\x1btakt/admin/v1/tenants.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\x19takt/admin/v1/costs.proto\x1a\x1atakt/admin/v1/ledger.proto\"\xca\x03\n" +
+	"\x1btakt/admin/v1/tenants.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"\xca\x03\n" +
 	"\x06Tenant\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x120\n" +
@@ -1795,35 +1460,7 @@ const file_takt_admin_v1_tenants_proto_rawDesc = "" +
 	"\x13ListTenantsResponse\x12/\n" +
 	"\atenants\x18\x01 \x03(\v2\x15.takt.admin.v1.TenantR\atenants\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"h\n" +
-	"\x12ListTrafficRequest\x12\x1b\n" +
-	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x16\n" +
-	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"\x9a\x01\n" +
-	"\x13ListTrafficResponse\x126\n" +
-	"\atenants\x18\x01 \x03(\v2\x1c.takt.admin.v1.TenantTrafficR\atenants\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
-	"\rmissing_nodes\x18\x03 \x03(\tR\fmissingNodes\"\xdd\x02\n" +
-	"\rTenantTraffic\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
-	"\x10spans_per_second\x18\x02 \x01(\x01R\x0espansPerSecond\x12(\n" +
-	"\x10bytes_per_second\x18\x03 \x01(\x01R\x0ebytesPerSecond\x12%\n" +
-	"\x0ereceived_spans\x18\x04 \x01(\x04R\rreceivedSpans\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\x128\n" +
-	"\n" +
-	"rejections\x18\x06 \x03(\v2\x18.takt.admin.v1.RejectionR\n" +
-	"rejections\x12'\n" +
-	"\x04cost\x18\a \x01(\v2\x13.takt.admin.v1.CostR\x04cost\x12/\n" +
-	"\abudgets\x18\b \x03(\v2\x15.takt.admin.v1.BudgetR\abudgets\"\xe2\x01\n" +
-	"\tRejection\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05spans\x18\x02 \x01(\x04R\x05spans\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x12\x1a\n" +
-	"\brequests\x18\x04 \x01(\x04R\brequests\x12\x1c\n" +
-	"\testimated\x18\x05 \x01(\bR\testimated\x12-\n" +
-	"\x12uncounted_requests\x18\x06 \x01(\x04R\x11uncountedRequests\x12(\n" +
-	"\x10last_rejected_at\x18\a \x01(\x06R\x0elastRejectedAt\"\xda\x03\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\xda\x03\n" +
 	"\x13UpdateTenantRequest\x12-\n" +
 	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12&\n" +
@@ -1884,12 +1521,11 @@ const file_takt_admin_v1_tenants_proto_rawDesc = "" +
 	"\vTenantOrder\x12\x1c\n" +
 	"\x18TENANT_ORDER_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11TENANT_ORDER_NAME\x10\x01\x12\x17\n" +
-	"\x13TENANT_ORDER_NEWEST\x10\x022\xaa\x06\n" +
+	"\x13TENANT_ORDER_NEWEST\x10\x022\xd4\x05\n" +
 	"\rTenantService\x12W\n" +
 	"\fCreateTenant\x12\".takt.admin.v1.CreateTenantRequest\x1a#.takt.admin.v1.CreateTenantResponse\x12N\n" +
 	"\tGetTenant\x12\x1f.takt.admin.v1.GetTenantRequest\x1a .takt.admin.v1.GetTenantResponse\x12T\n" +
-	"\vListTenants\x12!.takt.admin.v1.ListTenantsRequest\x1a\".takt.admin.v1.ListTenantsResponse\x12T\n" +
-	"\vListTraffic\x12!.takt.admin.v1.ListTrafficRequest\x1a\".takt.admin.v1.ListTrafficResponse\x12W\n" +
+	"\vListTenants\x12!.takt.admin.v1.ListTenantsRequest\x1a\".takt.admin.v1.ListTenantsResponse\x12W\n" +
 	"\fUpdateTenant\x12\".takt.admin.v1.UpdateTenantRequest\x1a#.takt.admin.v1.UpdateTenantResponse\x12Z\n" +
 	"\rSuspendTenant\x12#.takt.admin.v1.SuspendTenantRequest\x1a$.takt.admin.v1.SuspendTenantResponse\x12W\n" +
 	"\fResumeTenant\x12\".takt.admin.v1.ResumeTenantRequest\x1a#.takt.admin.v1.ResumeTenantResponse\x12W\n" +
@@ -1910,7 +1546,7 @@ func file_takt_admin_v1_tenants_proto_rawDescGZIP() []byte {
 }
 
 var file_takt_admin_v1_tenants_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_takt_admin_v1_tenants_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_takt_admin_v1_tenants_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_takt_admin_v1_tenants_proto_goTypes = []any{
 	(TenantState)(0),               // 0: takt.admin.v1.TenantState
 	(BlockFormat)(0),               // 1: takt.admin.v1.BlockFormat
@@ -1923,88 +1559,76 @@ var file_takt_admin_v1_tenants_proto_goTypes = []any{
 	(*GetTenantResponse)(nil),      // 8: takt.admin.v1.GetTenantResponse
 	(*ListTenantsRequest)(nil),     // 9: takt.admin.v1.ListTenantsRequest
 	(*ListTenantsResponse)(nil),    // 10: takt.admin.v1.ListTenantsResponse
-	(*ListTrafficRequest)(nil),     // 11: takt.admin.v1.ListTrafficRequest
-	(*ListTrafficResponse)(nil),    // 12: takt.admin.v1.ListTrafficResponse
-	(*TenantTraffic)(nil),          // 13: takt.admin.v1.TenantTraffic
-	(*Rejection)(nil),              // 14: takt.admin.v1.Rejection
-	(*UpdateTenantRequest)(nil),    // 15: takt.admin.v1.UpdateTenantRequest
-	(*UpdateTenantResponse)(nil),   // 16: takt.admin.v1.UpdateTenantResponse
-	(*SuspendTenantRequest)(nil),   // 17: takt.admin.v1.SuspendTenantRequest
-	(*SuspendTenantResponse)(nil),  // 18: takt.admin.v1.SuspendTenantResponse
-	(*ResumeTenantRequest)(nil),    // 19: takt.admin.v1.ResumeTenantRequest
-	(*ResumeTenantResponse)(nil),   // 20: takt.admin.v1.ResumeTenantResponse
-	(*DeleteTenantRequest)(nil),    // 21: takt.admin.v1.DeleteTenantRequest
-	(*DeleteTenantResponse)(nil),   // 22: takt.admin.v1.DeleteTenantResponse
-	(*UndeleteTenantRequest)(nil),  // 23: takt.admin.v1.UndeleteTenantRequest
-	(*UndeleteTenantResponse)(nil), // 24: takt.admin.v1.UndeleteTenantResponse
-	nil,                            // 25: takt.admin.v1.Tenant.LabelsEntry
-	nil,                            // 26: takt.admin.v1.CreateTenantRequest.LabelsEntry
-	nil,                            // 27: takt.admin.v1.ListTenantsRequest.LabelsEntry
-	nil,                            // 28: takt.admin.v1.UpdateTenantRequest.SetLabelsEntry
-	(*Change)(nil),                 // 29: takt.admin.v1.Change
-	(*Outcome)(nil),                // 30: takt.admin.v1.Outcome
-	(*Cost)(nil),                   // 31: takt.admin.v1.Cost
-	(*Budget)(nil),                 // 32: takt.admin.v1.Budget
+	(*UpdateTenantRequest)(nil),    // 11: takt.admin.v1.UpdateTenantRequest
+	(*UpdateTenantResponse)(nil),   // 12: takt.admin.v1.UpdateTenantResponse
+	(*SuspendTenantRequest)(nil),   // 13: takt.admin.v1.SuspendTenantRequest
+	(*SuspendTenantResponse)(nil),  // 14: takt.admin.v1.SuspendTenantResponse
+	(*ResumeTenantRequest)(nil),    // 15: takt.admin.v1.ResumeTenantRequest
+	(*ResumeTenantResponse)(nil),   // 16: takt.admin.v1.ResumeTenantResponse
+	(*DeleteTenantRequest)(nil),    // 17: takt.admin.v1.DeleteTenantRequest
+	(*DeleteTenantResponse)(nil),   // 18: takt.admin.v1.DeleteTenantResponse
+	(*UndeleteTenantRequest)(nil),  // 19: takt.admin.v1.UndeleteTenantRequest
+	(*UndeleteTenantResponse)(nil), // 20: takt.admin.v1.UndeleteTenantResponse
+	nil,                            // 21: takt.admin.v1.Tenant.LabelsEntry
+	nil,                            // 22: takt.admin.v1.CreateTenantRequest.LabelsEntry
+	nil,                            // 23: takt.admin.v1.ListTenantsRequest.LabelsEntry
+	nil,                            // 24: takt.admin.v1.UpdateTenantRequest.SetLabelsEntry
+	(*Change)(nil),                 // 25: takt.admin.v1.Change
+	(*Outcome)(nil),                // 26: takt.admin.v1.Outcome
 }
 var file_takt_admin_v1_tenants_proto_depIdxs = []int32{
 	0,  // 0: takt.admin.v1.Tenant.state:type_name -> takt.admin.v1.TenantState
-	25, // 1: takt.admin.v1.Tenant.labels:type_name -> takt.admin.v1.Tenant.LabelsEntry
+	21, // 1: takt.admin.v1.Tenant.labels:type_name -> takt.admin.v1.Tenant.LabelsEntry
 	1,  // 2: takt.admin.v1.Tenant.block_format:type_name -> takt.admin.v1.BlockFormat
 	4,  // 3: takt.admin.v1.Tenant.purge:type_name -> takt.admin.v1.Purge
-	29, // 4: takt.admin.v1.CreateTenantRequest.change:type_name -> takt.admin.v1.Change
-	26, // 5: takt.admin.v1.CreateTenantRequest.labels:type_name -> takt.admin.v1.CreateTenantRequest.LabelsEntry
+	25, // 4: takt.admin.v1.CreateTenantRequest.change:type_name -> takt.admin.v1.Change
+	22, // 5: takt.admin.v1.CreateTenantRequest.labels:type_name -> takt.admin.v1.CreateTenantRequest.LabelsEntry
 	1,  // 6: takt.admin.v1.CreateTenantRequest.block_format:type_name -> takt.admin.v1.BlockFormat
-	30, // 7: takt.admin.v1.CreateTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
+	26, // 7: takt.admin.v1.CreateTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
 	3,  // 8: takt.admin.v1.CreateTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
 	3,  // 9: takt.admin.v1.GetTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
 	0,  // 10: takt.admin.v1.ListTenantsRequest.state:type_name -> takt.admin.v1.TenantState
-	27, // 11: takt.admin.v1.ListTenantsRequest.labels:type_name -> takt.admin.v1.ListTenantsRequest.LabelsEntry
+	23, // 11: takt.admin.v1.ListTenantsRequest.labels:type_name -> takt.admin.v1.ListTenantsRequest.LabelsEntry
 	2,  // 12: takt.admin.v1.ListTenantsRequest.order:type_name -> takt.admin.v1.TenantOrder
 	3,  // 13: takt.admin.v1.ListTenantsResponse.tenants:type_name -> takt.admin.v1.Tenant
-	13, // 14: takt.admin.v1.ListTrafficResponse.tenants:type_name -> takt.admin.v1.TenantTraffic
-	14, // 15: takt.admin.v1.TenantTraffic.rejections:type_name -> takt.admin.v1.Rejection
-	31, // 16: takt.admin.v1.TenantTraffic.cost:type_name -> takt.admin.v1.Cost
-	32, // 17: takt.admin.v1.TenantTraffic.budgets:type_name -> takt.admin.v1.Budget
-	29, // 18: takt.admin.v1.UpdateTenantRequest.change:type_name -> takt.admin.v1.Change
-	28, // 19: takt.admin.v1.UpdateTenantRequest.set_labels:type_name -> takt.admin.v1.UpdateTenantRequest.SetLabelsEntry
-	1,  // 20: takt.admin.v1.UpdateTenantRequest.block_format:type_name -> takt.admin.v1.BlockFormat
-	30, // 21: takt.admin.v1.UpdateTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
-	3,  // 22: takt.admin.v1.UpdateTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
-	29, // 23: takt.admin.v1.SuspendTenantRequest.change:type_name -> takt.admin.v1.Change
-	30, // 24: takt.admin.v1.SuspendTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
-	3,  // 25: takt.admin.v1.SuspendTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
-	29, // 26: takt.admin.v1.ResumeTenantRequest.change:type_name -> takt.admin.v1.Change
-	30, // 27: takt.admin.v1.ResumeTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
-	3,  // 28: takt.admin.v1.ResumeTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
-	29, // 29: takt.admin.v1.DeleteTenantRequest.change:type_name -> takt.admin.v1.Change
-	30, // 30: takt.admin.v1.DeleteTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
-	3,  // 31: takt.admin.v1.DeleteTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
-	29, // 32: takt.admin.v1.UndeleteTenantRequest.change:type_name -> takt.admin.v1.Change
-	30, // 33: takt.admin.v1.UndeleteTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
-	3,  // 34: takt.admin.v1.UndeleteTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
-	5,  // 35: takt.admin.v1.TenantService.CreateTenant:input_type -> takt.admin.v1.CreateTenantRequest
-	7,  // 36: takt.admin.v1.TenantService.GetTenant:input_type -> takt.admin.v1.GetTenantRequest
-	9,  // 37: takt.admin.v1.TenantService.ListTenants:input_type -> takt.admin.v1.ListTenantsRequest
-	11, // 38: takt.admin.v1.TenantService.ListTraffic:input_type -> takt.admin.v1.ListTrafficRequest
-	15, // 39: takt.admin.v1.TenantService.UpdateTenant:input_type -> takt.admin.v1.UpdateTenantRequest
-	17, // 40: takt.admin.v1.TenantService.SuspendTenant:input_type -> takt.admin.v1.SuspendTenantRequest
-	19, // 41: takt.admin.v1.TenantService.ResumeTenant:input_type -> takt.admin.v1.ResumeTenantRequest
-	21, // 42: takt.admin.v1.TenantService.DeleteTenant:input_type -> takt.admin.v1.DeleteTenantRequest
-	23, // 43: takt.admin.v1.TenantService.UndeleteTenant:input_type -> takt.admin.v1.UndeleteTenantRequest
-	6,  // 44: takt.admin.v1.TenantService.CreateTenant:output_type -> takt.admin.v1.CreateTenantResponse
-	8,  // 45: takt.admin.v1.TenantService.GetTenant:output_type -> takt.admin.v1.GetTenantResponse
-	10, // 46: takt.admin.v1.TenantService.ListTenants:output_type -> takt.admin.v1.ListTenantsResponse
-	12, // 47: takt.admin.v1.TenantService.ListTraffic:output_type -> takt.admin.v1.ListTrafficResponse
-	16, // 48: takt.admin.v1.TenantService.UpdateTenant:output_type -> takt.admin.v1.UpdateTenantResponse
-	18, // 49: takt.admin.v1.TenantService.SuspendTenant:output_type -> takt.admin.v1.SuspendTenantResponse
-	20, // 50: takt.admin.v1.TenantService.ResumeTenant:output_type -> takt.admin.v1.ResumeTenantResponse
-	22, // 51: takt.admin.v1.TenantService.DeleteTenant:output_type -> takt.admin.v1.DeleteTenantResponse
-	24, // 52: takt.admin.v1.TenantService.UndeleteTenant:output_type -> takt.admin.v1.UndeleteTenantResponse
-	44, // [44:53] is the sub-list for method output_type
-	35, // [35:44] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	25, // 14: takt.admin.v1.UpdateTenantRequest.change:type_name -> takt.admin.v1.Change
+	24, // 15: takt.admin.v1.UpdateTenantRequest.set_labels:type_name -> takt.admin.v1.UpdateTenantRequest.SetLabelsEntry
+	1,  // 16: takt.admin.v1.UpdateTenantRequest.block_format:type_name -> takt.admin.v1.BlockFormat
+	26, // 17: takt.admin.v1.UpdateTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
+	3,  // 18: takt.admin.v1.UpdateTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
+	25, // 19: takt.admin.v1.SuspendTenantRequest.change:type_name -> takt.admin.v1.Change
+	26, // 20: takt.admin.v1.SuspendTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
+	3,  // 21: takt.admin.v1.SuspendTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
+	25, // 22: takt.admin.v1.ResumeTenantRequest.change:type_name -> takt.admin.v1.Change
+	26, // 23: takt.admin.v1.ResumeTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
+	3,  // 24: takt.admin.v1.ResumeTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
+	25, // 25: takt.admin.v1.DeleteTenantRequest.change:type_name -> takt.admin.v1.Change
+	26, // 26: takt.admin.v1.DeleteTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
+	3,  // 27: takt.admin.v1.DeleteTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
+	25, // 28: takt.admin.v1.UndeleteTenantRequest.change:type_name -> takt.admin.v1.Change
+	26, // 29: takt.admin.v1.UndeleteTenantResponse.outcome:type_name -> takt.admin.v1.Outcome
+	3,  // 30: takt.admin.v1.UndeleteTenantResponse.tenant:type_name -> takt.admin.v1.Tenant
+	5,  // 31: takt.admin.v1.TenantService.CreateTenant:input_type -> takt.admin.v1.CreateTenantRequest
+	7,  // 32: takt.admin.v1.TenantService.GetTenant:input_type -> takt.admin.v1.GetTenantRequest
+	9,  // 33: takt.admin.v1.TenantService.ListTenants:input_type -> takt.admin.v1.ListTenantsRequest
+	11, // 34: takt.admin.v1.TenantService.UpdateTenant:input_type -> takt.admin.v1.UpdateTenantRequest
+	13, // 35: takt.admin.v1.TenantService.SuspendTenant:input_type -> takt.admin.v1.SuspendTenantRequest
+	15, // 36: takt.admin.v1.TenantService.ResumeTenant:input_type -> takt.admin.v1.ResumeTenantRequest
+	17, // 37: takt.admin.v1.TenantService.DeleteTenant:input_type -> takt.admin.v1.DeleteTenantRequest
+	19, // 38: takt.admin.v1.TenantService.UndeleteTenant:input_type -> takt.admin.v1.UndeleteTenantRequest
+	6,  // 39: takt.admin.v1.TenantService.CreateTenant:output_type -> takt.admin.v1.CreateTenantResponse
+	8,  // 40: takt.admin.v1.TenantService.GetTenant:output_type -> takt.admin.v1.GetTenantResponse
+	10, // 41: takt.admin.v1.TenantService.ListTenants:output_type -> takt.admin.v1.ListTenantsResponse
+	12, // 42: takt.admin.v1.TenantService.UpdateTenant:output_type -> takt.admin.v1.UpdateTenantResponse
+	14, // 43: takt.admin.v1.TenantService.SuspendTenant:output_type -> takt.admin.v1.SuspendTenantResponse
+	16, // 44: takt.admin.v1.TenantService.ResumeTenant:output_type -> takt.admin.v1.ResumeTenantResponse
+	18, // 45: takt.admin.v1.TenantService.DeleteTenant:output_type -> takt.admin.v1.DeleteTenantResponse
+	20, // 46: takt.admin.v1.TenantService.UndeleteTenant:output_type -> takt.admin.v1.UndeleteTenantResponse
+	39, // [39:47] is the sub-list for method output_type
+	31, // [31:39] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_takt_admin_v1_tenants_proto_init() }
@@ -2013,16 +1637,14 @@ func file_takt_admin_v1_tenants_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
-	file_takt_admin_v1_costs_proto_init()
-	file_takt_admin_v1_ledger_proto_init()
-	file_takt_admin_v1_tenants_proto_msgTypes[12].OneofWrappers = []any{}
+	file_takt_admin_v1_tenants_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_admin_v1_tenants_proto_rawDesc), len(file_takt_admin_v1_tenants_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   26,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

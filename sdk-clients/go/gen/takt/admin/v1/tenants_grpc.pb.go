@@ -22,7 +22,6 @@ const (
 	TenantService_CreateTenant_FullMethodName   = "/takt.admin.v1.TenantService/CreateTenant"
 	TenantService_GetTenant_FullMethodName      = "/takt.admin.v1.TenantService/GetTenant"
 	TenantService_ListTenants_FullMethodName    = "/takt.admin.v1.TenantService/ListTenants"
-	TenantService_ListTraffic_FullMethodName    = "/takt.admin.v1.TenantService/ListTraffic"
 	TenantService_UpdateTenant_FullMethodName   = "/takt.admin.v1.TenantService/UpdateTenant"
 	TenantService_SuspendTenant_FullMethodName  = "/takt.admin.v1.TenantService/SuspendTenant"
 	TenantService_ResumeTenant_FullMethodName   = "/takt.admin.v1.TenantService/ResumeTenant"
@@ -44,9 +43,6 @@ type TenantServiceClient interface {
 	GetTenant(ctx context.Context, in *GetTenantRequest, opts ...grpc.CallOption) (*GetTenantResponse, error)
 	// Lists tenants, optionally filtered.
 	ListTenants(ctx context.Context, in *ListTenantsRequest, opts ...grpc.CallOption) (*ListTenantsResponse, error)
-	// Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
-	// to read usage, but not to read traces.
-	ListTraffic(ctx context.Context, in *ListTrafficRequest, opts ...grpc.CallOption) (*ListTrafficResponse, error)
 	// Updates the fields that the request sets. Other fields stay unchanged.
 	UpdateTenant(ctx context.Context, in *UpdateTenantRequest, opts ...grpc.CallOption) (*UpdateTenantResponse, error)
 	// Suspends a tenant: it can still read but cannot write.
@@ -93,16 +89,6 @@ func (c *tenantServiceClient) ListTenants(ctx context.Context, in *ListTenantsRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListTenantsResponse)
 	err := c.cc.Invoke(ctx, TenantService_ListTenants_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *tenantServiceClient) ListTraffic(ctx context.Context, in *ListTrafficRequest, opts ...grpc.CallOption) (*ListTrafficResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ListTrafficResponse)
-	err := c.cc.Invoke(ctx, TenantService_ListTraffic_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -173,9 +159,6 @@ type TenantServiceServer interface {
 	GetTenant(context.Context, *GetTenantRequest) (*GetTenantResponse, error)
 	// Lists tenants, optionally filtered.
 	ListTenants(context.Context, *ListTenantsRequest) (*ListTenantsResponse, error)
-	// Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
-	// to read usage, but not to read traces.
-	ListTraffic(context.Context, *ListTrafficRequest) (*ListTrafficResponse, error)
 	// Updates the fields that the request sets. Other fields stay unchanged.
 	UpdateTenant(context.Context, *UpdateTenantRequest) (*UpdateTenantResponse, error)
 	// Suspends a tenant: it can still read but cannot write.
@@ -206,9 +189,6 @@ func (UnimplementedTenantServiceServer) GetTenant(context.Context, *GetTenantReq
 }
 func (UnimplementedTenantServiceServer) ListTenants(context.Context, *ListTenantsRequest) (*ListTenantsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTenants not implemented")
-}
-func (UnimplementedTenantServiceServer) ListTraffic(context.Context, *ListTrafficRequest) (*ListTrafficResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ListTraffic not implemented")
 }
 func (UnimplementedTenantServiceServer) UpdateTenant(context.Context, *UpdateTenantRequest) (*UpdateTenantResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateTenant not implemented")
@@ -296,24 +276,6 @@ func _TenantService_ListTenants_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TenantServiceServer).ListTenants(ctx, req.(*ListTenantsRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _TenantService_ListTraffic_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ListTrafficRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(TenantServiceServer).ListTraffic(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: TenantService_ListTraffic_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TenantServiceServer).ListTraffic(ctx, req.(*ListTrafficRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -426,10 +388,6 @@ var TenantService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListTenants",
 			Handler:    _TenantService_ListTenants_Handler,
-		},
-		{
-			MethodName: "ListTraffic",
-			Handler:    _TenantService_ListTraffic_Handler,
 		},
 		{
 			MethodName: "UpdateTenant",

@@ -190,6 +190,36 @@ class RedactTracesResponse(_message.Message):
     job: Job
     def __init__(self, outcome: _Optional[_Union[_common_pb2.Outcome, _Mapping]] = ..., job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
+class RedactAttributesRequest(_message.Message):
+    __slots__ = ("change", "tenant", "rule_names", "rules", "query", "count_only", "start", "end", "here_only")
+    CHANGE_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    RULE_NAMES_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
+    QUERY_FIELD_NUMBER: _ClassVar[int]
+    COUNT_ONLY_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    HERE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    change: _common_pb2.Change
+    tenant: str
+    rule_names: _containers.RepeatedScalarFieldContainer[str]
+    rules: str
+    query: str
+    count_only: bool
+    start: int
+    end: int
+    here_only: bool
+    def __init__(self, change: _Optional[_Union[_common_pb2.Change, _Mapping]] = ..., tenant: _Optional[str] = ..., rule_names: _Optional[_Iterable[str]] = ..., rules: _Optional[str] = ..., query: _Optional[str] = ..., count_only: _Optional[bool] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., here_only: _Optional[bool] = ...) -> None: ...
+
+class RedactAttributesResponse(_message.Message):
+    __slots__ = ("outcome", "job")
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    JOB_FIELD_NUMBER: _ClassVar[int]
+    outcome: _common_pb2.Outcome
+    job: Job
+    def __init__(self, outcome: _Optional[_Union[_common_pb2.Outcome, _Mapping]] = ..., job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
+
 class CancelJobRequest(_message.Message):
     __slots__ = ("change", "job")
     CHANGE_FIELD_NUMBER: _ClassVar[int]

@@ -148,7 +148,7 @@ class Commitment(_message.Message):
     def __init__(self, commitment: _Optional[str] = ..., tenant: _Optional[str] = ..., currency: _Optional[str] = ..., amount: _Optional[int] = ..., remaining: _Optional[int] = ..., through: _Optional[str] = ..., reason: _Optional[str] = ..., version: _Optional[int] = ..., unbilled: _Optional[bool] = ..., **kwargs) -> None: ...
 
 class Invoice(_message.Message):
-    __slots__ = ("invoice", "tenant", "period", "currency", "card", "lines", "total", "standing", "number", "drafted_at", "finalised_at", "settled_at", "reference", "version")
+    __slots__ = ("invoice", "tenant", "period", "currency", "card", "lines", "total", "standing", "number", "drafted_at", "finalised_at", "settled_at", "reference", "version", "net", "tax", "issuer", "recipient", "cost_centre", "payment_days", "due_at")
     INVOICE_FIELD_NUMBER: _ClassVar[int]
     TENANT_FIELD_NUMBER: _ClassVar[int]
     PERIOD_FIELD_NUMBER: _ClassVar[int]
@@ -163,6 +163,13 @@ class Invoice(_message.Message):
     SETTLED_AT_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
+    NET_FIELD_NUMBER: _ClassVar[int]
+    TAX_FIELD_NUMBER: _ClassVar[int]
+    ISSUER_FIELD_NUMBER: _ClassVar[int]
+    RECIPIENT_FIELD_NUMBER: _ClassVar[int]
+    COST_CENTRE_FIELD_NUMBER: _ClassVar[int]
+    PAYMENT_DAYS_FIELD_NUMBER: _ClassVar[int]
+    DUE_AT_FIELD_NUMBER: _ClassVar[int]
     invoice: str
     tenant: str
     period: str
@@ -177,7 +184,14 @@ class Invoice(_message.Message):
     settled_at: int
     reference: str
     version: int
-    def __init__(self, invoice: _Optional[str] = ..., tenant: _Optional[str] = ..., period: _Optional[str] = ..., currency: _Optional[str] = ..., card: _Optional[str] = ..., lines: _Optional[_Iterable[_Union[InvoiceLine, _Mapping]]] = ..., total: _Optional[int] = ..., standing: _Optional[_Union[_ledger_pb2.InvoiceStanding, str]] = ..., number: _Optional[int] = ..., drafted_at: _Optional[int] = ..., finalised_at: _Optional[int] = ..., settled_at: _Optional[int] = ..., reference: _Optional[str] = ..., version: _Optional[int] = ...) -> None: ...
+    net: int
+    tax: int
+    issuer: str
+    recipient: str
+    cost_centre: str
+    payment_days: int
+    due_at: int
+    def __init__(self, invoice: _Optional[str] = ..., tenant: _Optional[str] = ..., period: _Optional[str] = ..., currency: _Optional[str] = ..., card: _Optional[str] = ..., lines: _Optional[_Iterable[_Union[InvoiceLine, _Mapping]]] = ..., total: _Optional[int] = ..., standing: _Optional[_Union[_ledger_pb2.InvoiceStanding, str]] = ..., number: _Optional[int] = ..., drafted_at: _Optional[int] = ..., finalised_at: _Optional[int] = ..., settled_at: _Optional[int] = ..., reference: _Optional[str] = ..., version: _Optional[int] = ..., net: _Optional[int] = ..., tax: _Optional[int] = ..., issuer: _Optional[str] = ..., recipient: _Optional[str] = ..., cost_centre: _Optional[str] = ..., payment_days: _Optional[int] = ..., due_at: _Optional[int] = ...) -> None: ...
 
 class InvoiceLine(_message.Message):
     __slots__ = ("kind", "name", "dimension", "tier", "quantity", "unit", "unit_price", "amount", "parts", "tax_ppm", "tax_base")

@@ -125,7 +125,7 @@ class ResourceChange(_message.Message):
     def __init__(self, subject: _Optional[_Union[_subjects_pb2.Subject, _Mapping]] = ..., row: _Optional[_Union[Row, _Mapping]] = ..., all: _Optional[bool] = ...) -> None: ...
 
 class ListHistoryRequest(_message.Message):
-    __slots__ = ("subject", "resources", "tenant", "page_size", "page_token", "min_revision", "max_revision")
+    __slots__ = ("subject", "resources", "tenant", "page_size", "page_token", "min_revision", "max_revision", "actor")
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     RESOURCES_FIELD_NUMBER: _ClassVar[int]
     TENANT_FIELD_NUMBER: _ClassVar[int]
@@ -133,6 +133,7 @@ class ListHistoryRequest(_message.Message):
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     MIN_REVISION_FIELD_NUMBER: _ClassVar[int]
     MAX_REVISION_FIELD_NUMBER: _ClassVar[int]
+    ACTOR_FIELD_NUMBER: _ClassVar[int]
     subject: _subjects_pb2.Subject
     resources: _containers.RepeatedScalarFieldContainer[_subjects_pb2.Resource]
     tenant: str
@@ -140,7 +141,8 @@ class ListHistoryRequest(_message.Message):
     page_token: str
     min_revision: int
     max_revision: int
-    def __init__(self, subject: _Optional[_Union[_subjects_pb2.Subject, _Mapping]] = ..., resources: _Optional[_Iterable[_Union[_subjects_pb2.Resource, str]]] = ..., tenant: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., min_revision: _Optional[int] = ..., max_revision: _Optional[int] = ...) -> None: ...
+    actor: str
+    def __init__(self, subject: _Optional[_Union[_subjects_pb2.Subject, _Mapping]] = ..., resources: _Optional[_Iterable[_Union[_subjects_pb2.Resource, str]]] = ..., tenant: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., min_revision: _Optional[int] = ..., max_revision: _Optional[int] = ..., actor: _Optional[str] = ...) -> None: ...
 
 class ListHistoryResponse(_message.Message):
     __slots__ = ("entries", "next_page_token")

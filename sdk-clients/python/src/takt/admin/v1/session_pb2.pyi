@@ -11,16 +11,18 @@ class WhoAmIRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class WhoAmIResponse(_message.Message):
-    __slots__ = ("principal", "may", "tenants", "only_tenant")
+    __slots__ = ("principal", "may", "tenants", "only_tenant", "max_token_expiry")
     PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
     MAY_FIELD_NUMBER: _ClassVar[int]
     TENANTS_FIELD_NUMBER: _ClassVar[int]
     ONLY_TENANT_FIELD_NUMBER: _ClassVar[int]
+    MAX_TOKEN_EXPIRY_FIELD_NUMBER: _ClassVar[int]
     principal: str
     may: _containers.RepeatedScalarFieldContainer[str]
     tenants: _containers.RepeatedCompositeFieldContainer[TenantRights]
     only_tenant: str
-    def __init__(self, principal: _Optional[str] = ..., may: _Optional[_Iterable[str]] = ..., tenants: _Optional[_Iterable[_Union[TenantRights, _Mapping]]] = ..., only_tenant: _Optional[str] = ...) -> None: ...
+    max_token_expiry: int
+    def __init__(self, principal: _Optional[str] = ..., may: _Optional[_Iterable[str]] = ..., tenants: _Optional[_Iterable[_Union[TenantRights, _Mapping]]] = ..., only_tenant: _Optional[str] = ..., max_token_expiry: _Optional[int] = ...) -> None: ...
 
 class TenantRights(_message.Message):
     __slots__ = ("tenant", "may")

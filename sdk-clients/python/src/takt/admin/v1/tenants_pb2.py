@@ -23,11 +23,9 @@ _sym_db = _symbol_database.Default()
 
 
 from takt.admin.v1 import common_pb2 as takt_dot_admin_dot_v1_dot_common__pb2
-from takt.admin.v1 import costs_pb2 as takt_dot_admin_dot_v1_dot_costs__pb2
-from takt.admin.v1 import ledger_pb2 as takt_dot_admin_dot_v1_dot_ledger__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/tenants.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\x19takt/admin/v1/costs.proto\x1a\x1atakt/admin/v1/ledger.proto\"\xdd\x02\n\x06Tenant\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12)\n\x05state\x18\x03 \x01(\x0e\x32\x1a.takt.admin.v1.TenantState\x12\x16\n\x0esuspend_reason\x18\x04 \x01(\t\x12\x12\n\ncreated_at\x18\x05 \x01(\x06\x12\x0f\n\x07version\x18\x06 \x01(\x04\x12\x31\n\x06labels\x18\x07 \x03(\x0b\x32!.takt.admin.v1.Tenant.LabelsEntry\x12\x30\n\x0c\x62lock_format\x18\x08 \x01(\x0e\x32\x1a.takt.admin.v1.BlockFormat\x12\x0c\n\x04\x63\x65ll\x18\t \x01(\t\x12#\n\x05purge\x18\n \x01(\x0b\x32\x14.takt.admin.v1.Purge\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"q\n\x05Purge\x12\x12\n\ndeleted_at\x18\x01 \x01(\x06\x12\x15\n\rblocks_purged\x18\x02 \x01(\x04\x12\x14\n\x0c\x62ytes_purged\x18\x03 \x01(\x04\x12\x14\n\x0clast_failure\x18\x04 \x01(\t\x12\x11\n\tstarts_at\x18\x05 \x01(\x06\"\xa4\x02\n\x13\x43reateTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x03 \x01(\t\x12>\n\x06labels\x18\x04 \x03(\x0b\x32..takt.admin.v1.CreateTenantRequest.LabelsEntry\x12\x30\n\x0c\x62lock_format\x18\x05 \x01(\x0e\x32\x1a.takt.admin.v1.BlockFormat\x12\x0c\n\x04\x63\x65ll\x18\x06 \x01(\t\x12\x11\n\tsuspended\x18\x07 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"f\n\x14\x43reateTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"\"\n\x10GetTenantRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\":\n\x11GetTenantResponse\x12%\n\x06tenant\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"\xad\x02\n\x12ListTenantsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06prefix\x18\x03 \x01(\t\x12)\n\x05state\x18\x04 \x01(\x0e\x32\x1a.takt.admin.v1.TenantState\x12=\n\x06labels\x18\x05 \x03(\x0b\x32-.takt.admin.v1.ListTenantsRequest.LabelsEntry\x12\x0c\n\x04\x63\x65ll\x18\x06 \x01(\t\x12\x0e\n\x06search\x18\x07 \x01(\t\x12)\n\x05order\x18\x08 \x01(\x0e\x32\x1a.takt.admin.v1.TenantOrder\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13ListTenantsResponse\x12&\n\x07tenants\x18\x01 \x03(\x0b\x32\x15.takt.admin.v1.Tenant\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\r\n\x05total\x18\x03 \x01(\x04\"K\n\x12ListTrafficRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06tenant\x18\x03 \x01(\t\"t\n\x13ListTrafficResponse\x12-\n\x07tenants\x18\x01 \x03(\x0b\x32\x1c.takt.admin.v1.TenantTraffic\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x15\n\rmissing_nodes\x18\x03 \x03(\t\"\xfc\x01\n\rTenantTraffic\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x18\n\x10spans_per_second\x18\x02 \x01(\x01\x12\x18\n\x10\x62ytes_per_second\x18\x03 \x01(\x01\x12\x16\n\x0ereceived_spans\x18\x04 \x01(\x04\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12,\n\nrejections\x18\x06 \x03(\x0b\x32\x18.takt.admin.v1.Rejection\x12!\n\x04\x63ost\x18\x07 \x01(\x0b\x32\x13.takt.admin.v1.Cost\x12&\n\x07\x62udgets\x18\x08 \x03(\x0b\x32\x15.takt.admin.v1.Budget\"\x94\x01\n\tRejection\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\r\n\x05spans\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12\x10\n\x08requests\x18\x04 \x01(\x04\x12\x11\n\testimated\x18\x05 \x01(\x08\x12\x1a\n\x12uncounted_requests\x18\x06 \x01(\x04\x12\x18\n\x10last_rejected_at\x18\x07 \x01(\x06\"\xfb\x02\n\x13UpdateTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x19\n\x0c\x64isplay_name\x18\x03 \x01(\tH\x00\x88\x01\x01\x12\x45\n\nset_labels\x18\x04 \x03(\x0b\x32\x31.takt.admin.v1.UpdateTenantRequest.SetLabelsEntry\x12\x14\n\x0c\x63lear_labels\x18\x05 \x03(\t\x12\x30\n\x0c\x62lock_format\x18\x06 \x01(\x0e\x32\x1a.takt.admin.v1.BlockFormat\x12\x11\n\x04\x63\x65ll\x18\x07 \x01(\tH\x01\x88\x01\x01\x12\x16\n\tsuspended\x18\x08 \x01(\x08H\x02\x88\x01\x01\x1a\x30\n\x0eSetLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x0f\n\r_display_nameB\x07\n\x05_cellB\x0c\n\n_suspended\"f\n\x14UpdateTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"]\n\x14SuspendTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\"g\n\x15SuspendTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"L\n\x13ResumeTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\"f\n\x14ResumeTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"e\n\x13\x44\x65leteTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x17\n\x0fgrace_period_ns\x18\x03 \x01(\x04\"f\n\x14\x44\x65leteTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"N\n\x15UndeleteTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\"h\n\x16UndeleteTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant*\x95\x01\n\x0bTenantState\x12\x1c\n\x18TENANT_STATE_UNSPECIFIED\x10\x00\x12\x17\n\x13TENANT_STATE_ACTIVE\x10\x01\x12\x1a\n\x16TENANT_STATE_SUSPENDED\x10\x02\x12\x19\n\x15TENANT_STATE_DELETING\x10\x03\x12\x18\n\x14TENANT_STATE_DELETED\x10\x04*|\n\x0b\x42lockFormat\x12\x1c\n\x18\x42LOCK_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n\x13\x42LOCK_FORMAT_NATIVE\x10\x01\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET4\x10\x02\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET5\x10\x03*[\n\x0bTenantOrder\x12\x1c\n\x18TENANT_ORDER_UNSPECIFIED\x10\x00\x12\x15\n\x11TENANT_ORDER_NAME\x10\x01\x12\x17\n\x13TENANT_ORDER_NEWEST\x10\x02\x32\xaa\x06\n\rTenantService\x12W\n\x0c\x43reateTenant\x12\".takt.admin.v1.CreateTenantRequest\x1a#.takt.admin.v1.CreateTenantResponse\x12N\n\tGetTenant\x12\x1f.takt.admin.v1.GetTenantRequest\x1a .takt.admin.v1.GetTenantResponse\x12T\n\x0bListTenants\x12!.takt.admin.v1.ListTenantsRequest\x1a\".takt.admin.v1.ListTenantsResponse\x12T\n\x0bListTraffic\x12!.takt.admin.v1.ListTrafficRequest\x1a\".takt.admin.v1.ListTrafficResponse\x12W\n\x0cUpdateTenant\x12\".takt.admin.v1.UpdateTenantRequest\x1a#.takt.admin.v1.UpdateTenantResponse\x12Z\n\rSuspendTenant\x12#.takt.admin.v1.SuspendTenantRequest\x1a$.takt.admin.v1.SuspendTenantResponse\x12W\n\x0cResumeTenant\x12\".takt.admin.v1.ResumeTenantRequest\x1a#.takt.admin.v1.ResumeTenantResponse\x12W\n\x0c\x44\x65leteTenant\x12\".takt.admin.v1.DeleteTenantRequest\x1a#.takt.admin.v1.DeleteTenantResponse\x12]\n\x0eUndeleteTenant\x12$.takt.admin.v1.UndeleteTenantRequest\x1a%.takt.admin.v1.UndeleteTenantResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/tenants.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"\xdd\x02\n\x06Tenant\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12)\n\x05state\x18\x03 \x01(\x0e\x32\x1a.takt.admin.v1.TenantState\x12\x16\n\x0esuspend_reason\x18\x04 \x01(\t\x12\x12\n\ncreated_at\x18\x05 \x01(\x06\x12\x0f\n\x07version\x18\x06 \x01(\x04\x12\x31\n\x06labels\x18\x07 \x03(\x0b\x32!.takt.admin.v1.Tenant.LabelsEntry\x12\x30\n\x0c\x62lock_format\x18\x08 \x01(\x0e\x32\x1a.takt.admin.v1.BlockFormat\x12\x0c\n\x04\x63\x65ll\x18\t \x01(\t\x12#\n\x05purge\x18\n \x01(\x0b\x32\x14.takt.admin.v1.Purge\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"q\n\x05Purge\x12\x12\n\ndeleted_at\x18\x01 \x01(\x06\x12\x15\n\rblocks_purged\x18\x02 \x01(\x04\x12\x14\n\x0c\x62ytes_purged\x18\x03 \x01(\x04\x12\x14\n\x0clast_failure\x18\x04 \x01(\t\x12\x11\n\tstarts_at\x18\x05 \x01(\x06\"\xa4\x02\n\x13\x43reateTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x03 \x01(\t\x12>\n\x06labels\x18\x04 \x03(\x0b\x32..takt.admin.v1.CreateTenantRequest.LabelsEntry\x12\x30\n\x0c\x62lock_format\x18\x05 \x01(\x0e\x32\x1a.takt.admin.v1.BlockFormat\x12\x0c\n\x04\x63\x65ll\x18\x06 \x01(\t\x12\x11\n\tsuspended\x18\x07 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"f\n\x14\x43reateTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"\"\n\x10GetTenantRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\":\n\x11GetTenantResponse\x12%\n\x06tenant\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"\xad\x02\n\x12ListTenantsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06prefix\x18\x03 \x01(\t\x12)\n\x05state\x18\x04 \x01(\x0e\x32\x1a.takt.admin.v1.TenantState\x12=\n\x06labels\x18\x05 \x03(\x0b\x32-.takt.admin.v1.ListTenantsRequest.LabelsEntry\x12\x0c\n\x04\x63\x65ll\x18\x06 \x01(\t\x12\x0e\n\x06search\x18\x07 \x01(\t\x12)\n\x05order\x18\x08 \x01(\x0e\x32\x1a.takt.admin.v1.TenantOrder\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13ListTenantsResponse\x12&\n\x07tenants\x18\x01 \x03(\x0b\x32\x15.takt.admin.v1.Tenant\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\r\n\x05total\x18\x03 \x01(\x04\"\xfb\x02\n\x13UpdateTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x19\n\x0c\x64isplay_name\x18\x03 \x01(\tH\x00\x88\x01\x01\x12\x45\n\nset_labels\x18\x04 \x03(\x0b\x32\x31.takt.admin.v1.UpdateTenantRequest.SetLabelsEntry\x12\x14\n\x0c\x63lear_labels\x18\x05 \x03(\t\x12\x30\n\x0c\x62lock_format\x18\x06 \x01(\x0e\x32\x1a.takt.admin.v1.BlockFormat\x12\x11\n\x04\x63\x65ll\x18\x07 \x01(\tH\x01\x88\x01\x01\x12\x16\n\tsuspended\x18\x08 \x01(\x08H\x02\x88\x01\x01\x1a\x30\n\x0eSetLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x0f\n\r_display_nameB\x07\n\x05_cellB\x0c\n\n_suspended\"f\n\x14UpdateTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"]\n\x14SuspendTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\"g\n\x15SuspendTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"L\n\x13ResumeTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\"f\n\x14ResumeTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"e\n\x13\x44\x65leteTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x17\n\x0fgrace_period_ns\x18\x03 \x01(\x04\"f\n\x14\x44\x65leteTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant\"N\n\x15UndeleteTenantRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\"h\n\x16UndeleteTenantResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12%\n\x06tenant\x18\x02 \x01(\x0b\x32\x15.takt.admin.v1.Tenant*\x95\x01\n\x0bTenantState\x12\x1c\n\x18TENANT_STATE_UNSPECIFIED\x10\x00\x12\x17\n\x13TENANT_STATE_ACTIVE\x10\x01\x12\x1a\n\x16TENANT_STATE_SUSPENDED\x10\x02\x12\x19\n\x15TENANT_STATE_DELETING\x10\x03\x12\x18\n\x14TENANT_STATE_DELETED\x10\x04*|\n\x0b\x42lockFormat\x12\x1c\n\x18\x42LOCK_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n\x13\x42LOCK_FORMAT_NATIVE\x10\x01\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET4\x10\x02\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET5\x10\x03*[\n\x0bTenantOrder\x12\x1c\n\x18TENANT_ORDER_UNSPECIFIED\x10\x00\x12\x15\n\x11TENANT_ORDER_NAME\x10\x01\x12\x17\n\x13TENANT_ORDER_NEWEST\x10\x02\x32\xd4\x05\n\rTenantService\x12W\n\x0c\x43reateTenant\x12\".takt.admin.v1.CreateTenantRequest\x1a#.takt.admin.v1.CreateTenantResponse\x12N\n\tGetTenant\x12\x1f.takt.admin.v1.GetTenantRequest\x1a .takt.admin.v1.GetTenantResponse\x12T\n\x0bListTenants\x12!.takt.admin.v1.ListTenantsRequest\x1a\".takt.admin.v1.ListTenantsResponse\x12W\n\x0cUpdateTenant\x12\".takt.admin.v1.UpdateTenantRequest\x1a#.takt.admin.v1.UpdateTenantResponse\x12Z\n\rSuspendTenant\x12#.takt.admin.v1.SuspendTenantRequest\x1a$.takt.admin.v1.SuspendTenantResponse\x12W\n\x0cResumeTenant\x12\".takt.admin.v1.ResumeTenantRequest\x1a#.takt.admin.v1.ResumeTenantResponse\x12W\n\x0c\x44\x65leteTenant\x12\".takt.admin.v1.DeleteTenantRequest\x1a#.takt.admin.v1.DeleteTenantResponse\x12]\n\x0eUndeleteTenant\x12$.takt.admin.v1.UndeleteTenantRequest\x1a%.takt.admin.v1.UndeleteTenantResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,64 +40,56 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTTENANTSREQUEST_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_UPDATETENANTREQUEST_SETLABELSENTRY']._loaded_options = None
   _globals['_UPDATETENANTREQUEST_SETLABELSENTRY']._serialized_options = b'8\001'
-  _globals['_TENANTSTATE']._serialized_start=3361
-  _globals['_TENANTSTATE']._serialized_end=3510
-  _globals['_BLOCKFORMAT']._serialized_start=3512
-  _globals['_BLOCKFORMAT']._serialized_end=3636
-  _globals['_TENANTORDER']._serialized_start=3638
-  _globals['_TENANTORDER']._serialized_end=3729
-  _globals['_TENANT']._serialized_start=130
-  _globals['_TENANT']._serialized_end=479
-  _globals['_TENANT_LABELSENTRY']._serialized_start=434
-  _globals['_TENANT_LABELSENTRY']._serialized_end=479
-  _globals['_PURGE']._serialized_start=481
-  _globals['_PURGE']._serialized_end=594
-  _globals['_CREATETENANTREQUEST']._serialized_start=597
-  _globals['_CREATETENANTREQUEST']._serialized_end=889
-  _globals['_CREATETENANTREQUEST_LABELSENTRY']._serialized_start=434
-  _globals['_CREATETENANTREQUEST_LABELSENTRY']._serialized_end=479
-  _globals['_CREATETENANTRESPONSE']._serialized_start=891
-  _globals['_CREATETENANTRESPONSE']._serialized_end=993
-  _globals['_GETTENANTREQUEST']._serialized_start=995
-  _globals['_GETTENANTREQUEST']._serialized_end=1029
-  _globals['_GETTENANTRESPONSE']._serialized_start=1031
-  _globals['_GETTENANTRESPONSE']._serialized_end=1089
-  _globals['_LISTTENANTSREQUEST']._serialized_start=1092
-  _globals['_LISTTENANTSREQUEST']._serialized_end=1393
-  _globals['_LISTTENANTSREQUEST_LABELSENTRY']._serialized_start=434
-  _globals['_LISTTENANTSREQUEST_LABELSENTRY']._serialized_end=479
-  _globals['_LISTTENANTSRESPONSE']._serialized_start=1395
-  _globals['_LISTTENANTSRESPONSE']._serialized_end=1496
-  _globals['_LISTTRAFFICREQUEST']._serialized_start=1498
-  _globals['_LISTTRAFFICREQUEST']._serialized_end=1573
-  _globals['_LISTTRAFFICRESPONSE']._serialized_start=1575
-  _globals['_LISTTRAFFICRESPONSE']._serialized_end=1691
-  _globals['_TENANTTRAFFIC']._serialized_start=1694
-  _globals['_TENANTTRAFFIC']._serialized_end=1946
-  _globals['_REJECTION']._serialized_start=1949
-  _globals['_REJECTION']._serialized_end=2097
-  _globals['_UPDATETENANTREQUEST']._serialized_start=2100
-  _globals['_UPDATETENANTREQUEST']._serialized_end=2479
-  _globals['_UPDATETENANTREQUEST_SETLABELSENTRY']._serialized_start=2391
-  _globals['_UPDATETENANTREQUEST_SETLABELSENTRY']._serialized_end=2439
-  _globals['_UPDATETENANTRESPONSE']._serialized_start=2481
-  _globals['_UPDATETENANTRESPONSE']._serialized_end=2583
-  _globals['_SUSPENDTENANTREQUEST']._serialized_start=2585
-  _globals['_SUSPENDTENANTREQUEST']._serialized_end=2678
-  _globals['_SUSPENDTENANTRESPONSE']._serialized_start=2680
-  _globals['_SUSPENDTENANTRESPONSE']._serialized_end=2783
-  _globals['_RESUMETENANTREQUEST']._serialized_start=2785
-  _globals['_RESUMETENANTREQUEST']._serialized_end=2861
-  _globals['_RESUMETENANTRESPONSE']._serialized_start=2863
-  _globals['_RESUMETENANTRESPONSE']._serialized_end=2965
-  _globals['_DELETETENANTREQUEST']._serialized_start=2967
-  _globals['_DELETETENANTREQUEST']._serialized_end=3068
-  _globals['_DELETETENANTRESPONSE']._serialized_start=3070
-  _globals['_DELETETENANTRESPONSE']._serialized_end=3172
-  _globals['_UNDELETETENANTREQUEST']._serialized_start=3174
-  _globals['_UNDELETETENANTREQUEST']._serialized_end=3252
-  _globals['_UNDELETETENANTRESPONSE']._serialized_start=3254
-  _globals['_UNDELETETENANTRESPONSE']._serialized_end=3358
-  _globals['_TENANTSERVICE']._serialized_start=3732
-  _globals['_TENANTSERVICE']._serialized_end=4542
+  _globals['_TENANTSTATE']._serialized_start=2705
+  _globals['_TENANTSTATE']._serialized_end=2854
+  _globals['_BLOCKFORMAT']._serialized_start=2856
+  _globals['_BLOCKFORMAT']._serialized_end=2980
+  _globals['_TENANTORDER']._serialized_start=2982
+  _globals['_TENANTORDER']._serialized_end=3073
+  _globals['_TENANT']._serialized_start=75
+  _globals['_TENANT']._serialized_end=424
+  _globals['_TENANT_LABELSENTRY']._serialized_start=379
+  _globals['_TENANT_LABELSENTRY']._serialized_end=424
+  _globals['_PURGE']._serialized_start=426
+  _globals['_PURGE']._serialized_end=539
+  _globals['_CREATETENANTREQUEST']._serialized_start=542
+  _globals['_CREATETENANTREQUEST']._serialized_end=834
+  _globals['_CREATETENANTREQUEST_LABELSENTRY']._serialized_start=379
+  _globals['_CREATETENANTREQUEST_LABELSENTRY']._serialized_end=424
+  _globals['_CREATETENANTRESPONSE']._serialized_start=836
+  _globals['_CREATETENANTRESPONSE']._serialized_end=938
+  _globals['_GETTENANTREQUEST']._serialized_start=940
+  _globals['_GETTENANTREQUEST']._serialized_end=974
+  _globals['_GETTENANTRESPONSE']._serialized_start=976
+  _globals['_GETTENANTRESPONSE']._serialized_end=1034
+  _globals['_LISTTENANTSREQUEST']._serialized_start=1037
+  _globals['_LISTTENANTSREQUEST']._serialized_end=1338
+  _globals['_LISTTENANTSREQUEST_LABELSENTRY']._serialized_start=379
+  _globals['_LISTTENANTSREQUEST_LABELSENTRY']._serialized_end=424
+  _globals['_LISTTENANTSRESPONSE']._serialized_start=1340
+  _globals['_LISTTENANTSRESPONSE']._serialized_end=1441
+  _globals['_UPDATETENANTREQUEST']._serialized_start=1444
+  _globals['_UPDATETENANTREQUEST']._serialized_end=1823
+  _globals['_UPDATETENANTREQUEST_SETLABELSENTRY']._serialized_start=1735
+  _globals['_UPDATETENANTREQUEST_SETLABELSENTRY']._serialized_end=1783
+  _globals['_UPDATETENANTRESPONSE']._serialized_start=1825
+  _globals['_UPDATETENANTRESPONSE']._serialized_end=1927
+  _globals['_SUSPENDTENANTREQUEST']._serialized_start=1929
+  _globals['_SUSPENDTENANTREQUEST']._serialized_end=2022
+  _globals['_SUSPENDTENANTRESPONSE']._serialized_start=2024
+  _globals['_SUSPENDTENANTRESPONSE']._serialized_end=2127
+  _globals['_RESUMETENANTREQUEST']._serialized_start=2129
+  _globals['_RESUMETENANTREQUEST']._serialized_end=2205
+  _globals['_RESUMETENANTRESPONSE']._serialized_start=2207
+  _globals['_RESUMETENANTRESPONSE']._serialized_end=2309
+  _globals['_DELETETENANTREQUEST']._serialized_start=2311
+  _globals['_DELETETENANTREQUEST']._serialized_end=2412
+  _globals['_DELETETENANTRESPONSE']._serialized_start=2414
+  _globals['_DELETETENANTRESPONSE']._serialized_end=2516
+  _globals['_UNDELETETENANTREQUEST']._serialized_start=2518
+  _globals['_UNDELETETENANTREQUEST']._serialized_end=2596
+  _globals['_UNDELETETENANTRESPONSE']._serialized_start=2598
+  _globals['_UNDELETETENANTRESPONSE']._serialized_end=2702
+  _globals['_TENANTSERVICE']._serialized_start=3076
+  _globals['_TENANTSERVICE']._serialized_end=3800
 # @@protoc_insertion_point(module_scope)

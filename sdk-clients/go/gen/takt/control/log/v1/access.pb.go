@@ -972,8 +972,10 @@ type AccessPolicySpec struct {
 	RedactionMode   AccessRedactionMode `protobuf:"varint,8,opt,name=redaction_mode,json=redactionMode,proto3,enum=takt.control.log.v1.AccessRedactionMode" json:"redaction_mode,omitempty"`
 	RedactionReveal []string            `protobuf:"bytes,9,rep,name=redaction_reveal,json=redactionReveal,proto3" json:"redaction_reveal,omitempty"`
 	Stamps          []*AccessStamp      `protobuf:"bytes,10,rep,name=stamps,proto3" json:"stamps,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Scopes that release 0.2.0 does not know. It would stop on finding them in `scopes`. API responses list them there.
+	NewerScopes   []string `protobuf:"bytes,11,rep,name=newer_scopes,json=newerScopes,proto3" json:"newer_scopes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AccessPolicySpec) Reset() {
@@ -1072,6 +1074,13 @@ func (x *AccessPolicySpec) GetRedactionReveal() []string {
 func (x *AccessPolicySpec) GetStamps() []*AccessStamp {
 	if x != nil {
 		return x.Stamps
+	}
+	return nil
+}
+
+func (x *AccessPolicySpec) GetNewerScopes() []string {
+	if x != nil {
+		return x.NewerScopes
 	}
 	return nil
 }
@@ -2030,7 +2039,7 @@ const file_takt_control_log_v1_access_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\x04spec\x18\x02 \x01(\v2#.takt.control.log.v1.OidcIssuerSpecR\x04spec\"'\n" +
 	"\x11OidcIssuerDeleted\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xae\x04\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xd1\x04\n" +
 	"\x10AccessPolicySpec\x12!\n" +
 	"\fdisplay_name\x18\x01 \x01(\tR\vdisplayName\x12\x16\n" +
 	"\x06scopes\x18\x02 \x03(\tR\x06scopes\x128\n" +
@@ -2043,7 +2052,8 @@ const file_takt_control_log_v1_access_proto_rawDesc = "" +
 	"\x0eredaction_mode\x18\b \x01(\x0e2(.takt.control.log.v1.AccessRedactionModeR\rredactionMode\x12)\n" +
 	"\x10redaction_reveal\x18\t \x03(\tR\x0fredactionReveal\x128\n" +
 	"\x06stamps\x18\n" +
-	" \x03(\v2 .takt.control.log.v1.AccessStampR\x06stamps\x1a9\n" +
+	" \x03(\v2 .takt.control.log.v1.AccessStampR\x06stamps\x12!\n" +
+	"\fnewer_scopes\x18\v \x03(\tR\vnewerScopes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\r\n" +

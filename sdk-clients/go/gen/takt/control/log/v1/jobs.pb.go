@@ -1181,14 +1181,15 @@ func (*RetentionJob) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
-// Removes traces from a block.
+// Removes traces, or applies attribute rules to stored spans.
 type RedactionJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 16-byte ID of the block.
 	Block []byte `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`
 	// IDs of the traces to remove, 16 bytes each. Empty if `query` selects the traces.
 	TraceIds [][]byte `protobuf:"bytes,2,rep,name=trace_ids,json=traceIds,proto3" json:"trace_ids,omitempty"`
-	// A TraceQL query that selects the traces to remove.
+	// A TraceQL query that selects the traces to remove. Takt moves it to the object store when it creates the job, and
+	// records `@query/ID` in its place. A job that applies attribute rules has `@rules/ID`.
 	Query string `protobuf:"bytes,3,opt,name=query,proto3" json:"query,omitempty"`
 	// Count the matching traces without removing them.
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

@@ -1391,7 +1391,11 @@ type PriceList struct {
 	// Prices by SKU.
 	Prices map[string]*Price `protobuf:"bytes,1,rep,name=prices,proto3" json:"prices,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Minimum fee for a full period that starts with these prices, in micro-units.
-	Minimum       int64 `protobuf:"varint,2,opt,name=minimum,proto3" json:"minimum,omitempty"`
+	Minimum int64 `protobuf:"varint,2,opt,name=minimum,proto3" json:"minimum,omitempty"`
+	// Name and address of the issuer of invoices. It can have several lines, for example with a tax ID and a bank account.
+	Issuer string `protobuf:"bytes,3,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// Number of days from the finalisation of an invoice to its due date. If absent, invoices have no due date.
+	PaymentDays   *uint32 `protobuf:"varint,4,opt,name=payment_days,json=paymentDays,proto3,oneof" json:"payment_days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1436,6 +1440,20 @@ func (x *PriceList) GetPrices() map[string]*Price {
 func (x *PriceList) GetMinimum() int64 {
 	if x != nil {
 		return x.Minimum
+	}
+	return 0
+}
+
+func (x *PriceList) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *PriceList) GetPaymentDays() uint32 {
+	if x != nil && x.PaymentDays != nil {
+		return *x.PaymentDays
 	}
 	return 0
 }
@@ -1698,7 +1716,13 @@ type Terms struct {
 	Since *uint64 `protobuf:"fixed64,5,opt,name=since,proto3,oneof" json:"since,omitempty"`
 	// End of service, in Unix nanoseconds. No minimum fee or included quantities apply after it. Set when the tenant is
 	// deleted.
-	Until         *uint64 `protobuf:"fixed64,6,opt,name=until,proto3,oneof" json:"until,omitempty"`
+	Until *uint64 `protobuf:"fixed64,6,opt,name=until,proto3,oneof" json:"until,omitempty"`
+	// Name and address of the recipient of invoices. It can have several lines.
+	Recipient string `protobuf:"bytes,7,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	// Cost centre that invoices are charged to.
+	CostCentre string `protobuf:"bytes,8,opt,name=cost_centre,json=costCentre,proto3" json:"cost_centre,omitempty"`
+	// Negotiated number of days from the finalisation of an invoice to its due date. It overrides that of the rate card.
+	PaymentDays   *uint32 `protobuf:"varint,9,opt,name=payment_days,json=paymentDays,proto3,oneof" json:"payment_days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1771,6 +1795,27 @@ func (x *Terms) GetSince() uint64 {
 func (x *Terms) GetUntil() uint64 {
 	if x != nil && x.Until != nil {
 		return *x.Until
+	}
+	return 0
+}
+
+func (x *Terms) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *Terms) GetCostCentre() string {
+	if x != nil {
+		return x.CostCentre
+	}
+	return ""
+}
+
+func (x *Terms) GetPaymentDays() uint32 {
+	if x != nil && x.PaymentDays != nil {
+		return *x.PaymentDays
 	}
 	return 0
 }
@@ -2428,7 +2473,12 @@ type Bill struct {
 	List  uint32      `protobuf:"varint,4,opt,name=list,proto3" json:"list,omitempty"`
 	Lines []*BillLine `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
 	// The sum of the lines.
-	Total         int64 `protobuf:"varint,6,opt,name=total,proto3" json:"total,omitempty"`
+	Total int64 `protobuf:"varint,6,opt,name=total,proto3" json:"total,omitempty"`
+	// These four fields are copies from the price list and the terms.
+	Issuer        string  `protobuf:"bytes,7,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Recipient     string  `protobuf:"bytes,8,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	CostCentre    string  `protobuf:"bytes,9,opt,name=cost_centre,json=costCentre,proto3" json:"cost_centre,omitempty"`
+	PaymentDays   *uint32 `protobuf:"varint,10,opt,name=payment_days,json=paymentDays,proto3,oneof" json:"payment_days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2501,6 +2551,34 @@ func (x *Bill) GetLines() []*BillLine {
 func (x *Bill) GetTotal() int64 {
 	if x != nil {
 		return x.Total
+	}
+	return 0
+}
+
+func (x *Bill) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Bill) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *Bill) GetCostCentre() string {
+	if x != nil {
+		return x.CostCentre
+	}
+	return ""
+}
+
+func (x *Bill) GetPaymentDays() uint32 {
+	if x != nil && x.PaymentDays != nil {
+		return *x.PaymentDays
 	}
 	return 0
 }
@@ -4412,13 +4490,16 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x04card\x18\x01 \x01(\tR\x04card\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\rR\x04from\x122\n" +
-	"\x04list\x18\x04 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\xc0\x01\n" +
+	"\x04list\x18\x04 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\x91\x02\n" +
 	"\tPriceList\x12B\n" +
 	"\x06prices\x18\x01 \x03(\v2*.takt.control.log.v1.PriceList.PricesEntryR\x06prices\x12\x18\n" +
-	"\aminimum\x18\x02 \x01(\x03R\aminimum\x1aU\n" +
+	"\aminimum\x18\x02 \x01(\x03R\aminimum\x12\x16\n" +
+	"\x06issuer\x18\x03 \x01(\tR\x06issuer\x12&\n" +
+	"\fpayment_days\x18\x04 \x01(\rH\x00R\vpaymentDays\x88\x01\x01\x1aU\n" +
 	"\vPricesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.takt.control.log.v1.PriceR\x05value:\x028\x01\"\xc5\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.takt.control.log.v1.PriceR\x05value:\x028\x01B\x0f\n" +
+	"\r_payment_days\"\xc5\x01\n" +
 	"\x05Price\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x12\n" +
 	"\x04unit\x18\x02 \x01(\x04R\x04unit\x12\x1a\n" +
@@ -4435,21 +4516,26 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\bTermsSet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x120\n" +
-	"\x05terms\x18\x03 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\"\xcc\x02\n" +
+	"\x05terms\x18\x03 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\"\xc4\x03\n" +
 	"\x05Terms\x12\x12\n" +
 	"\x04card\x18\x01 \x01(\tR\x04card\x12G\n" +
 	"\toverrides\x18\x02 \x03(\v2).takt.control.log.v1.Terms.OverridesEntryR\toverrides\x12\x1d\n" +
 	"\aminimum\x18\x03 \x01(\x03H\x00R\aminimum\x88\x01\x01\x12\x17\n" +
 	"\atax_ppm\x18\x04 \x01(\rR\x06taxPpm\x12\x19\n" +
 	"\x05since\x18\x05 \x01(\x06H\x01R\x05since\x88\x01\x01\x12\x19\n" +
-	"\x05until\x18\x06 \x01(\x06H\x02R\x05until\x88\x01\x01\x1aX\n" +
+	"\x05until\x18\x06 \x01(\x06H\x02R\x05until\x88\x01\x01\x12\x1c\n" +
+	"\trecipient\x18\a \x01(\tR\trecipient\x12\x1f\n" +
+	"\vcost_centre\x18\b \x01(\tR\n" +
+	"costCentre\x12&\n" +
+	"\fpayment_days\x18\t \x01(\rH\x03R\vpaymentDays\x88\x01\x01\x1aX\n" +
 	"\x0eOverridesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.takt.control.log.v1.PriceR\x05value:\x028\x01B\n" +
 	"\n" +
 	"\b_minimumB\b\n" +
 	"\x06_sinceB\b\n" +
-	"\x06_until\"w\n" +
+	"\x06_untilB\x0f\n" +
+	"\r_payment_days\"w\n" +
 	"\rCreditGranted\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06credit\x18\x02 \x01(\fR\x06credit\x126\n" +
@@ -4501,14 +4587,21 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x0eInvoiceDrafted\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\ainvoice\x18\x02 \x01(\fR\ainvoice\x12-\n" +
-	"\x04bill\x18\x03 \x01(\v2\x19.takt.control.log.v1.BillR\x04bill\"\xad\x01\n" +
+	"\x04bill\x18\x03 \x01(\v2\x19.takt.control.log.v1.BillR\x04bill\"\xbd\x02\n" +
 	"\x04Bill\x12\x16\n" +
 	"\x06period\x18\x01 \x01(\rR\x06period\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x12\n" +
 	"\x04card\x18\x03 \x01(\tR\x04card\x12\x12\n" +
 	"\x04list\x18\x04 \x01(\rR\x04list\x123\n" +
 	"\x05lines\x18\x05 \x03(\v2\x1d.takt.control.log.v1.BillLineR\x05lines\x12\x14\n" +
-	"\x05total\x18\x06 \x01(\x03R\x05total\"\x89\x03\n" +
+	"\x05total\x18\x06 \x01(\x03R\x05total\x12\x16\n" +
+	"\x06issuer\x18\a \x01(\tR\x06issuer\x12\x1c\n" +
+	"\trecipient\x18\b \x01(\tR\trecipient\x12\x1f\n" +
+	"\vcost_centre\x18\t \x01(\tR\n" +
+	"costCentre\x12&\n" +
+	"\fpayment_days\x18\n" +
+	" \x01(\rH\x00R\vpaymentDays\x88\x01\x01B\x0f\n" +
+	"\r_payment_days\"\x89\x03\n" +
 	"\bBillLine\x128\n" +
 	"\x05usage\x18\x01 \x01(\v2 .takt.control.log.v1.BilledUsageH\x00R\x05usage\x12>\n" +
 	"\aminimum\x18\x02 \x01(\v2\".takt.control.log.v1.BilledMinimumH\x00R\aminimum\x12;\n" +
@@ -4906,9 +4999,11 @@ func file_takt_control_log_v1_ledger_proto_init() {
 		(*Posting_Entry)(nil),
 	}
 	file_takt_control_log_v1_ledger_proto_msgTypes[3].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[10].OneofWrappers = []any{}
 	file_takt_control_log_v1_ledger_proto_msgTypes[12].OneofWrappers = []any{}
 	file_takt_control_log_v1_ledger_proto_msgTypes[15].OneofWrappers = []any{}
 	file_takt_control_log_v1_ledger_proto_msgTypes[17].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[26].OneofWrappers = []any{}
 	file_takt_control_log_v1_ledger_proto_msgTypes[27].OneofWrappers = []any{
 		(*BillLine_Usage)(nil),
 		(*BillLine_Minimum)(nil),

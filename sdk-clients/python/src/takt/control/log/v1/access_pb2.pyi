@@ -164,7 +164,7 @@ class OidcIssuerDeleted(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class AccessPolicySpec(_message.Message):
-    __slots__ = ("display_name", "scopes", "realms", "networks", "expires_at", "inactive", "labels", "redaction_mode", "redaction_reveal", "stamps")
+    __slots__ = ("display_name", "scopes", "realms", "networks", "expires_at", "inactive", "labels", "redaction_mode", "redaction_reveal", "stamps", "newer_scopes")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -182,6 +182,7 @@ class AccessPolicySpec(_message.Message):
     REDACTION_MODE_FIELD_NUMBER: _ClassVar[int]
     REDACTION_REVEAL_FIELD_NUMBER: _ClassVar[int]
     STAMPS_FIELD_NUMBER: _ClassVar[int]
+    NEWER_SCOPES_FIELD_NUMBER: _ClassVar[int]
     display_name: str
     scopes: _containers.RepeatedScalarFieldContainer[str]
     realms: _containers.RepeatedCompositeFieldContainer[AccessRealm]
@@ -192,7 +193,8 @@ class AccessPolicySpec(_message.Message):
     redaction_mode: AccessRedactionMode
     redaction_reveal: _containers.RepeatedScalarFieldContainer[str]
     stamps: _containers.RepeatedCompositeFieldContainer[AccessStamp]
-    def __init__(self, display_name: _Optional[str] = ..., scopes: _Optional[_Iterable[str]] = ..., realms: _Optional[_Iterable[_Union[AccessRealm, _Mapping]]] = ..., networks: _Optional[_Iterable[str]] = ..., expires_at: _Optional[int] = ..., inactive: _Optional[bool] = ..., labels: _Optional[_Mapping[str, str]] = ..., redaction_mode: _Optional[_Union[AccessRedactionMode, str]] = ..., redaction_reveal: _Optional[_Iterable[str]] = ..., stamps: _Optional[_Iterable[_Union[AccessStamp, _Mapping]]] = ...) -> None: ...
+    newer_scopes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, display_name: _Optional[str] = ..., scopes: _Optional[_Iterable[str]] = ..., realms: _Optional[_Iterable[_Union[AccessRealm, _Mapping]]] = ..., networks: _Optional[_Iterable[str]] = ..., expires_at: _Optional[int] = ..., inactive: _Optional[bool] = ..., labels: _Optional[_Mapping[str, str]] = ..., redaction_mode: _Optional[_Union[AccessRedactionMode, str]] = ..., redaction_reveal: _Optional[_Iterable[str]] = ..., stamps: _Optional[_Iterable[_Union[AccessStamp, _Mapping]]] = ..., newer_scopes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AccessRealm(_message.Message):
     __slots__ = ("tenant", "allow", "deny")

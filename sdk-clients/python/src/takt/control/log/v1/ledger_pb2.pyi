@@ -250,7 +250,7 @@ class PricesPut(_message.Message):
     def __init__(self, card: _Optional[str] = ..., currency: _Optional[str] = ..., list: _Optional[_Union[PriceList, _Mapping]] = ..., **kwargs) -> None: ...
 
 class PriceList(_message.Message):
-    __slots__ = ("prices", "minimum")
+    __slots__ = ("prices", "minimum", "issuer", "payment_days")
     class PricesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -260,9 +260,13 @@ class PriceList(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Price, _Mapping]] = ...) -> None: ...
     PRICES_FIELD_NUMBER: _ClassVar[int]
     MINIMUM_FIELD_NUMBER: _ClassVar[int]
+    ISSUER_FIELD_NUMBER: _ClassVar[int]
+    PAYMENT_DAYS_FIELD_NUMBER: _ClassVar[int]
     prices: _containers.MessageMap[str, Price]
     minimum: int
-    def __init__(self, prices: _Optional[_Mapping[str, Price]] = ..., minimum: _Optional[int] = ...) -> None: ...
+    issuer: str
+    payment_days: int
+    def __init__(self, prices: _Optional[_Mapping[str, Price]] = ..., minimum: _Optional[int] = ..., issuer: _Optional[str] = ..., payment_days: _Optional[int] = ...) -> None: ...
 
 class Price(_message.Message):
     __slots__ = ("dimension", "unit", "included", "scheme", "tiers")
@@ -302,7 +306,7 @@ class TermsSet(_message.Message):
     def __init__(self, tenant: _Optional[str] = ..., terms: _Optional[_Union[Terms, _Mapping]] = ..., **kwargs) -> None: ...
 
 class Terms(_message.Message):
-    __slots__ = ("card", "overrides", "minimum", "tax_ppm", "since", "until")
+    __slots__ = ("card", "overrides", "minimum", "tax_ppm", "since", "until", "recipient", "cost_centre", "payment_days")
     class OverridesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -316,13 +320,19 @@ class Terms(_message.Message):
     TAX_PPM_FIELD_NUMBER: _ClassVar[int]
     SINCE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
+    RECIPIENT_FIELD_NUMBER: _ClassVar[int]
+    COST_CENTRE_FIELD_NUMBER: _ClassVar[int]
+    PAYMENT_DAYS_FIELD_NUMBER: _ClassVar[int]
     card: str
     overrides: _containers.MessageMap[str, Price]
     minimum: int
     tax_ppm: int
     since: int
     until: int
-    def __init__(self, card: _Optional[str] = ..., overrides: _Optional[_Mapping[str, Price]] = ..., minimum: _Optional[int] = ..., tax_ppm: _Optional[int] = ..., since: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
+    recipient: str
+    cost_centre: str
+    payment_days: int
+    def __init__(self, card: _Optional[str] = ..., overrides: _Optional[_Mapping[str, Price]] = ..., minimum: _Optional[int] = ..., tax_ppm: _Optional[int] = ..., since: _Optional[int] = ..., until: _Optional[int] = ..., recipient: _Optional[str] = ..., cost_centre: _Optional[str] = ..., payment_days: _Optional[int] = ...) -> None: ...
 
 class CreditGranted(_message.Message):
     __slots__ = ("tenant", "credit", "grant")
@@ -432,20 +442,28 @@ class InvoiceDrafted(_message.Message):
     def __init__(self, tenant: _Optional[str] = ..., invoice: _Optional[bytes] = ..., bill: _Optional[_Union[Bill, _Mapping]] = ...) -> None: ...
 
 class Bill(_message.Message):
-    __slots__ = ("period", "currency", "card", "list", "lines", "total")
+    __slots__ = ("period", "currency", "card", "list", "lines", "total", "issuer", "recipient", "cost_centre", "payment_days")
     PERIOD_FIELD_NUMBER: _ClassVar[int]
     CURRENCY_FIELD_NUMBER: _ClassVar[int]
     CARD_FIELD_NUMBER: _ClassVar[int]
     LIST_FIELD_NUMBER: _ClassVar[int]
     LINES_FIELD_NUMBER: _ClassVar[int]
     TOTAL_FIELD_NUMBER: _ClassVar[int]
+    ISSUER_FIELD_NUMBER: _ClassVar[int]
+    RECIPIENT_FIELD_NUMBER: _ClassVar[int]
+    COST_CENTRE_FIELD_NUMBER: _ClassVar[int]
+    PAYMENT_DAYS_FIELD_NUMBER: _ClassVar[int]
     period: int
     currency: str
     card: str
     list: int
     lines: _containers.RepeatedCompositeFieldContainer[BillLine]
     total: int
-    def __init__(self, period: _Optional[int] = ..., currency: _Optional[str] = ..., card: _Optional[str] = ..., list: _Optional[int] = ..., lines: _Optional[_Iterable[_Union[BillLine, _Mapping]]] = ..., total: _Optional[int] = ...) -> None: ...
+    issuer: str
+    recipient: str
+    cost_centre: str
+    payment_days: int
+    def __init__(self, period: _Optional[int] = ..., currency: _Optional[str] = ..., card: _Optional[str] = ..., list: _Optional[int] = ..., lines: _Optional[_Iterable[_Union[BillLine, _Mapping]]] = ..., total: _Optional[int] = ..., issuer: _Optional[str] = ..., recipient: _Optional[str] = ..., cost_centre: _Optional[str] = ..., payment_days: _Optional[int] = ...) -> None: ...
 
 class BillLine(_message.Message):
     __slots__ = ("usage", "minimum", "credit", "commitment", "tax", "purchase")

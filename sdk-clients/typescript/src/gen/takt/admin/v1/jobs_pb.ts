@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/jobs.proto.
  */
 export const file_takt_admin_v1_jobs: GenFile = /*@__PURE__*/
-  fileDesc("Chh0YWt0L2FkbWluL3YxL2pvYnMucHJvdG8SDXRha3QuYWRtaW4udjEiqgMKA0pvYhILCgNqb2IYASABKAkSDgoGdGVuYW50GAIgASgJEgwKBGtpbmQYAyABKAkSJgoFc3RhdGUYBCABKA4yFy50YWt0LmFkbWluLnYxLkpvYlN0YXRlEg0KBWJhdGNoGAUgASgJEhAKCHByaW9yaXR5GAYgASgNEjAKB3BheWxvYWQYByABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLkpvYlBheWxvYWQSEgoKbm90X2JlZm9yZRgIIAEoBhIQCghhdHRlbXB0cxgJIAEoDRIUCgxtYXhfYXR0ZW1wdHMYCiABKA0SEgoKcGxhbm5lZF9hdBgLIAEoBhINCgVzaW5jZRgMIAEoBhINCgVlcnJvchgNIAEoCRIOCgZ3b3JrZXIYDiABKAkSDQoFZmVuY2UYDyABKAQSEgoKZXhwaXJlc19hdBgQIAEoBhIMCgRkb25lGBEgASgEEg0KBXRvdGFsGBIgASgEEi4KBnJlc3VsdBgTIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuSm9iUmVzdWx0Eg8KB3ZlcnNpb24YFCABKAQilwEKCEpvYkRyYWZ0Eg4KBnRlbmFudBgBIAEoCRIwCgdwYXlsb2FkGAIgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Kb2JQYXlsb2FkEg0KBWJhdGNoGAMgASgJEhAKCHByaW9yaXR5GAQgASgNEhIKCm5vdF9iZWZvcmUYBSABKAYSFAoMbWF4X2F0dGVtcHRzGAYgASgNIhwKDUdldEpvYlJlcXVlc3QSCwoDam9iGAEgASgJIjEKDkdldEpvYlJlc3BvbnNlEh8KA2pvYhgBIAEoCzISLnRha3QuYWRtaW4udjEuSm9iIo8BCg9MaXN0Sm9ic1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEicKBnN0YXRlcxgCIAMoDjIXLnRha3QuYWRtaW4udjEuSm9iU3RhdGUSDQoFa2luZHMYAyADKAkSDQoFYmF0Y2gYBCABKAkSEQoJcGFnZV9zaXplGAUgASgNEhIKCnBhZ2VfdG9rZW4YBiABKAkiTQoQTGlzdEpvYnNSZXNwb25zZRIgCgRqb2JzGAEgAygLMhIudGFrdC5hZG1pbi52MS5Kb2ISFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiUKE0xpc3RCYWNrbG9nc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJIkAKFExpc3RCYWNrbG9nc1Jlc3BvbnNlEigKCGJhY2tsb2dzGAEgAygLMhYudGFrdC5hZG1pbi52MS5CYWNrbG9nIlUKB0JhY2tsb2cSDgoGdGVuYW50GAEgASgJEgwKBGpvYnMYAiABKAQSDgoGYmxvY2tzGAMgASgEEg0KBWJ5dGVzGAQgASgEEg0KBWhvdXJzGAUgASgEImEKEUNyZWF0ZUpvYnNSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEiUKBGpvYnMYAiADKAsyFy50YWt0LmFkbWluLnYxLkpvYkRyYWZ0Il8KEkNyZWF0ZUpvYnNSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiAKBGpvYnMYAiADKAsyEi50YWt0LmFkbWluLnYxLkpvYiKxAQoTUmVkYWN0VHJhY2VzUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSEQoJdHJhY2VfaWRzGAMgAygJEg0KBXF1ZXJ5GAQgASgJEhIKCmNvdW50X29ubHkYBSABKAgSDQoFc3RhcnQYBiABKAYSCwoDZW5kGAcgASgGEhEKCWhlcmVfb25seRgIIAEoCCJgChRSZWRhY3RUcmFjZXNSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEh8KA2pvYhgCIAEoCzISLnRha3QuYWRtaW4udjEuSm9iIkYKEENhbmNlbEpvYlJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USCwoDam9iGAIgASgJIl0KEUNhbmNlbEpvYlJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSHwoDam9iGAIgASgLMhIudGFrdC5hZG1pbi52MS5Kb2IiRQoPUmV0cnlKb2JSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgsKA2pvYhgCIAEoCSJcChBSZXRyeUpvYlJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSHwoDam9iGAIgASgLMhIudGFrdC5hZG1pbi52MS5Kb2IqlwEKCEpvYlN0YXRlEhkKFUpPQl9TVEFURV9VTlNQRUNJRklFRBAAEhUKEUpPQl9TVEFURV9XQUlUSU5HEAESFAoQSk9CX1NUQVRFX0xFQVNFRBACEhIKDkpPQl9TVEFURV9ET05FEAMSFgoSSk9CX1NUQVRFX1BPSVNPTkVEEAQSFwoTSk9CX1NUQVRFX0NBTkNFTExFRBAFMsIECgpKb2JTZXJ2aWNlEkUKBkdldEpvYhIcLnRha3QuYWRtaW4udjEuR2V0Sm9iUmVxdWVzdBodLnRha3QuYWRtaW4udjEuR2V0Sm9iUmVzcG9uc2USSwoITGlzdEpvYnMSHi50YWt0LmFkbWluLnYxLkxpc3RKb2JzUmVxdWVzdBofLnRha3QuYWRtaW4udjEuTGlzdEpvYnNSZXNwb25zZRJXCgxMaXN0QmFja2xvZ3MSIi50YWt0LmFkbWluLnYxLkxpc3RCYWNrbG9nc1JlcXVlc3QaIy50YWt0LmFkbWluLnYxLkxpc3RCYWNrbG9nc1Jlc3BvbnNlElEKCkNyZWF0ZUpvYnMSIC50YWt0LmFkbWluLnYxLkNyZWF0ZUpvYnNSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5DcmVhdGVKb2JzUmVzcG9uc2USVwoMUmVkYWN0VHJhY2VzEiIudGFrdC5hZG1pbi52MS5SZWRhY3RUcmFjZXNSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5SZWRhY3RUcmFjZXNSZXNwb25zZRJOCglDYW5jZWxKb2ISHy50YWt0LmFkbWluLnYxLkNhbmNlbEpvYlJlcXVlc3QaIC50YWt0LmFkbWluLnYxLkNhbmNlbEpvYlJlc3BvbnNlEksKCFJldHJ5Sm9iEh4udGFrdC5hZG1pbi52MS5SZXRyeUpvYlJlcXVlc3QaHy50YWt0LmFkbWluLnYxLlJldHJ5Sm9iUmVzcG9uc2ViBnByb3RvMw", [file_takt_admin_v1_common, file_takt_control_log_v1_jobs]);
+  fileDesc("Chh0YWt0L2FkbWluL3YxL2pvYnMucHJvdG8SDXRha3QuYWRtaW4udjEiqgMKA0pvYhILCgNqb2IYASABKAkSDgoGdGVuYW50GAIgASgJEgwKBGtpbmQYAyABKAkSJgoFc3RhdGUYBCABKA4yFy50YWt0LmFkbWluLnYxLkpvYlN0YXRlEg0KBWJhdGNoGAUgASgJEhAKCHByaW9yaXR5GAYgASgNEjAKB3BheWxvYWQYByABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLkpvYlBheWxvYWQSEgoKbm90X2JlZm9yZRgIIAEoBhIQCghhdHRlbXB0cxgJIAEoDRIUCgxtYXhfYXR0ZW1wdHMYCiABKA0SEgoKcGxhbm5lZF9hdBgLIAEoBhINCgVzaW5jZRgMIAEoBhINCgVlcnJvchgNIAEoCRIOCgZ3b3JrZXIYDiABKAkSDQoFZmVuY2UYDyABKAQSEgoKZXhwaXJlc19hdBgQIAEoBhIMCgRkb25lGBEgASgEEg0KBXRvdGFsGBIgASgEEi4KBnJlc3VsdBgTIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuSm9iUmVzdWx0Eg8KB3ZlcnNpb24YFCABKAQilwEKCEpvYkRyYWZ0Eg4KBnRlbmFudBgBIAEoCRIwCgdwYXlsb2FkGAIgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Kb2JQYXlsb2FkEg0KBWJhdGNoGAMgASgJEhAKCHByaW9yaXR5GAQgASgNEhIKCm5vdF9iZWZvcmUYBSABKAYSFAoMbWF4X2F0dGVtcHRzGAYgASgNIhwKDUdldEpvYlJlcXVlc3QSCwoDam9iGAEgASgJIjEKDkdldEpvYlJlc3BvbnNlEh8KA2pvYhgBIAEoCzISLnRha3QuYWRtaW4udjEuSm9iIo8BCg9MaXN0Sm9ic1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEicKBnN0YXRlcxgCIAMoDjIXLnRha3QuYWRtaW4udjEuSm9iU3RhdGUSDQoFa2luZHMYAyADKAkSDQoFYmF0Y2gYBCABKAkSEQoJcGFnZV9zaXplGAUgASgNEhIKCnBhZ2VfdG9rZW4YBiABKAkiTQoQTGlzdEpvYnNSZXNwb25zZRIgCgRqb2JzGAEgAygLMhIudGFrdC5hZG1pbi52MS5Kb2ISFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiUKE0xpc3RCYWNrbG9nc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJIkAKFExpc3RCYWNrbG9nc1Jlc3BvbnNlEigKCGJhY2tsb2dzGAEgAygLMhYudGFrdC5hZG1pbi52MS5CYWNrbG9nIlUKB0JhY2tsb2cSDgoGdGVuYW50GAEgASgJEgwKBGpvYnMYAiABKAQSDgoGYmxvY2tzGAMgASgEEg0KBWJ5dGVzGAQgASgEEg0KBWhvdXJzGAUgASgEImEKEUNyZWF0ZUpvYnNSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEiUKBGpvYnMYAiADKAsyFy50YWt0LmFkbWluLnYxLkpvYkRyYWZ0Il8KEkNyZWF0ZUpvYnNSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiAKBGpvYnMYAiADKAsyEi50YWt0LmFkbWluLnYxLkpvYiKxAQoTUmVkYWN0VHJhY2VzUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSEQoJdHJhY2VfaWRzGAMgAygJEg0KBXF1ZXJ5GAQgASgJEhIKCmNvdW50X29ubHkYBSABKAgSDQoFc3RhcnQYBiABKAYSCwoDZW5kGAcgASgGEhEKCWhlcmVfb25seRgIIAEoCCJgChRSZWRhY3RUcmFjZXNSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEh8KA2pvYhgCIAEoCzISLnRha3QuYWRtaW4udjEuSm9iIsUBChdSZWRhY3RBdHRyaWJ1dGVzUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSEgoKcnVsZV9uYW1lcxgDIAMoCRINCgVydWxlcxgEIAEoCRINCgVxdWVyeRgFIAEoCRISCgpjb3VudF9vbmx5GAYgASgIEg0KBXN0YXJ0GAcgASgGEgsKA2VuZBgIIAEoBhIRCgloZXJlX29ubHkYCSABKAgiZAoYUmVkYWN0QXR0cmlidXRlc1Jlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSHwoDam9iGAIgASgLMhIudGFrdC5hZG1pbi52MS5Kb2IiRgoQQ2FuY2VsSm9iUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRILCgNqb2IYAiABKAkiXQoRQ2FuY2VsSm9iUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIfCgNqb2IYAiABKAsyEi50YWt0LmFkbWluLnYxLkpvYiJFCg9SZXRyeUpvYlJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USCwoDam9iGAIgASgJIlwKEFJldHJ5Sm9iUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIfCgNqb2IYAiABKAsyEi50YWt0LmFkbWluLnYxLkpvYiqXAQoISm9iU3RhdGUSGQoVSk9CX1NUQVRFX1VOU1BFQ0lGSUVEEAASFQoRSk9CX1NUQVRFX1dBSVRJTkcQARIUChBKT0JfU1RBVEVfTEVBU0VEEAISEgoOSk9CX1NUQVRFX0RPTkUQAxIWChJKT0JfU1RBVEVfUE9JU09ORUQQBBIXChNKT0JfU1RBVEVfQ0FOQ0VMTEVEEAUypwUKCkpvYlNlcnZpY2USRQoGR2V0Sm9iEhwudGFrdC5hZG1pbi52MS5HZXRKb2JSZXF1ZXN0Gh0udGFrdC5hZG1pbi52MS5HZXRKb2JSZXNwb25zZRJLCghMaXN0Sm9icxIeLnRha3QuYWRtaW4udjEuTGlzdEpvYnNSZXF1ZXN0Gh8udGFrdC5hZG1pbi52MS5MaXN0Sm9ic1Jlc3BvbnNlElcKDExpc3RCYWNrbG9ncxIiLnRha3QuYWRtaW4udjEuTGlzdEJhY2tsb2dzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuTGlzdEJhY2tsb2dzUmVzcG9uc2USUQoKQ3JlYXRlSm9icxIgLnRha3QuYWRtaW4udjEuQ3JlYXRlSm9ic1JlcXVlc3QaIS50YWt0LmFkbWluLnYxLkNyZWF0ZUpvYnNSZXNwb25zZRJXCgxSZWRhY3RUcmFjZXMSIi50YWt0LmFkbWluLnYxLlJlZGFjdFRyYWNlc1JlcXVlc3QaIy50YWt0LmFkbWluLnYxLlJlZGFjdFRyYWNlc1Jlc3BvbnNlEmMKEFJlZGFjdEF0dHJpYnV0ZXMSJi50YWt0LmFkbWluLnYxLlJlZGFjdEF0dHJpYnV0ZXNSZXF1ZXN0GicudGFrdC5hZG1pbi52MS5SZWRhY3RBdHRyaWJ1dGVzUmVzcG9uc2USTgoJQ2FuY2VsSm9iEh8udGFrdC5hZG1pbi52MS5DYW5jZWxKb2JSZXF1ZXN0GiAudGFrdC5hZG1pbi52MS5DYW5jZWxKb2JSZXNwb25zZRJLCghSZXRyeUpvYhIeLnRha3QuYWRtaW4udjEuUmV0cnlKb2JSZXF1ZXN0Gh8udGFrdC5hZG1pbi52MS5SZXRyeUpvYlJlc3BvbnNlYgZwcm90bzM", [file_takt_admin_v1_common, file_takt_control_log_v1_jobs]);
 
 /**
  * A background job that a worker runs.
@@ -493,7 +493,8 @@ export type RedactTracesRequest = Message<"takt.admin.v1.RedactTracesRequest"> &
   traceIds: string[];
 
   /**
-   * A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely.
+   * A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely. The
+   * control log and the job do not record the query.
    *
    * @generated from field: string query = 4;
    */
@@ -562,6 +563,104 @@ export const RedactTracesResponseSchema: GenMessage<RedactTracesResponse> = /*@_
   messageDesc(file_takt_admin_v1_jobs, 12);
 
 /**
+ * @generated from message takt.admin.v1.RedactAttributesRequest
+ */
+export type RedactAttributesRequest = Message<"takt.admin.v1.RedactAttributesRequest"> & {
+  /**
+   * @generated from field: takt.admin.v1.Change change = 1;
+   */
+  change?: Change | undefined;
+
+  /**
+   * @generated from field: string tenant = 2;
+   */
+  tenant: string;
+
+  /**
+   * Names of the tenant's attribute rules to apply. Set this, `rules`, or both.
+   *
+   * @generated from field: repeated string rule_names = 3;
+   */
+  ruleNames: string[];
+
+  /**
+   * Attribute rules for this job only, as a JSON array like the override `ingestion.attribute_rules`. The control log
+   * and the job do not record them, so a pattern may contain the value to erase.
+   *
+   * @generated from field: string rules = 4;
+   */
+  rules: string;
+
+  /**
+   * A TraceQL filter that limits the job to the matching traces. The control log and the job do not record it.
+   *
+   * @generated from field: string query = 5;
+   */
+  query: string;
+
+  /**
+   * Count the traces that would change, without changing them.
+   *
+   * @generated from field: bool count_only = 6;
+   */
+  countOnly: boolean;
+
+  /**
+   * Start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are both 0, there is no
+   * time limit.
+   *
+   * @generated from field: fixed64 start = 7;
+   */
+  start: bigint;
+
+  /**
+   * End of the time range that traces must overlap, in Unix nanoseconds.
+   *
+   * @generated from field: fixed64 end = 8;
+   */
+  end: bigint;
+
+  /**
+   * Change spans only in the local cell (this Takt deployment). Required if the tenant also has spans in other cells;
+   * you must redact those separately.
+   *
+   * @generated from field: bool here_only = 9;
+   */
+  hereOnly: boolean;
+};
+
+/**
+ * Describes the message takt.admin.v1.RedactAttributesRequest.
+ * Use `create(RedactAttributesRequestSchema)` to create a new message.
+ */
+export const RedactAttributesRequestSchema: GenMessage<RedactAttributesRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_jobs, 13);
+
+/**
+ * @generated from message takt.admin.v1.RedactAttributesResponse
+ */
+export type RedactAttributesResponse = Message<"takt.admin.v1.RedactAttributesResponse"> & {
+  /**
+   * @generated from field: takt.admin.v1.Outcome outcome = 1;
+   */
+  outcome?: Outcome | undefined;
+
+  /**
+   * The redaction job. Empty if the request is a retry with the same `change.command_id`.
+   *
+   * @generated from field: takt.admin.v1.Job job = 2;
+   */
+  job?: Job | undefined;
+};
+
+/**
+ * Describes the message takt.admin.v1.RedactAttributesResponse.
+ * Use `create(RedactAttributesResponseSchema)` to create a new message.
+ */
+export const RedactAttributesResponseSchema: GenMessage<RedactAttributesResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_jobs, 14);
+
+/**
  * @generated from message takt.admin.v1.CancelJobRequest
  */
 export type CancelJobRequest = Message<"takt.admin.v1.CancelJobRequest"> & {
@@ -581,7 +680,7 @@ export type CancelJobRequest = Message<"takt.admin.v1.CancelJobRequest"> & {
  * Use `create(CancelJobRequestSchema)` to create a new message.
  */
 export const CancelJobRequestSchema: GenMessage<CancelJobRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_jobs, 13);
+  messageDesc(file_takt_admin_v1_jobs, 15);
 
 /**
  * @generated from message takt.admin.v1.CancelJobResponse
@@ -603,7 +702,7 @@ export type CancelJobResponse = Message<"takt.admin.v1.CancelJobResponse"> & {
  * Use `create(CancelJobResponseSchema)` to create a new message.
  */
 export const CancelJobResponseSchema: GenMessage<CancelJobResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_jobs, 14);
+  messageDesc(file_takt_admin_v1_jobs, 16);
 
 /**
  * @generated from message takt.admin.v1.RetryJobRequest
@@ -625,7 +724,7 @@ export type RetryJobRequest = Message<"takt.admin.v1.RetryJobRequest"> & {
  * Use `create(RetryJobRequestSchema)` to create a new message.
  */
 export const RetryJobRequestSchema: GenMessage<RetryJobRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_jobs, 15);
+  messageDesc(file_takt_admin_v1_jobs, 17);
 
 /**
  * @generated from message takt.admin.v1.RetryJobResponse
@@ -647,7 +746,7 @@ export type RetryJobResponse = Message<"takt.admin.v1.RetryJobResponse"> & {
  * Use `create(RetryJobResponseSchema)` to create a new message.
  */
 export const RetryJobResponseSchema: GenMessage<RetryJobResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_jobs, 16);
+  messageDesc(file_takt_admin_v1_jobs, 18);
 
 /**
  * The state of a job.
@@ -760,6 +859,17 @@ export const JobService: GenService<{
     methodKind: "unary";
     input: typeof RedactTracesRequestSchema;
     output: typeof RedactTracesResponseSchema;
+  },
+  /**
+   * Applies attribute rules to all of a tenant's stored spans, and keeps the spans. The job's result reports the number
+   * of traces that changed.
+   *
+   * @generated from rpc takt.admin.v1.JobService.RedactAttributes
+   */
+  redactAttributes: {
+    methodKind: "unary";
+    input: typeof RedactAttributesRequestSchema;
+    output: typeof RedactAttributesResponseSchema;
   },
   /**
    * Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from

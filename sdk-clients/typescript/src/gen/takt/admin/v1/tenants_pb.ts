@@ -6,17 +6,13 @@ import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobu
 import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Change, Outcome } from "./common_pb.js";
 import { file_takt_admin_v1_common } from "./common_pb.js";
-import type { Cost } from "./costs_pb.js";
-import { file_takt_admin_v1_costs } from "./costs_pb.js";
-import type { Budget } from "./ledger_pb.js";
-import { file_takt_admin_v1_ledger } from "./ledger_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file takt/admin/v1/tenants.proto.
  */
 export const file_takt_admin_v1_tenants: GenFile = /*@__PURE__*/
-  fileDesc("Cht0YWt0L2FkbWluL3YxL3RlbmFudHMucHJvdG8SDXRha3QuYWRtaW4udjEi3QIKBlRlbmFudBIOCgZ0ZW5hbnQYASABKAkSFAoMZGlzcGxheV9uYW1lGAIgASgJEikKBXN0YXRlGAMgASgOMhoudGFrdC5hZG1pbi52MS5UZW5hbnRTdGF0ZRIWCg5zdXNwZW5kX3JlYXNvbhgEIAEoCRISCgpjcmVhdGVkX2F0GAUgASgGEg8KB3ZlcnNpb24YBiABKAQSMQoGbGFiZWxzGAcgAygLMiEudGFrdC5hZG1pbi52MS5UZW5hbnQuTGFiZWxzRW50cnkSMAoMYmxvY2tfZm9ybWF0GAggASgOMhoudGFrdC5hZG1pbi52MS5CbG9ja0Zvcm1hdBIMCgRjZWxsGAkgASgJEiMKBXB1cmdlGAogASgLMhQudGFrdC5hZG1pbi52MS5QdXJnZRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInEKBVB1cmdlEhIKCmRlbGV0ZWRfYXQYASABKAYSFQoNYmxvY2tzX3B1cmdlZBgCIAEoBBIUCgxieXRlc19wdXJnZWQYAyABKAQSFAoMbGFzdF9mYWlsdXJlGAQgASgJEhEKCXN0YXJ0c19hdBgFIAEoBiKkAgoTQ3JlYXRlVGVuYW50UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSFAoMZGlzcGxheV9uYW1lGAMgASgJEj4KBmxhYmVscxgEIAMoCzIuLnRha3QuYWRtaW4udjEuQ3JlYXRlVGVuYW50UmVxdWVzdC5MYWJlbHNFbnRyeRIwCgxibG9ja19mb3JtYXQYBSABKA4yGi50YWt0LmFkbWluLnYxLkJsb2NrRm9ybWF0EgwKBGNlbGwYBiABKAkSEQoJc3VzcGVuZGVkGAcgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiZgoUQ3JlYXRlVGVuYW50UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZ0ZW5hbnQYAiABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCIiChBHZXRUZW5hbnRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCSI6ChFHZXRUZW5hbnRSZXNwb25zZRIlCgZ0ZW5hbnQYASABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCKtAgoSTGlzdFRlbmFudHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg4KBnByZWZpeBgDIAEoCRIpCgVzdGF0ZRgEIAEoDjIaLnRha3QuYWRtaW4udjEuVGVuYW50U3RhdGUSPQoGbGFiZWxzGAUgAygLMi0udGFrdC5hZG1pbi52MS5MaXN0VGVuYW50c1JlcXVlc3QuTGFiZWxzRW50cnkSDAoEY2VsbBgGIAEoCRIOCgZzZWFyY2gYByABKAkSKQoFb3JkZXIYCCABKA4yGi50YWt0LmFkbWluLnYxLlRlbmFudE9yZGVyGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiZQoTTGlzdFRlbmFudHNSZXNwb25zZRImCgd0ZW5hbnRzGAEgAygLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg0KBXRvdGFsGAMgASgEIksKEkxpc3RUcmFmZmljUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIOCgZ0ZW5hbnQYAyABKAkidAoTTGlzdFRyYWZmaWNSZXNwb25zZRItCgd0ZW5hbnRzGAEgAygLMhwudGFrdC5hZG1pbi52MS5UZW5hbnRUcmFmZmljEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIVCg1taXNzaW5nX25vZGVzGAMgAygJIvwBCg1UZW5hbnRUcmFmZmljEg4KBnRlbmFudBgBIAEoCRIYChBzcGFuc19wZXJfc2Vjb25kGAIgASgBEhgKEGJ5dGVzX3Blcl9zZWNvbmQYAyABKAESFgoOcmVjZWl2ZWRfc3BhbnMYBCABKAQSFgoOcmVjZWl2ZWRfYnl0ZXMYBSABKAQSLAoKcmVqZWN0aW9ucxgGIAMoCzIYLnRha3QuYWRtaW4udjEuUmVqZWN0aW9uEiEKBGNvc3QYByABKAsyEy50YWt0LmFkbWluLnYxLkNvc3QSJgoHYnVkZ2V0cxgIIAMoCzIVLnRha3QuYWRtaW4udjEuQnVkZ2V0IpQBCglSZWplY3Rpb24SDgoGcmVhc29uGAEgASgJEg0KBXNwYW5zGAIgASgEEg0KBWJ5dGVzGAMgASgEEhAKCHJlcXVlc3RzGAQgASgEEhEKCWVzdGltYXRlZBgFIAEoCBIaChJ1bmNvdW50ZWRfcmVxdWVzdHMYBiABKAQSGAoQbGFzdF9yZWplY3RlZF9hdBgHIAEoBiL7AgoTVXBkYXRlVGVuYW50UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSGQoMZGlzcGxheV9uYW1lGAMgASgJSACIAQESRQoKc2V0X2xhYmVscxgEIAMoCzIxLnRha3QuYWRtaW4udjEuVXBkYXRlVGVuYW50UmVxdWVzdC5TZXRMYWJlbHNFbnRyeRIUCgxjbGVhcl9sYWJlbHMYBSADKAkSMAoMYmxvY2tfZm9ybWF0GAYgASgOMhoudGFrdC5hZG1pbi52MS5CbG9ja0Zvcm1hdBIRCgRjZWxsGAcgASgJSAGIAQESFgoJc3VzcGVuZGVkGAggASgISAKIAQEaMAoOU2V0TGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIPCg1fZGlzcGxheV9uYW1lQgcKBV9jZWxsQgwKCl9zdXNwZW5kZWQiZgoUVXBkYXRlVGVuYW50UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZ0ZW5hbnQYAiABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCJdChRTdXNwZW5kVGVuYW50UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcmVhc29uGAMgASgJImcKFVN1c3BlbmRUZW5hbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiUKBnRlbmFudBgCIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50IkwKE1Jlc3VtZVRlbmFudFJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJImYKFFJlc3VtZVRlbmFudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGdGVuYW50GAIgASgLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQiZQoTRGVsZXRlVGVuYW50UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSFwoPZ3JhY2VfcGVyaW9kX25zGAMgASgEImYKFERlbGV0ZVRlbmFudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGdGVuYW50GAIgASgLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQiTgoVVW5kZWxldGVUZW5hbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCSJoChZVbmRlbGV0ZVRlbmFudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGdGVuYW50GAIgASgLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQqlQEKC1RlbmFudFN0YXRlEhwKGFRFTkFOVF9TVEFURV9VTlNQRUNJRklFRBAAEhcKE1RFTkFOVF9TVEFURV9BQ1RJVkUQARIaChZURU5BTlRfU1RBVEVfU1VTUEVOREVEEAISGQoVVEVOQU5UX1NUQVRFX0RFTEVUSU5HEAMSGAoUVEVOQU5UX1NUQVRFX0RFTEVURUQQBCp8CgtCbG9ja0Zvcm1hdBIcChhCTE9DS19GT1JNQVRfVU5TUEVDSUZJRUQQABIXChNCTE9DS19GT1JNQVRfTkFUSVZFEAESGgoWQkxPQ0tfRk9STUFUX1ZQQVJRVUVUNBACEhoKFkJMT0NLX0ZPUk1BVF9WUEFSUVVFVDUQAypbCgtUZW5hbnRPcmRlchIcChhURU5BTlRfT1JERVJfVU5TUEVDSUZJRUQQABIVChFURU5BTlRfT1JERVJfTkFNRRABEhcKE1RFTkFOVF9PUkRFUl9ORVdFU1QQAjKqBgoNVGVuYW50U2VydmljZRJXCgxDcmVhdGVUZW5hbnQSIi50YWt0LmFkbWluLnYxLkNyZWF0ZVRlbmFudFJlcXVlc3QaIy50YWt0LmFkbWluLnYxLkNyZWF0ZVRlbmFudFJlc3BvbnNlEk4KCUdldFRlbmFudBIfLnRha3QuYWRtaW4udjEuR2V0VGVuYW50UmVxdWVzdBogLnRha3QuYWRtaW4udjEuR2V0VGVuYW50UmVzcG9uc2USVAoLTGlzdFRlbmFudHMSIS50YWt0LmFkbWluLnYxLkxpc3RUZW5hbnRzUmVxdWVzdBoiLnRha3QuYWRtaW4udjEuTGlzdFRlbmFudHNSZXNwb25zZRJUCgtMaXN0VHJhZmZpYxIhLnRha3QuYWRtaW4udjEuTGlzdFRyYWZmaWNSZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5MaXN0VHJhZmZpY1Jlc3BvbnNlElcKDFVwZGF0ZVRlbmFudBIiLnRha3QuYWRtaW4udjEuVXBkYXRlVGVuYW50UmVxdWVzdBojLnRha3QuYWRtaW4udjEuVXBkYXRlVGVuYW50UmVzcG9uc2USWgoNU3VzcGVuZFRlbmFudBIjLnRha3QuYWRtaW4udjEuU3VzcGVuZFRlbmFudFJlcXVlc3QaJC50YWt0LmFkbWluLnYxLlN1c3BlbmRUZW5hbnRSZXNwb25zZRJXCgxSZXN1bWVUZW5hbnQSIi50YWt0LmFkbWluLnYxLlJlc3VtZVRlbmFudFJlcXVlc3QaIy50YWt0LmFkbWluLnYxLlJlc3VtZVRlbmFudFJlc3BvbnNlElcKDERlbGV0ZVRlbmFudBIiLnRha3QuYWRtaW4udjEuRGVsZXRlVGVuYW50UmVxdWVzdBojLnRha3QuYWRtaW4udjEuRGVsZXRlVGVuYW50UmVzcG9uc2USXQoOVW5kZWxldGVUZW5hbnQSJC50YWt0LmFkbWluLnYxLlVuZGVsZXRlVGVuYW50UmVxdWVzdBolLnRha3QuYWRtaW4udjEuVW5kZWxldGVUZW5hbnRSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_common, file_takt_admin_v1_costs, file_takt_admin_v1_ledger]);
+  fileDesc("Cht0YWt0L2FkbWluL3YxL3RlbmFudHMucHJvdG8SDXRha3QuYWRtaW4udjEi3QIKBlRlbmFudBIOCgZ0ZW5hbnQYASABKAkSFAoMZGlzcGxheV9uYW1lGAIgASgJEikKBXN0YXRlGAMgASgOMhoudGFrdC5hZG1pbi52MS5UZW5hbnRTdGF0ZRIWCg5zdXNwZW5kX3JlYXNvbhgEIAEoCRISCgpjcmVhdGVkX2F0GAUgASgGEg8KB3ZlcnNpb24YBiABKAQSMQoGbGFiZWxzGAcgAygLMiEudGFrdC5hZG1pbi52MS5UZW5hbnQuTGFiZWxzRW50cnkSMAoMYmxvY2tfZm9ybWF0GAggASgOMhoudGFrdC5hZG1pbi52MS5CbG9ja0Zvcm1hdBIMCgRjZWxsGAkgASgJEiMKBXB1cmdlGAogASgLMhQudGFrdC5hZG1pbi52MS5QdXJnZRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInEKBVB1cmdlEhIKCmRlbGV0ZWRfYXQYASABKAYSFQoNYmxvY2tzX3B1cmdlZBgCIAEoBBIUCgxieXRlc19wdXJnZWQYAyABKAQSFAoMbGFzdF9mYWlsdXJlGAQgASgJEhEKCXN0YXJ0c19hdBgFIAEoBiKkAgoTQ3JlYXRlVGVuYW50UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSFAoMZGlzcGxheV9uYW1lGAMgASgJEj4KBmxhYmVscxgEIAMoCzIuLnRha3QuYWRtaW4udjEuQ3JlYXRlVGVuYW50UmVxdWVzdC5MYWJlbHNFbnRyeRIwCgxibG9ja19mb3JtYXQYBSABKA4yGi50YWt0LmFkbWluLnYxLkJsb2NrRm9ybWF0EgwKBGNlbGwYBiABKAkSEQoJc3VzcGVuZGVkGAcgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiZgoUQ3JlYXRlVGVuYW50UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZ0ZW5hbnQYAiABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCIiChBHZXRUZW5hbnRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCSI6ChFHZXRUZW5hbnRSZXNwb25zZRIlCgZ0ZW5hbnQYASABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCKtAgoSTGlzdFRlbmFudHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg4KBnByZWZpeBgDIAEoCRIpCgVzdGF0ZRgEIAEoDjIaLnRha3QuYWRtaW4udjEuVGVuYW50U3RhdGUSPQoGbGFiZWxzGAUgAygLMi0udGFrdC5hZG1pbi52MS5MaXN0VGVuYW50c1JlcXVlc3QuTGFiZWxzRW50cnkSDAoEY2VsbBgGIAEoCRIOCgZzZWFyY2gYByABKAkSKQoFb3JkZXIYCCABKA4yGi50YWt0LmFkbWluLnYxLlRlbmFudE9yZGVyGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiZQoTTGlzdFRlbmFudHNSZXNwb25zZRImCgd0ZW5hbnRzGAEgAygLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg0KBXRvdGFsGAMgASgEIvsCChNVcGRhdGVUZW5hbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIZCgxkaXNwbGF5X25hbWUYAyABKAlIAIgBARJFCgpzZXRfbGFiZWxzGAQgAygLMjEudGFrdC5hZG1pbi52MS5VcGRhdGVUZW5hbnRSZXF1ZXN0LlNldExhYmVsc0VudHJ5EhQKDGNsZWFyX2xhYmVscxgFIAMoCRIwCgxibG9ja19mb3JtYXQYBiABKA4yGi50YWt0LmFkbWluLnYxLkJsb2NrRm9ybWF0EhEKBGNlbGwYByABKAlIAYgBARIWCglzdXNwZW5kZWQYCCABKAhIAogBARowCg5TZXRMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDV9kaXNwbGF5X25hbWVCBwoFX2NlbGxCDAoKX3N1c3BlbmRlZCJmChRVcGRhdGVUZW5hbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiUKBnRlbmFudBgCIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50Il0KFFN1c3BlbmRUZW5hbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIOCgZyZWFzb24YAyABKAkiZwoVU3VzcGVuZFRlbmFudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGdGVuYW50GAIgASgLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQiTAoTUmVzdW1lVGVuYW50UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkiZgoUUmVzdW1lVGVuYW50UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZ0ZW5hbnQYAiABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCJlChNEZWxldGVUZW5hbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIXCg9ncmFjZV9wZXJpb2RfbnMYAyABKAQiZgoURGVsZXRlVGVuYW50UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZ0ZW5hbnQYAiABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCJOChVVbmRlbGV0ZVRlbmFudFJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJImgKFlVuZGVsZXRlVGVuYW50UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZ0ZW5hbnQYAiABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCqVAQoLVGVuYW50U3RhdGUSHAoYVEVOQU5UX1NUQVRFX1VOU1BFQ0lGSUVEEAASFwoTVEVOQU5UX1NUQVRFX0FDVElWRRABEhoKFlRFTkFOVF9TVEFURV9TVVNQRU5ERUQQAhIZChVURU5BTlRfU1RBVEVfREVMRVRJTkcQAxIYChRURU5BTlRfU1RBVEVfREVMRVRFRBAEKnwKC0Jsb2NrRm9ybWF0EhwKGEJMT0NLX0ZPUk1BVF9VTlNQRUNJRklFRBAAEhcKE0JMT0NLX0ZPUk1BVF9OQVRJVkUQARIaChZCTE9DS19GT1JNQVRfVlBBUlFVRVQ0EAISGgoWQkxPQ0tfRk9STUFUX1ZQQVJRVUVUNRADKlsKC1RlbmFudE9yZGVyEhwKGFRFTkFOVF9PUkRFUl9VTlNQRUNJRklFRBAAEhUKEVRFTkFOVF9PUkRFUl9OQU1FEAESFwoTVEVOQU5UX09SREVSX05FV0VTVBACMtQFCg1UZW5hbnRTZXJ2aWNlElcKDENyZWF0ZVRlbmFudBIiLnRha3QuYWRtaW4udjEuQ3JlYXRlVGVuYW50UmVxdWVzdBojLnRha3QuYWRtaW4udjEuQ3JlYXRlVGVuYW50UmVzcG9uc2USTgoJR2V0VGVuYW50Eh8udGFrdC5hZG1pbi52MS5HZXRUZW5hbnRSZXF1ZXN0GiAudGFrdC5hZG1pbi52MS5HZXRUZW5hbnRSZXNwb25zZRJUCgtMaXN0VGVuYW50cxIhLnRha3QuYWRtaW4udjEuTGlzdFRlbmFudHNSZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5MaXN0VGVuYW50c1Jlc3BvbnNlElcKDFVwZGF0ZVRlbmFudBIiLnRha3QuYWRtaW4udjEuVXBkYXRlVGVuYW50UmVxdWVzdBojLnRha3QuYWRtaW4udjEuVXBkYXRlVGVuYW50UmVzcG9uc2USWgoNU3VzcGVuZFRlbmFudBIjLnRha3QuYWRtaW4udjEuU3VzcGVuZFRlbmFudFJlcXVlc3QaJC50YWt0LmFkbWluLnYxLlN1c3BlbmRUZW5hbnRSZXNwb25zZRJXCgxSZXN1bWVUZW5hbnQSIi50YWt0LmFkbWluLnYxLlJlc3VtZVRlbmFudFJlcXVlc3QaIy50YWt0LmFkbWluLnYxLlJlc3VtZVRlbmFudFJlc3BvbnNlElcKDERlbGV0ZVRlbmFudBIiLnRha3QuYWRtaW4udjEuRGVsZXRlVGVuYW50UmVxdWVzdBojLnRha3QuYWRtaW4udjEuRGVsZXRlVGVuYW50UmVzcG9uc2USXQoOVW5kZWxldGVUZW5hbnQSJC50YWt0LmFkbWluLnYxLlVuZGVsZXRlVGVuYW50UmVxdWVzdBolLnRha3QuYWRtaW4udjEuVW5kZWxldGVUZW5hbnRSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_common]);
 
 /**
  * A team or customer whose traces and settings are separate from those of others.
@@ -364,204 +360,6 @@ export const ListTenantsResponseSchema: GenMessage<ListTenantsResponse> = /*@__P
   messageDesc(file_takt_admin_v1_tenants, 7);
 
 /**
- * @generated from message takt.admin.v1.ListTrafficRequest
- */
-export type ListTrafficRequest = Message<"takt.admin.v1.ListTrafficRequest"> & {
-  /**
-   * Maximum number of results per page. 0 means the default of 1000.
-   *
-   * @generated from field: uint32 page_size = 1;
-   */
-  pageSize: number;
-
-  /**
-   * The `next_page_token` from the previous page.
-   *
-   * @generated from field: string page_token = 2;
-   */
-  pageToken: string;
-
-  /**
-   * Return only this tenant.
-   *
-   * @generated from field: string tenant = 3;
-   */
-  tenant: string;
-};
-
-/**
- * Describes the message takt.admin.v1.ListTrafficRequest.
- * Use `create(ListTrafficRequestSchema)` to create a new message.
- */
-export const ListTrafficRequestSchema: GenMessage<ListTrafficRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 8);
-
-/**
- * @generated from message takt.admin.v1.ListTrafficResponse
- */
-export type ListTrafficResponse = Message<"takt.admin.v1.ListTrafficResponse"> & {
-  /**
-   * The tenants that exist or have sent spans in the last hour, sorted by ID.
-   *
-   * @generated from field: repeated takt.admin.v1.TenantTraffic tenants = 1;
-   */
-  tenants: TenantTraffic[];
-
-  /**
-   * Token for the next page. Empty on the last page.
-   *
-   * @generated from field: string next_page_token = 2;
-   */
-  nextPageToken: string;
-
-  /**
-   * Processes that did not respond. The traffic and rejections omit their part.
-   *
-   * @generated from field: repeated string missing_nodes = 3;
-   */
-  missingNodes: string[];
-};
-
-/**
- * Describes the message takt.admin.v1.ListTrafficResponse.
- * Use `create(ListTrafficResponseSchema)` to create a new message.
- */
-export const ListTrafficResponseSchema: GenMessage<ListTrafficResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 9);
-
-/**
- * A tenant's recent traffic, and its cost and budgets. Each process counts traffic and rejections in memory, so a
- * restart resets its part.
- *
- * @generated from message takt.admin.v1.TenantTraffic
- */
-export type TenantTraffic = Message<"takt.admin.v1.TenantTraffic"> & {
-  /**
-   * @generated from field: string tenant = 1;
-   */
-  tenant: string;
-
-  /**
-   * Accepted spans per second, averaged over the last five minutes.
-   *
-   * @generated from field: double spans_per_second = 2;
-   */
-  spansPerSecond: number;
-
-  /**
-   * Accepted bytes per second, averaged over the last five minutes.
-   *
-   * @generated from field: double bytes_per_second = 3;
-   */
-  bytesPerSecond: number;
-
-  /**
-   * Spans accepted in the last hour.
-   *
-   * @generated from field: uint64 received_spans = 4;
-   */
-  receivedSpans: bigint;
-
-  /**
-   * Bytes accepted in the last hour, as uncompressed OTLP.
-   *
-   * @generated from field: uint64 received_bytes = 5;
-   */
-  receivedBytes: bigint;
-
-  /**
-   * Rejections in the last hour, by reason.
-   *
-   * @generated from field: repeated takt.admin.v1.Rejection rejections = 6;
-   */
-  rejections: Rejection[];
-
-  /**
-   * Cost of the current month. Absent if the month has neither usage nor charges.
-   *
-   * @generated from field: takt.admin.v1.Cost cost = 7;
-   */
-  cost?: Cost | undefined;
-
-  /**
-   * Budgets for the current month.
-   *
-   * @generated from field: repeated takt.admin.v1.Budget budgets = 8;
-   */
-  budgets: Budget[];
-};
-
-/**
- * Describes the message takt.admin.v1.TenantTraffic.
- * Use `create(TenantTrafficSchema)` to create a new message.
- */
-export const TenantTrafficSchema: GenMessage<TenantTraffic> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 10);
-
-/**
- * The spans of a tenant that were rejected for one reason. Spans that a sender retries count each time.
- *
- * @generated from message takt.admin.v1.Rejection
- */
-export type Rejection = Message<"takt.admin.v1.Rejection"> & {
-  /**
-   * Reason code in lower case, such as `rate_limited`.
-   *
-   * @generated from field: string reason = 1;
-   */
-  reason: string;
-
-  /**
-   * Number of rejected spans, except those of `uncounted_requests`.
-   *
-   * @generated from field: uint64 spans = 2;
-   */
-  spans: bigint;
-
-  /**
-   * Rejected bytes. A request that was rejected before decompression counts with its compressed size.
-   *
-   * @generated from field: uint64 bytes = 3;
-   */
-  bytes: bigint;
-
-  /**
-   * Number of requests that were rejected as a whole.
-   *
-   * @generated from field: uint64 requests = 4;
-   */
-  requests: bigint;
-
-  /**
-   * Whether `spans` includes an estimate for requests that were rejected unread.
-   *
-   * @generated from field: bool estimated = 5;
-   */
-  estimated: boolean;
-
-  /**
-   * Number of rejected requests whose spans could be neither counted nor estimated.
-   *
-   * @generated from field: uint64 uncounted_requests = 6;
-   */
-  uncountedRequests: bigint;
-
-  /**
-   * Time of the last rejection, in Unix nanoseconds.
-   *
-   * @generated from field: fixed64 last_rejected_at = 7;
-   */
-  lastRejectedAt: bigint;
-};
-
-/**
- * Describes the message takt.admin.v1.Rejection.
- * Use `create(RejectionSchema)` to create a new message.
- */
-export const RejectionSchema: GenMessage<Rejection> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 11);
-
-/**
  * @generated from message takt.admin.v1.UpdateTenantRequest
  */
 export type UpdateTenantRequest = Message<"takt.admin.v1.UpdateTenantRequest"> & {
@@ -620,7 +418,7 @@ export type UpdateTenantRequest = Message<"takt.admin.v1.UpdateTenantRequest"> &
  * Use `create(UpdateTenantRequestSchema)` to create a new message.
  */
 export const UpdateTenantRequestSchema: GenMessage<UpdateTenantRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 12);
+  messageDesc(file_takt_admin_v1_tenants, 8);
 
 /**
  * @generated from message takt.admin.v1.UpdateTenantResponse
@@ -642,7 +440,7 @@ export type UpdateTenantResponse = Message<"takt.admin.v1.UpdateTenantResponse">
  * Use `create(UpdateTenantResponseSchema)` to create a new message.
  */
 export const UpdateTenantResponseSchema: GenMessage<UpdateTenantResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 13);
+  messageDesc(file_takt_admin_v1_tenants, 9);
 
 /**
  * @generated from message takt.admin.v1.SuspendTenantRequest
@@ -671,7 +469,7 @@ export type SuspendTenantRequest = Message<"takt.admin.v1.SuspendTenantRequest">
  * Use `create(SuspendTenantRequestSchema)` to create a new message.
  */
 export const SuspendTenantRequestSchema: GenMessage<SuspendTenantRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 14);
+  messageDesc(file_takt_admin_v1_tenants, 10);
 
 /**
  * @generated from message takt.admin.v1.SuspendTenantResponse
@@ -693,7 +491,7 @@ export type SuspendTenantResponse = Message<"takt.admin.v1.SuspendTenantResponse
  * Use `create(SuspendTenantResponseSchema)` to create a new message.
  */
 export const SuspendTenantResponseSchema: GenMessage<SuspendTenantResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 15);
+  messageDesc(file_takt_admin_v1_tenants, 11);
 
 /**
  * @generated from message takt.admin.v1.ResumeTenantRequest
@@ -715,7 +513,7 @@ export type ResumeTenantRequest = Message<"takt.admin.v1.ResumeTenantRequest"> &
  * Use `create(ResumeTenantRequestSchema)` to create a new message.
  */
 export const ResumeTenantRequestSchema: GenMessage<ResumeTenantRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 16);
+  messageDesc(file_takt_admin_v1_tenants, 12);
 
 /**
  * @generated from message takt.admin.v1.ResumeTenantResponse
@@ -737,7 +535,7 @@ export type ResumeTenantResponse = Message<"takt.admin.v1.ResumeTenantResponse">
  * Use `create(ResumeTenantResponseSchema)` to create a new message.
  */
 export const ResumeTenantResponseSchema: GenMessage<ResumeTenantResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 17);
+  messageDesc(file_takt_admin_v1_tenants, 13);
 
 /**
  * @generated from message takt.admin.v1.DeleteTenantRequest
@@ -767,7 +565,7 @@ export type DeleteTenantRequest = Message<"takt.admin.v1.DeleteTenantRequest"> &
  * Use `create(DeleteTenantRequestSchema)` to create a new message.
  */
 export const DeleteTenantRequestSchema: GenMessage<DeleteTenantRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 18);
+  messageDesc(file_takt_admin_v1_tenants, 14);
 
 /**
  * @generated from message takt.admin.v1.DeleteTenantResponse
@@ -789,7 +587,7 @@ export type DeleteTenantResponse = Message<"takt.admin.v1.DeleteTenantResponse">
  * Use `create(DeleteTenantResponseSchema)` to create a new message.
  */
 export const DeleteTenantResponseSchema: GenMessage<DeleteTenantResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 19);
+  messageDesc(file_takt_admin_v1_tenants, 15);
 
 /**
  * @generated from message takt.admin.v1.UndeleteTenantRequest
@@ -811,7 +609,7 @@ export type UndeleteTenantRequest = Message<"takt.admin.v1.UndeleteTenantRequest
  * Use `create(UndeleteTenantRequestSchema)` to create a new message.
  */
 export const UndeleteTenantRequestSchema: GenMessage<UndeleteTenantRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 20);
+  messageDesc(file_takt_admin_v1_tenants, 16);
 
 /**
  * @generated from message takt.admin.v1.UndeleteTenantResponse
@@ -833,7 +631,7 @@ export type UndeleteTenantResponse = Message<"takt.admin.v1.UndeleteTenantRespon
  * Use `create(UndeleteTenantResponseSchema)` to create a new message.
  */
 export const UndeleteTenantResponseSchema: GenMessage<UndeleteTenantResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_tenants, 21);
+  messageDesc(file_takt_admin_v1_tenants, 17);
 
 /**
  * The state of a tenant.
@@ -989,17 +787,6 @@ export const TenantService: GenService<{
     methodKind: "unary";
     input: typeof ListTenantsRequestSchema;
     output: typeof ListTenantsResponseSchema;
-  },
-  /**
-   * Lists each tenant's recent traffic and rejections, and its cost and budgets for the current month. Needs permission
-   * to read usage, but not to read traces.
-   *
-   * @generated from rpc takt.admin.v1.TenantService.ListTraffic
-   */
-  listTraffic: {
-    methodKind: "unary";
-    input: typeof ListTrafficRequestSchema;
-    output: typeof ListTrafficResponseSchema;
   },
   /**
    * Updates the fields that the request sets. Other fields stay unchanged.

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/control/v1/jobs.proto.
  */
 export const file_takt_control_v1_jobs: GenFile = /*@__PURE__*/
-  fileDesc("Chp0YWt0L2NvbnRyb2wvdjEvam9icy5wcm90bxIPdGFrdC5jb250cm9sLnYxIngKDlBsYW5Kb2JSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSDgoGdGVuYW50GAIgASgJEjAKB3BheWxvYWQYAyABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLkpvYlBheWxvYWQSEAoIcHJpb3JpdHkYBCABKA0iHgoPUGxhbkpvYlJlc3BvbnNlEgsKA2pvYhgBIAEoCSJuChBMZWFzZUpvYnNSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSDgoGd29ya2VyGAIgASgJEg0KBWtpbmRzGAMgAygJEg0KBWNvdW50GAQgASgNEhgKEHR0bF9taWxsaXNlY29uZHMYBSABKAQiPQoRTGVhc2VKb2JzUmVzcG9uc2USKAoEam9icxgBIAMoCzIaLnRha3QuY29udHJvbC52MS5MZWFzZWRKb2IinQEKCUxlYXNlZEpvYhILCgNqb2IYASABKAkSDQoFZmVuY2UYAiABKAQSEgoKZXhwaXJlc19hdBgDIAEoBhIPCgdhdHRlbXB0GAQgASgNEg4KBnRlbmFudBgFIAEoCRINCgViYXRjaBgGIAEoCRIwCgdwYXlsb2FkGAcgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Kb2JQYXlsb2FkInkKEFJlcG9ydEpvYlJlcXVlc3QSEgoKY29tbWFuZF9pZBgBIAEoCRILCgNqb2IYAiABKAkSDQoFZmVuY2UYAyABKAQSDAoEZG9uZRgEIAEoBBINCgV0b3RhbBgFIAEoBBIYChB0dGxfbWlsbGlzZWNvbmRzGAYgASgEIicKEVJlcG9ydEpvYlJlc3BvbnNlEhIKCmV4cGlyZXNfYXQYASABKAYidAoSQ29tcGxldGVKb2JSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSCwoDam9iGAIgASgJEg0KBWZlbmNlGAMgASgEEi4KBnJlc3VsdBgEIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuSm9iUmVzdWx0IhUKE0NvbXBsZXRlSm9iUmVzcG9uc2UiYgoORmFpbEpvYlJlcXVlc3QSEgoKY29tbWFuZF9pZBgBIAEoCRILCgNqb2IYAiABKAkSDQoFZmVuY2UYAyABKAQSDQoFZXJyb3IYBCABKAkSEQoJcGVybWFuZW50GAUgASgIIjUKD0ZhaWxKb2JSZXNwb25zZRIQCghwb2lzb25lZBgBIAEoCBIQCghyZXRyeV9hdBgCIAEoBjKtAwoNV29ya2VyU2VydmljZRJMCgdQbGFuSm9iEh8udGFrdC5jb250cm9sLnYxLlBsYW5Kb2JSZXF1ZXN0GiAudGFrdC5jb250cm9sLnYxLlBsYW5Kb2JSZXNwb25zZRJSCglMZWFzZUpvYnMSIS50YWt0LmNvbnRyb2wudjEuTGVhc2VKb2JzUmVxdWVzdBoiLnRha3QuY29udHJvbC52MS5MZWFzZUpvYnNSZXNwb25zZRJSCglSZXBvcnRKb2ISIS50YWt0LmNvbnRyb2wudjEuUmVwb3J0Sm9iUmVxdWVzdBoiLnRha3QuY29udHJvbC52MS5SZXBvcnRKb2JSZXNwb25zZRJYCgtDb21wbGV0ZUpvYhIjLnRha3QuY29udHJvbC52MS5Db21wbGV0ZUpvYlJlcXVlc3QaJC50YWt0LmNvbnRyb2wudjEuQ29tcGxldGVKb2JSZXNwb25zZRJMCgdGYWlsSm9iEh8udGFrdC5jb250cm9sLnYxLkZhaWxKb2JSZXF1ZXN0GiAudGFrdC5jb250cm9sLnYxLkZhaWxKb2JSZXNwb25zZWIGcHJvdG8z", [file_takt_control_log_v1_jobs]);
+  fileDesc("Chp0YWt0L2NvbnRyb2wvdjEvam9icy5wcm90bxIPdGFrdC5jb250cm9sLnYxIngKDlBsYW5Kb2JSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSDgoGdGVuYW50GAIgASgJEjAKB3BheWxvYWQYAyABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLkpvYlBheWxvYWQSEAoIcHJpb3JpdHkYBCABKA0iHgoPUGxhbkpvYlJlc3BvbnNlEgsKA2pvYhgBIAEoCSJuChBMZWFzZUpvYnNSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSDgoGd29ya2VyGAIgASgJEg0KBWtpbmRzGAMgAygJEg0KBWNvdW50GAQgASgNEhgKEHR0bF9taWxsaXNlY29uZHMYBSABKAQiPQoRTGVhc2VKb2JzUmVzcG9uc2USKAoEam9icxgBIAMoCzIaLnRha3QuY29udHJvbC52MS5MZWFzZWRKb2IinQEKCUxlYXNlZEpvYhILCgNqb2IYASABKAkSDQoFZmVuY2UYAiABKAQSEgoKZXhwaXJlc19hdBgDIAEoBhIPCgdhdHRlbXB0GAQgASgNEg4KBnRlbmFudBgFIAEoCRINCgViYXRjaBgGIAEoCRIwCgdwYXlsb2FkGAcgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Kb2JQYXlsb2FkInkKEFJlcG9ydEpvYlJlcXVlc3QSEgoKY29tbWFuZF9pZBgBIAEoCRILCgNqb2IYAiABKAkSDQoFZmVuY2UYAyABKAQSDAoEZG9uZRgEIAEoBBINCgV0b3RhbBgFIAEoBBIYChB0dGxfbWlsbGlzZWNvbmRzGAYgASgEIicKEVJlcG9ydEpvYlJlc3BvbnNlEhIKCmV4cGlyZXNfYXQYASABKAYidAoSQ29tcGxldGVKb2JSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSCwoDam9iGAIgASgJEg0KBWZlbmNlGAMgASgEEi4KBnJlc3VsdBgEIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuSm9iUmVzdWx0IhUKE0NvbXBsZXRlSm9iUmVzcG9uc2UiYgoORmFpbEpvYlJlcXVlc3QSEgoKY29tbWFuZF9pZBgBIAEoCRILCgNqb2IYAiABKAkSDQoFZmVuY2UYAyABKAQSDQoFZXJyb3IYBCABKAkSEQoJcGVybWFuZW50GAUgASgIIjUKD0ZhaWxKb2JSZXNwb25zZRIQCghwb2lzb25lZBgBIAEoCBIQCghyZXRyeV9hdBgCIAEoBiJ0ChFSZWRhY3Rpb25Dcml0ZXJpYRINCgVxdWVyeRgBIAEoCRINCgVydWxlcxgCIAEoCRIRCgl0cmFjZV9pZHMYAyADKAwSLgoGcmVzdWx0GAQgASgLMh4udGFrdC5jb250cm9sLmxvZy52MS5Kb2JSZXN1bHQyrQMKDVdvcmtlclNlcnZpY2USTAoHUGxhbkpvYhIfLnRha3QuY29udHJvbC52MS5QbGFuSm9iUmVxdWVzdBogLnRha3QuY29udHJvbC52MS5QbGFuSm9iUmVzcG9uc2USUgoJTGVhc2VKb2JzEiEudGFrdC5jb250cm9sLnYxLkxlYXNlSm9ic1JlcXVlc3QaIi50YWt0LmNvbnRyb2wudjEuTGVhc2VKb2JzUmVzcG9uc2USUgoJUmVwb3J0Sm9iEiEudGFrdC5jb250cm9sLnYxLlJlcG9ydEpvYlJlcXVlc3QaIi50YWt0LmNvbnRyb2wudjEuUmVwb3J0Sm9iUmVzcG9uc2USWAoLQ29tcGxldGVKb2ISIy50YWt0LmNvbnRyb2wudjEuQ29tcGxldGVKb2JSZXF1ZXN0GiQudGFrdC5jb250cm9sLnYxLkNvbXBsZXRlSm9iUmVzcG9uc2USTAoHRmFpbEpvYhIfLnRha3QuY29udHJvbC52MS5GYWlsSm9iUmVxdWVzdBogLnRha3QuY29udHJvbC52MS5GYWlsSm9iUmVzcG9uc2ViBnByb3RvMw", [file_takt_control_log_v1_jobs]);
 
 /**
  * @generated from message takt.control.v1.PlanJobRequest
@@ -364,6 +364,48 @@ export type FailJobResponse = Message<"takt.control.v1.FailJobResponse"> & {
  */
 export const FailJobResponseSchema: GenMessage<FailJobResponse> = /*@__PURE__*/
   messageDesc(file_takt_control_v1_jobs, 10);
+
+/**
+ * The object `@redactions/TENANT/ID` in the store, with the parts of a redaction job that may contain personal data.
+ *
+ * @generated from message takt.control.v1.RedactionCriteria
+ */
+export type RedactionCriteria = Message<"takt.control.v1.RedactionCriteria"> & {
+  /**
+   * A TraceQL query that selects traces.
+   *
+   * @generated from field: string query = 1;
+   */
+  query: string;
+
+  /**
+   * Attribute rules as a JSON array. Empty if the job deletes traces.
+   *
+   * @generated from field: string rules = 2;
+   */
+  rules: string;
+
+  /**
+   * IDs of the traces that earlier attempts have selected, 16 bytes each. A partly redacted trace may no longer match.
+   *
+   * @generated from field: repeated bytes trace_ids = 3;
+   */
+  traceIds: Uint8Array[];
+
+  /**
+   * Replaces all other fields when the work is done.
+   *
+   * @generated from field: takt.control.log.v1.JobResult result = 4;
+   */
+  result?: JobResult | undefined;
+};
+
+/**
+ * Describes the message takt.control.v1.RedactionCriteria.
+ * Use `create(RedactionCriteriaSchema)` to create a new message.
+ */
+export const RedactionCriteriaSchema: GenMessage<RedactionCriteria> = /*@__PURE__*/
+  messageDesc(file_takt_control_v1_jobs, 11);
 
 /**
  * A worker takes a job under a lease, says now and then how far it is, and ends it one way or the other. Each

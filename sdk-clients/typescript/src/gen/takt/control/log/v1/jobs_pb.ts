@@ -541,7 +541,7 @@ export const RetentionJobSchema: GenMessage<RetentionJob> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 13);
 
 /**
- * Removes traces from a block.
+ * Removes traces, or applies attribute rules to stored spans.
  *
  * @generated from message takt.control.log.v1.RedactionJob
  */
@@ -561,7 +561,8 @@ export type RedactionJob = Message<"takt.control.log.v1.RedactionJob"> & {
   traceIds: Uint8Array[];
 
   /**
-   * A TraceQL query that selects the traces to remove.
+   * A TraceQL query that selects the traces to remove. Takt moves it to the object store when it creates the job, and
+   * records `@query/ID` in its place. A job that applies attribute rules has `@rules/ID`.
    *
    * @generated from field: string query = 3;
    */

@@ -1,0 +1,159 @@
+//! Tests the overrides that a team lead may change.
+
+use prost::Message as _;
+use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
+use takt_wire::methods::AdminMethod;
+use takt_wire::takt::admin::v1 as wire;
+use takt_wire::takt::admin::v1::scope::Scope;
+use tonic::Code;
+
+use super::{assert_rejected, bearer, call, start_with_lead};
+
+const CARDS: &str = r#"{"name":"card","action":"mask","detect":"card"}"#;
+const USERS: &str = r#"{"name":"user","action":"hash","keys":["user"]}"#;
+
+fn in_scope(scope: Scope) -> wire::Scope {
+    wire::Scope { scope: Some(scope) }
+}
+
+pub(super) fn set(tenant: &str, values: &[(&str, &str)]) -> wire::ChangeOverridesRequest {
+    let values = values.iter().map(|&(name, it)| (name.into(), it.into()));
+    wire::ChangeOverridesRequest {
+        scope: Some(in_scope(Scope::Tenant(tenant.into()))),
+        set: values.collect(),
+        ..wire::ChangeOverridesRequest::default()
+    }
+}
+
+fn clear(name: &str) -> wire::ChangeOverridesRequest {
+    wire::ChangeOverridesRequest {
+        clear: vec![name.into()],
+        ..set("mine", &[])
+    }
+}
+
+fn set_rules(rules: &[&str]) -> wire::ChangeOverridesRequest {
+    set("mine", &[(RULES_FIELD, &format!("[{}]", rules.join(",")))])
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lead_changes_the_budget_and_the_attribute_rules() {
+    let (node, lead) = start_with_lead().await;
+    let budgets = [
+        ("budget.amount", "200000000"),
+        ("budget.received_bytes", "1GB"),
+    ];
+    assert_eq!(
+        call(&node, &lead, &set("mine", &budgets)).await.code,
+        Code::Ok
+    );
+    assert_eq!(
+        call(&node, &lead, &clear("budget.amount")).await.code,
+        Code::Ok
+    );
+
+    let changed: wire::ChangeOverridesResponse =
+        call(&node, &lead, &set_rules(&[USERS])).await.read();
+    let names: Vec<_> = changed.overrides.unwrap().fields.into_keys().collect();
+    assert_eq!(names, ["budget.received_bytes", RULES_FIELD]);
+    assert_rejected(&node, &lead, &set_rules(&["{}"]), "OVERRIDE_INVALID").await;
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lead_changes_no_other_override() {
+    let (node, lead) = start_with_lead().await;
+    let limit = ("ingestion.rate_limit_bytes", "1GB");
+    let budget = ("budget.amount", "1");
+    assert_eq!(
+        call(&node, &node.admin, &set("mine", &[limit])).await.code,
+        Code::Ok
+    );
+
+    let in_layer = |scope| wire::ChangeOverridesRequest {
+        scope: Some(in_scope(scope)),
+        ..set("", &[budget])
+    };
+    let budget_and_clear = wire::ChangeOverridesRequest {
+        clear: vec![limit.0.into()],
+        ..set("mine", &[budget])
+    };
+    for request in [
+        set("mine", &[limit]),
+        set("mine", &[budget, limit]),
+        set("mine", &[(HASH_SECRET_FIELD, "known")]),
+        clear(HASH_SECRET_FIELD),
+        budget_and_clear,
+        set("other", &[budget]),
+        in_layer(Scope::Defaults(true)),
+        in_layer(Scope::UserConfigurable("mine".into())),
+    ] {
+        assert_rejected(&node, &lead, &request, "NOT_ALLOWED").await;
+    }
+
+    // Both would also remove the operator's limit.
+    let scope = Some(in_scope(Scope::Tenant("mine".into())));
+    let replace = wire::ReplaceOverridesRequest {
+        scope: scope.clone(),
+        ..wire::ReplaceOverridesRequest::default()
+    };
+    assert_rejected(&node, &lead, &replace, "NOT_ALLOWED").await;
+    let roll_back = wire::RollbackOverridesRequest {
+        scope,
+        to_revision: 1,
+        ..wire::RollbackOverridesRequest::default()
+    };
+    assert_rejected(&node, &lead, &roll_back, "NOT_ALLOWED").await;
+
+    // Protobuf merges concatenated messages.
+    for second in [set("other", &[]), set("mine", &[limit])] {
+        let both = [
+            set("mine", &[budget]).encode_to_vec(),
+            second.encode_to_vec(),
+        ]
+        .concat();
+        let method = AdminMethod::OverridesChangeOverrides;
+        let answer = node.call(method, &bearer(&lead), &both).await;
+        assert_eq!(answer.code, Code::PermissionDenied);
+    }
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lead_sees_and_keeps_the_default_rules() {
+    let (node, lead) = start_with_lead().await;
+    let scope = Some(in_scope(Scope::Defaults(true)));
+    let mut defaults = set_rules(&[CARDS]);
+    defaults.scope = scope.clone();
+    defaults.set.insert("budget.amount".into(), "1".into());
+    assert_eq!(call(&node, &node.admin, &defaults).await.code, Code::Ok);
+
+    let seen: wire::GetOverridesResponse = call(&node, &lead, &wire::GetOverridesRequest { scope })
+        .await
+        .read();
+    let effective = seen.effective.into_iter().map(|field| field.name);
+    let stored = seen.overrides.unwrap().fields.into_keys();
+    assert_eq!(
+        effective.chain(stored).collect::<Vec<_>>(),
+        [RULES_FIELD; 2]
+    );
+
+    let weakened = r#"{"name":"card","action":"mask","detect":"card","except_keys":["*"]}"#;
+    for request in [set_rules(&[]), set_rules(&[USERS]), set_rules(&[weakened])] {
+        assert_rejected(&node, &lead, &request, "NOT_ALLOWED").await;
+    }
+    for request in [set_rules(&[CARDS, USERS]), clear(RULES_FIELD)] {
+        assert_eq!(call(&node, &lead, &request).await.code, Code::Ok);
+    }
+
+    // An operator can exempt the tenant.
+    assert_eq!(
+        call(&node, &node.admin, &set_rules(&[])).await.code,
+        Code::Ok
+    );
+    assert_eq!(
+        call(&node, &lead, &set_rules(&[USERS])).await.code,
+        Code::Ok
+    );
+    node.stop().await;
+}
