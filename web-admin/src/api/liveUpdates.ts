@@ -9,7 +9,7 @@ const BILLING_SERVICES = ["LedgerService", "BillingService", "CostService"];
 // The services to refetch when a kind of resource changes. They are names, so that their schemas load only with the
 // pages that use them.
 const servicesByResource: Partial<Record<Resource, string[]>> = {
-  [Resource.TENANT]: ["TenantService"],
+  [Resource.TENANT]: ["TenantService", "TrafficService"],
   [Resource.OVERRIDES]: ["OverridesService"],
   [Resource.POLICY_SET]: ["PolicyService"],
   [Resource.PARTITION]: ["RingService"],

@@ -1,12 +1,11 @@
-import { useQuery } from "@connectrpc/connect-query";
+import type { ConnectError } from "@connectrpc/connect";
+import { useQuery, useTransport } from "@connectrpc/connect-query";
+import { useQuery as usePlainQuery } from "@tanstack/react-query";
 import { useContext, useMemo } from "react";
 import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
-import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { hasPermissionForAnyTenant } from "../pages/permissions";
 import { RevisionTimeContext } from "./revisionTime";
-import { useAllPages } from "./useAllPages";
-
-const { listTraffic } = TenantService.method;
+import { readPages } from "./useAllPages";
 
 // Traffic is not in the control log, so no live update announces its changes.
 const LIST_POLL_MS = 30_000;
@@ -20,17 +19,22 @@ export function useSeesTraffic(): boolean {
 
 /** Returns the traffic, rejections, cost and budgets of all tenants, and the nodes whose traffic is missing. */
 export function useTrafficByTenant(enabled: boolean) {
-  const { pages, error } = useAllPages(listTraffic, {}, enabled, LIST_POLL_MS);
+  const transport = useTransport();
+  const { data: pages, error } = usePlainQuery({
+    enabled,
+    refetchInterval: LIST_POLL_MS,
+    // Live updates find the query by its service.
+    queryKey: ["connect-query", { serviceName: "takt.admin.v1.TrafficService" }, "all"],
+    queryFn: async ({ signal }) => {
+      // This schema includes that of the ledger, which the list must not wait for.
+      const { TrafficService } = await import("takt-admin/gen/takt/admin/v1/traffic_pb");
+      return readPages(transport, TrafficService.method.listTraffic, {}, { signal });
+    },
+  });
   const byTenant = useMemo(
     () => new Map(pages?.flatMap((one) => one.tenants).map((row) => [row.tenant, row])),
     [pages],
   );
-  return { byTenant, missingNodes: [...new Set(pages?.flatMap((one) => one.missingNodes))], error };
-}
-
-/** Returns one tenant's traffic, and reads it again every `refetchInterval` milliseconds. */
-export function useTenantTraffic(tenant: string, refetchInterval: number) {
-  const enabled = useSeesTraffic();
-  const { data, error } = useQuery(listTraffic, { tenant }, { enabled, refetchInterval });
-  return { traffic: data?.tenants[0], missingNodes: data?.missingNodes ?? [], error };
+  const missingNodes = [...new Set(pages?.flatMap((one) => one.missingNodes))];
+  return { byTenant, missingNodes, error: error as ConnectError | null };
 }

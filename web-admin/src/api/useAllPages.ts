@@ -32,12 +32,10 @@ export function useAllPages<I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
   request: MessageInitShape<I>,
   enabled = true,
-  refetchInterval: number | false = false,
 ) {
   const transport = useTransport();
   const { data, hasNextPage, isFetching, fetchNextPage, error } = useInfiniteQuery({
     enabled,
-    refetchInterval,
     queryKey: createConnectQueryKey({
       schema: method,
       transport,

@@ -26,3 +26,13 @@ test("a right opens the changes that take it, and no others", () => {
   ]);
   expect(missingPermissionMessage("overrides:write", owner, "shop")).toContain("overrides:write");
 });
+
+test("a team lead changes tokens and team limits, and only in their tenant", () => {
+  const lead = { may: [], tenants: tenants(["team:write"]) };
+  const rights = ["team-tokens", "team-limits", "access:write", "overrides:write"];
+  const allowed = (who: typeof lead | { may: string[]; tenants: [] }, tenant: string) =>
+    rights.filter((right) => !missingPermissionMessage(right, who, tenant));
+  expect(allowed(lead, "shop")).toEqual(["team-tokens", "team-limits"]);
+  expect(allowed(lead, "bank")).toEqual([]);
+  expect(allowed({ may: ["overrides:write"], tenants: [] }, "bank")).toEqual(["team-limits", "overrides:write"]);
+});

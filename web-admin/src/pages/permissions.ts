@@ -11,6 +11,7 @@ const pagePermissions: Record<string, { right: string; each?: true }> = {
   "/jobs": { right: "job:read" },
   "/members": { right: "cluster:read" },
   "/history": { right: "audit:read" },
+  "/queries": { right: "queries:read", each: true },
   "/access": { right: "access:read" },
   "/usage": { right: "ledger:read" },
   "/accounts": { right: "ledger:read" },
@@ -37,14 +38,22 @@ export function writePermissionFor(path: string): string {
   return pagePermissions[page]?.right.replace(":read", ":write") ?? "job:write";
 }
 
-/** Returns a message if the user lacks a permission. Only `sampling:write` also counts if granted for the tenant. */
+/** Changes that a team lead may also make in their tenant, each with the permission that other users need. */
+const teamChanges: Record<string, string> = { "team-tokens": "access:write", "team-limits": "overrides:write" };
+
+/**
+ * Returns a message if the user lacks a permission, or may not make one of the `teamChanges`. Of the permissions for a
+ * single tenant, only `sampling:write` and `team:write` count.
+ */
 export function missingPermissionMessage(
   right: string,
   { may, tenants }: UserPermissions,
   tenant?: string,
 ): string | undefined {
-  const own = tenants.filter((one) => right === "sampling:write" && (!one.tenant || one.tenant === tenant));
-  return hasPermissionForAnyTenant(right, { may, tenants: own })
-    ? undefined
-    : `You need the ${right} permission to do this`;
+  const inTenant = tenants.filter((one) => !one.tenant || one.tenant === tenant).flatMap((one) => one.may);
+  if (right in teamChanges && inTenant.includes("team:write")) return undefined;
+  if (right === "sampling:write" && inTenant.includes(right)) return undefined;
+
+  const needed = teamChanges[right] ?? right;
+  return may.includes(needed) ? undefined : `You need the ${needed} permission to do this`;
 }

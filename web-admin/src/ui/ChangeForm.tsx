@@ -12,7 +12,6 @@ import { keepPreviousData, useQueryClient } from "@tanstack/react-query";
 import { type ReactNode, useDeferredValue, useState } from "react";
 import type { ChangeSchema, Outcome } from "takt-admin/gen/takt/admin/v1/common_pb";
 import { newCommandId } from "../api/command";
-import { readableSentence } from "../format/sentence";
 import css from "./ChangeForm.module.css";
 import { changeOptions } from "./changeOptions";
 import { Button } from "./controls";
@@ -106,7 +105,7 @@ export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: 
             <ul>
               {sentences.map((sentence) => (
                 <li key={sentence}>
-                  <TextWithCode>{readableSentence(sentence)}</TextWithCode>
+                  <TextWithCode>{sentence}</TextWithCode>
                 </li>
               ))}
             </ul>

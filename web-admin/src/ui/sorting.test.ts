@@ -31,3 +31,15 @@ test("texts begin with A and numbers with the largest; what has no value is last
 test("an order that no column has changes nothing", () => {
   for (const order of [undefined, "-", "colour"]) expect(sortRows(rows, columns, order)).toBe(rows);
 });
+
+test("amounts are compared only within their currency", () => {
+  const amounts = [
+    ["JPY", 900n],
+    ["EUR", 5n],
+    ["USD", 7n],
+    ["EUR", 8n],
+  ] as const;
+  const sorted = (order: string) => sortRows(amounts, [{ order: ["cost", (amount) => amount] }], order).join(" ");
+  expect(sorted("cost")).toBe("EUR,8 EUR,5 JPY,900 USD,7");
+  expect(sorted("-cost")).toBe("EUR,5 EUR,8 JPY,900 USD,7");
+});

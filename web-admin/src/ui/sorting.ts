@@ -1,11 +1,14 @@
+/** An amount of money. Amounts in different currencies cannot be compared. */
+type Amount = readonly [currency: string, micro: bigint];
+
 /** A column's sort key in the URL, and the function that returns a row's sort value. */
-export type ColumnSort<T> = readonly [key: string, of: (row: T) => string | number | bigint | undefined];
+export type ColumnSort<T> = readonly [key: string, of: (row: T) => string | number | bigint | Amount | undefined];
 
 let collator: Intl.Collator | undefined;
 
 /**
  * Sorts rows by the column that `order` names: strings ascending and numbers descending, or the reverse if `order`
- * starts with `-`. Rows without a value always come last. The sort is stable.
+ * starts with `-`. Amounts are grouped by currency. Rows without a value always come last. The sort is stable.
  */
 export function sortRows<T>(
   rows: readonly T[],
@@ -21,6 +24,7 @@ export function sortRows<T>(
     .map((row) => ({ row, value: of(row) }))
     .sort(({ value: a }, { value: b }) => {
       if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
+      if (typeof a === "object" && typeof b === "object") return compare(a[0], b[0]) || sign * Number(b[1] - a[1]);
       return sign * (typeof a === "string" ? compare(a, String(b)) : Number(b) - Number(a));
     })
     .map(({ row }) => row);

@@ -160,3 +160,41 @@ test.describe(() => {
     await closeMonth(page, await start("multitenancy: { enabled: true }"), { tenants: 300, unpaid: 36 });
   });
 });
+
+test("a printed invoice and the CSV have the details from the rate card and the terms", async ({ page, start }) => {
+  const takt = await start();
+  const [, , month = ""] = await seed(takt.url, takt.token, 4);
+  const dialog = page.getByRole("dialog");
+
+  await page.goto(`${takt.console}accounts/alder-bank`);
+  await page.getByRole("button", { name: "Set terms" }).click();
+  await dialog.getByLabel("From").selectOption(month);
+  await dialog.getByLabel("Cost centre").fill("4711");
+  await dialog.getByLabel("Days until an invoice is due").fill("0");
+  await dialog.getByRole("button", { name: "Set terms" }).click();
+  await expect(dialog).toBeHidden();
+
+  await page.goto(`${takt.console}invoices?q=alder`);
+  await page.getByRole("row", { name: /Alder Bank/ }).click();
+  await page.getByRole("button", { name: "Finalise invoice" }).click();
+  await dialog.getByRole("button", { name: "Finalise invoice" }).click();
+  await page.getByRole("button", { name: "Record payment" }).waitFor();
+  await page.emulateMedia({ media: "print" });
+  await expect(page.getByRole("article", { name: "Invoice" }).getByRole("definition")).toHaveText([
+    /^Platform team\sHarbour Street 1/,
+    /^Alder Bank\sMarket Square 1/,
+    "4711",
+    /^\d\d \w{3} \d{4}$/,
+  ]);
+  await page.emulateMedia({ media: "screen" });
+
+  await page.goto(`${takt.console}invoices?tab=due&q=alder&month=${month}`);
+  const download = page.waitForEvent("download");
+  await page.getByRole("button", { name: "Download CSV" }).click();
+  const lines = readFileSync(await (await download).path(), "utf8").split("\r\n");
+  const [names = [], cells = []] = lines.map((line) => line.split(","));
+  const row = Object.fromEntries(names.map((name, at) => [name, cells[at]]));
+  expect(row).toMatchObject({ "cost centre": "4711", due: row.final });
+  expect(Number(row.tax)).toBeCloseTo(Number(row.net) * 0.19, 1);
+  expect(Number(row.net) + Number(row.tax)).toBeCloseTo(Number(row.total), 2);
+});

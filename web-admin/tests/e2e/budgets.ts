@@ -101,12 +101,12 @@ const ALL_TENANTS = '[role=table][aria-rowcount="10001"]';
 test("pages are small", async ({ browser, page, start }) => {
   const takt = await start();
   const tenants = await downloadSize(page, `${takt.console}tenants`, page.getByText("No tenants yet."));
-  checkBudget({ what: "download size of the tenant list page", is: tenants, budget: 260, unit: "kB" });
+  checkBudget({ what: "download size of the tenant list page", is: tenants, budget: 250, unit: "kB" });
   await sendTrace(takt.otlp, 1, [{ name: "GET /" }]);
   // Somebody else's, who has none of it yet.
   const other = await browser.newPage();
   const search = await downloadSize(other, `${takt.console}traces`, other.getByRole("table", { name: "Traces" }));
-  checkBudget({ what: "download size of the search page", is: search, budget: 430, unit: "kB" });
+  checkBudget({ what: "download size of the search page", is: search, budget: 420, unit: "kB" });
 });
 
 test(

@@ -4,8 +4,10 @@ import type { Page, Request } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { adminTransport } from "./admin";
+import { startAuditedTenant } from "./auditedTenant";
 import { createIncidents, createVendorKey } from "./incidents";
 import {
+  createLead,
   createToken,
   createTrouble,
   sendBatch,
@@ -19,6 +21,7 @@ import { seed } from "./seed";
 import { test } from "./server";
 import { sendSlowdown } from "./slowdown";
 import { sendData, sendFailedPayments, sendOutage, sendSample, sendTrace } from "./spans";
+import { sendGrowingTraffic } from "./volumeTraffic";
 
 // Every page with realistic data, in both themes and at three widths, to be looked at: `test-results/pictures`.
 // `ONLY=invoice,trace` takes some of them, `TENANTS=30` is there sooner.
@@ -290,6 +293,7 @@ test("pictures of a platform team", async ({ page, start }) => {
   await take("rule", "tenants/alder-bank/attribute-rules", () =>
     page.getByRole("row", { name: /^sql/ }).getByRole("button", { name: "Edit" }).click(),
   );
+  await take("redact", "tenants/alder-bank/attribute-rules", () => click("Redact stored spans"));
   await take("form", "onboard?tenant=payments", async () => {
     await page.getByLabel("Rate card").selectOption("standard-eu");
     await page.getByLabel("Monthly budget").fill("200");
@@ -304,6 +308,52 @@ test("pictures of a platform team", async ({ page, start }) => {
     await sendBatch(takt, "payments", token, 12);
     await page.getByText("are arriving").waitFor();
   });
+});
+
+test("pictures of a team lead", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  await seed(takt.url, takt.token, 30);
+  for (const name of ["checkout", "payments"]) await createToken(takt, name, ["traces:write"], "alder-bank");
+  await signIn(page, takt, "tenants", await createLead(takt, "alder-bank"));
+
+  const take = (name: string, path: string, then?: () => Promise<void>) =>
+    picture(page, `lead-${name}`, `${takt.console}tenants/alder-bank${path}`, then);
+  const replace = () => page.getByRole("button", { name: "Replace" }).first().click();
+  await take("overview", "");
+  await take("usage", "/usage");
+  await take("replace", "/access", replace);
+  await take("replaced", "/access", async () => {
+    await replace();
+    await page.getByRole("dialog").getByRole("button", { name: "Create token" }).click();
+    await page.getByRole("button", { name: "Revoke old token" }).waitFor();
+  });
+});
+
+test("pictures of a growing bill", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  await seed(takt.url, takt.token, 30);
+  const token = await createToken(takt, "alder-owner", ["traces:write"], "alder-bank");
+  const operator = await createToken(takt, "operator", ["control:operate", "traces:read"], "*");
+  await settleSettings(takt);
+  await sendGrowingTraffic(takt, "alder-bank", token, 6);
+  const usage = `${takt.console}tenants/alder-bank/usage`;
+
+  await signIn(page, takt, "tenants", operator);
+  await picture(page, "volume", usage);
+  await picture(page, "volume-spans", `${usage}?by=day&table=spans`);
+  await picture(page, "volume-remedy", usage, async () => {
+    await page.getByRole("button", { name: "Reduce http.request.body" }).first().click();
+    await page.getByText("Planned changes").waitFor();
+  });
+});
+
+test("pictures of an auditor", async ({ page, start }) => {
+  const { takt, auditor } = await startAuditedTenant(start);
+  await signIn(page, takt, "queries", auditor);
+
+  const url = `${takt.console}queries`;
+  await picture(page, "queries", url);
+  await picture(page, "queries-cancel", url, () => page.getByRole("button", { name: "Cancel", exact: true }).click());
 });
 
 test("pictures of a server that has nothing", async ({ page, takt }) => {

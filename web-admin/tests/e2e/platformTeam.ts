@@ -24,6 +24,16 @@ export async function createToken(takt: Takt, name: string, scopes: string[], te
   return secret;
 }
 
+/** Creates the token `lead` for a tenant's team lead. It expires in 90 days. */
+export async function createLead(takt: Takt, tenant: string) {
+  const admin = adminTransport(takt.url, takt.token);
+  const spec = { scopes: ["tenant:lead", "traces:read", "traces:write"], realms: [{ tenant }] };
+  await createClient(AccessPolicyService, admin).createAccessPolicy({ name: "lead", spec });
+  const expiresAt = BigInt(Date.now() + 90 * 86_400_000) * 1_000_000n;
+  const { secret } = await createClient(TokenService, admin).createToken({ name: "lead", policy: "lead", expiresAt });
+  return secret;
+}
+
 const statusTokens = new WeakMap<Takt, string>();
 
 /** Waits until the data plane has all settings. The admin token may not read the status, so this creates a token. */

@@ -13,6 +13,7 @@ const CARDS = [
   { card: "standard-us", currency: "USD", bytes: 440_000n },
   { card: "enterprise-eu", currency: "EUR", bytes: 310_000n },
 ] as const;
+const ISSUER = "Platform team\nHarbour Street 1\n20095 Hamburg";
 const GB = 1_000_000_000n;
 const TB = 1000n * GB;
 
@@ -45,7 +46,12 @@ export async function seed(endpoint: string, token: string, count = 300): Promis
   const periods = times.map(({ period }) => period);
   const [first = "", second = "", third = ""] = periods;
   for (const { card, currency, bytes } of CARDS)
-    await billing.updateRateCard({ card, currency, from: first, list: prices(bytes) });
+    await billing.updateRateCard({
+      card,
+      currency,
+      from: first,
+      list: { ...prices(bytes), issuer: ISSUER, paymentDays: 30 },
+    });
   await forEachConcurrently(all, 8, async ({ tenant, name }, n) => {
     await tenants.createTenant({ tenant, displayName: name, labels: { team: `team-${(n % 9) + 1}` } });
     const { currency } = CARDS[n % CARDS.length] ?? CARDS[0];
@@ -62,8 +68,13 @@ export async function seed(endpoint: string, token: string, count = 300): Promis
       });
   });
   // The usage comes first, because the server drafts invoices as soon as a tenant has terms.
-  await forEachConcurrently(all, 8, async ({ tenant }, n) => {
-    const terms = { card: CARDS[n % CARDS.length]?.card ?? "", taxPpm: n % 3 === 1 ? 0 : 190_000 };
+  await forEachConcurrently(all, 8, async ({ tenant, name }, n) => {
+    const terms = {
+      card: CARDS[n % CARDS.length]?.card ?? "",
+      taxPpm: n % 3 === 1 ? 0 : 190_000,
+      recipient: `${name}\nMarket Square ${n + 1}\n50667 Cologne`,
+      costCentre: `CC-${4100 + n}`,
+    };
     const next = new Map<string, bigint>();
     const ranges = times.flatMap(({ at, ago }) =>
       monthlyUsage(n, ago)

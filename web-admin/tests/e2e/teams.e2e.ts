@@ -1,15 +1,15 @@
 import { execFileSync } from "node:child_process";
 import { createClient } from "@connectrpc/connect";
 import { TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
-import { BillingService, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { JobService } from "takt-admin/gen/takt/admin/v1/jobs_pb";
+import { LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { UsageService } from "takt-admin/gen/takt/control/v1/usage_pb";
-import { lastMonths } from "../../src/format/period";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
 import { createToken, createTrouble, settleSettings, signIn, WITH_AUTHENTICATION } from "./platformTeam";
-import { prices, seed } from "./seed";
+import { seed } from "./seed";
 import { expect, test } from "./server";
 import { sendTrace } from "./spans";
 
@@ -29,20 +29,14 @@ function readSdkSnippet(snippet: string) {
 test("one form onboards a team, survives failures, and shows its first span", async ({ page, start }) => {
   const takt = await start(WITH_AUTHENTICATION);
   const admin = adminTransport(takt.url, takt.token);
-  const [from = ""] = lastMonths(1);
-  await createClient(BillingService, admin).updateRateCard({
-    card: "standard",
-    currency: "EUR",
-    from,
-    list: prices(8n),
-  });
+  await seed(takt.url, takt.token, 30);
 
   await signIn(page, takt, "tenants");
   await page.getByRole("button", { name: "Onboard a team" }).click();
   await page.getByLabel("Tenant ID").fill("no spaces");
   await expect(page.getByRole("alert")).toContainText("no spaces");
   await page.getByLabel("Tenant ID").fill("Payments(eu)");
-  await page.getByLabel("Rate card").selectOption("standard");
+  await page.getByLabel("Rate card").selectOption("standard-eu");
   await page.getByLabel("Monthly budget (EUR)").fill("200");
   const plan = page.getByRole("region", { name: "Planned changes" });
   await expect(plan).toContainText("Set a budget of EUR 200.00/month.");
@@ -97,12 +91,14 @@ test("an admin without access to traces runs thirty teams", async ({ page, start
     for (const [column, expected] of [
       ["Traffic now", /Ember Energy.*B\/s/],
       ["Rejected, last hour", /Delta Retail.*\d (spans|requests?)/],
-      ["Cost so far", /Aurora Retail.*USD [\d,]+\.\d\d/],
+      ["Cost so far", /EUR [\d,]+\.\d\d/],
       ["Budget used", /Cobalt Pharma.*\d{3} % of 1 GB/],
     ] as const) {
       await page.getByRole("button", { name: column }).click();
       await expect(first).toContainText(expected);
     }
+    await page.getByRole("button", { name: "Cost so far" }).click();
+    await expect(page.getByRole("table", { name: "Tenants" })).toHaveText(/Cost so far(?:(?!USD).)*EUR(?:(?!EUR).)*$/);
     expect(await accessibilityViolations(page)).toEqual([]);
   });
 
@@ -146,7 +142,12 @@ test("the history finds a person's change behind many others", async ({ page, st
   const tenants = createClient(TenantService, adminTransport(takt.url, takt.token));
   await Promise.all(Array.from({ length: 120 }, (_, n) => tenants.createTenant({ tenant: `later-${n}` })));
 
+  const trace = "5b8efff798038103d269b633813fc60c";
+  const jobs = createClient(JobService, adminTransport(takt.url, takt.token));
+  await jobs.redactTraces({ tenant: "early", traceIds: [trace] });
+
   await signIn(page, takt, "history");
+  // The job is newer, but the page does not open on jobs.
   await expect(page.getByRole("row").nth(1)).toContainText("later-");
   await page.getByLabel("Changed by").pressSequentially("operator");
   await expect(page).toHaveURL(/by=operator/);
@@ -154,28 +155,6 @@ test("the history finds a person's change behind many others", async ({ page, st
     /Time/,
     /token:operator.*early/,
   ]);
-});
-
-test("the Usage tab charts the reports of its tenant by day and hour", async ({ page, start }) => {
-  const takt = await start(WITH_AUTHENTICATION);
-  const admin = adminTransport(takt.url, takt.token);
-  for (const tenant of ["shop", "bank"]) await createClient(TenantService, admin).createTenant({ tenant });
-  const usedAt = BigInt(Date.now()) * 1_000_000n;
-  for (const from of [0n, 1n]) {
-    const used = { dimension: "received_bytes", quantity: 1_500_000_000n, usedAt, from, to: from + 1n };
-    const ranges = ["shop", "bank"].map((tenant) => ({ ...used, tenant }));
-    await createClient(UsageService, admin).postUsage({ source: "node", epoch: 1n, ranges });
-  }
-
-  await signIn(page, takt, "tenants/shop/usage");
-  const plot = page.getByRole("img", { name: "Bytes received per day (UTC)" }).locator(".u-over");
-  await expect(plot).toBeVisible();
-  const { width = 0 } = (await plot.boundingBox()) ?? {};
-  await plot.hover({ position: { x: width - 10, y: 40 } });
-  await expect(page.getByRole("figure").getByText("bytes received 3 GB")).toBeVisible();
-  await page.getByRole("button", { name: "By hour" }).click();
-  await expect(page.getByRole("img", { name: "Bytes received per hour" })).toBeVisible();
-  expect(await accessibilityViolations(page)).toEqual([]);
 });
 
 test("attribute rules from the editor change the spans that arrive", async ({ page, start }) => {

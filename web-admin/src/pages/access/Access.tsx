@@ -1,18 +1,15 @@
 import { useNavigate } from "@tanstack/react-router";
-import { useState } from "react";
-import type { CreateTokenResponse } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { type AccessTab, access as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { SegmentedControl } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import { SectionList } from "../../ui/Section";
-import { CreateTokenForm, NewTokenSecret } from "./CreateToken";
 import { IssuerForm } from "./IssuerForm";
 import { IssuerTable } from "./Issuers";
 import { AccessPolicyTable } from "./Policies";
 import { AccessPolicyForm } from "./PolicyForm";
 import { RejectedRequests } from "./RejectedRequests";
-import { TokenTable } from "./Tokens";
+import { TokenList } from "./Tokens";
 
 const tabs: readonly (readonly [AccessTab, string])[] = [
   ["policies", "Policies"],
@@ -25,7 +22,6 @@ const tabs: readonly (readonly [AccessTab, string])[] = [
 export function AccessPage() {
   const { tab = "policies" } = route.useSearch();
   const navigate = useNavigate({ from: "/access" });
-  const [created, setMade] = useState<CreateTokenResponse>();
   return (
     <div className={page.page}>
       <header className={page.head}>
@@ -33,11 +29,6 @@ export function AccessPage() {
         {tab === "policies" && (
           <ActionButton main form={(close) => <AccessPolicyForm onClose={close} />}>
             Create policy
-          </ActionButton>
-        )}
-        {tab === "tokens" && (
-          <ActionButton main form={(close) => <CreateTokenForm onCreated={setMade} onClose={close} />}>
-            Create token
           </ActionButton>
         )}
         {tab === "issuers" && (
@@ -55,10 +46,9 @@ export function AccessPage() {
         />
       </div>
       <SectionList>
-        {created && <NewTokenSecret created={created} onClose={() => setMade(undefined)} />}
         <div>
           {tab === "policies" && <AccessPolicyTable />}
-          {tab === "tokens" && <TokenTable />}
+          {tab === "tokens" && <TokenList />}
           {tab === "issuers" && <IssuerTable />}
           {tab === "refused" && <RejectedRequests />}
         </div>

@@ -1,7 +1,9 @@
-import { useState } from "react";
+import { useQuery } from "@connectrpc/connect-query";
+import { type ReactNode, useState } from "react";
 import { AccessPolicyService, type CreateTokenResponse, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { useAllPages } from "../../api/useAllPages";
-import { parseDateTimeInput } from "../../format/input";
+import { formatDateTimeInput, parseDateTimeInput } from "../../format/input";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { Button } from "../../ui/controls";
 import { copyToClipboard } from "../../ui/copy";
@@ -10,29 +12,37 @@ import css from "./Access.module.css";
 
 type Props = {
   /** Initial values of the form. */
-  suggested?: { name: string; policy: string };
+  suggested?: { name: string; policy: string; displayName?: string; expiresAt?: bigint | undefined };
+  /** The name of the token that the new one succeeds. */
+  replaces?: string;
+  /** Offers only the policies that apply to this tenant. */
+  tenant?: string | undefined;
   onCreated: (response: CreateTokenResponse) => void;
   onClose: () => void;
 };
 
-export function CreateTokenForm({ suggested, onCreated, onClose }: Props) {
+export function CreateTokenForm({ suggested, replaces, tenant = "", onCreated, onClose }: Props) {
   const [name, setName] = useState(suggested?.name ?? "");
-  const [displayName, setDisplayName] = useState("");
+  const [displayName, setDisplayName] = useState(suggested?.displayName ?? "");
   const [chosen, setChosen] = useState(suggested?.policy ?? "");
-  const [ends, setEnds] = useState("");
-  const { pages } = useAllPages(AccessPolicyService.method.listAccessPolicies, {});
+  const maxExpiry = useQuery(SessionService.method.whoAmI, {}).data?.maxTokenExpiry;
+  const wanted = suggested?.expiresAt;
+  const proposedExpiry = wanted && (!maxExpiry || wanted < maxExpiry) ? wanted : maxExpiry;
+  const [ends = formatDateTimeInput(proposedExpiry), setEnds] = useState<string>();
+  const { pages } = useAllPages(AccessPolicyService.method.listAccessPolicies, { tenant });
   const policies = pages?.flatMap((one) => one.accessPolicies) ?? [];
   const policy = chosen || (policies[0]?.name ?? "");
   const expiresAt = parseDateTimeInput(ends);
   return (
     <ChangeForm
-      title="Create a token"
+      title={replaces ? `Replace ${replaces}` : "Create a token"}
       method={TokenService.method.createToken}
       request={name && policy ? { name, displayName, policy, ...(expiresAt && { expiresAt }) } : undefined}
       action="Create token"
       onDone={onCreated}
       onClose={onClose}
     >
+      {replaces && <p>This creates the new token. You can revoke the old one in the next step.</p>}
       <TextField
         label="ID"
         help="3 to 64 characters: a-z, 0-9, - and _. Cannot be changed later."
@@ -58,7 +68,7 @@ export function CreateTokenForm({ suggested, onCreated, onClose }: Props) {
       </FormField>
       <TextField
         label="Expires (UTC)"
-        help="Leave empty for a token that never expires."
+        help={maxExpiry ? "A token cannot outlast your own access." : "Leave empty for a token that never expires."}
         type="datetime-local"
         value={ends}
         onValueChange={setEnds}
@@ -67,10 +77,10 @@ export function CreateTokenForm({ suggested, onCreated, onClose }: Props) {
   );
 }
 
-type SecretProps = { created: CreateTokenResponse; closeLabel?: string; onClose: () => void };
+type SecretProps = { created: CreateTokenResponse; closeLabel?: string; onClose: () => void; children?: ReactNode };
 
 /** Shows a new token's secret until the user dismisses it. The secret cannot be shown again. */
-export function NewTokenSecret({ created, closeLabel = "Dismiss", onClose }: SecretProps) {
+export function NewTokenSecret({ created, closeLabel = "Dismiss", onClose, children }: SecretProps) {
   const [copied, setCopied] = useState(false);
   return (
     <section className={css.secret} aria-label="New token">
@@ -84,6 +94,7 @@ export function NewTokenSecret({ created, closeLabel = "Dismiss", onClose }: Sec
         </Button>
         <Button onClick={onClose}>{closeLabel}</Button>
       </div>
+      {children}
     </section>
   );
 }

@@ -49,8 +49,16 @@ export function AccessPolicyTable({ tenant = "" }: { tenant?: string }) {
       number: true,
       cell: (policy) => (
         <span className={page.offer}>
-          <ActionButton form={(close) => <AccessPolicyForm policy={policy} onClose={close} />}>Edit</ActionButton>{" "}
-          <ActionButton form={(close) => <DeleteAccessPolicyForm policy={policy} onClose={close} />}>
+          <ActionButton
+            permission="access:write"
+            form={(close) => <AccessPolicyForm policy={policy} onClose={close} />}
+          >
+            Edit
+          </ActionButton>{" "}
+          <ActionButton
+            permission="access:write"
+            form={(close) => <DeleteAccessPolicyForm policy={policy} onClose={close} />}
+          >
             Delete
           </ActionButton>
         </span>

@@ -1,20 +1,28 @@
 import { useState } from "react";
-import { type Token, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { type CreateTokenResponse, type Token, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { useAllPages } from "../../api/useAllPages";
 import { formatDate } from "../../format/time";
 import { ActionButton } from "../../ui/ActionButton";
-import { ChangeForm } from "../../ui/ChangeForm";
-import { StatusBadge } from "../../ui/controls";
-import { TextField } from "../../ui/Dialog";
+import { SearchField, SegmentedControl, StatusBadge } from "../../ui/controls";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { SimpleTable } from "../../ui/SimpleTable";
+import { sortRows } from "../../ui/sorting";
 import type { Column } from "../../ui/Table";
 import css from "./Access.module.css";
+import { CreateTokenForm, NewTokenSecret } from "./CreateToken";
+import { DeleteTokenForm, RevokeTokenForm } from "./EndToken";
+import { findTokens, shortenSecret } from "./findTokens";
+import { proposeReplacement } from "./replacement";
 
-const { deleteToken, listTokens, revokeToken } = TokenService.method;
+const PERMISSION = "team-tokens";
 
-const columns: readonly Column<Token>[] = [
+const orders = [
+  ["name", "By name"],
+  ["used", "By last use"],
+] as const;
+
+const tokenColumns: readonly Column<Token>[] = [
   {
     name: "Token",
     width: "auto",
@@ -31,46 +39,147 @@ const columns: readonly Column<Token>[] = [
   { name: "Policy", width: "15%", cell: ({ policy }) => policy },
   { name: "State", width: "15%", cell: (token) => <TokenStatus of={token} /> },
   { name: "Created", width: "112px", cell: ({ createdAt }) => formatDate(createdAt) },
-  { name: "Last used", width: "112px", cell: ({ lastUsedAt }) => (lastUsedAt ? formatDate(lastUsedAt) : "Never") },
   {
-    name: "(Actions)",
-    width: "88px",
-    number: true,
-    cell: (token) => (
-      <span className={page.offer}>
-        {token.revokedAt ? (
-          <ActionButton key="delete" form={(close) => <DeleteTokenForm token={token} onClose={close} />}>
-            Delete
-          </ActionButton>
-        ) : (
-          <ActionButton key="revoke" form={(close) => <RevokeTokenForm token={token} onClose={close} />}>
-            Revoke
-          </ActionButton>
-        )}
-      </span>
-    ),
+    name: "Last used",
+    width: "112px",
+    order: ["used", ({ lastUsedAt }) => lastUsedAt],
+    cell: ({ lastUsedAt }) => (lastUsedAt ? formatDate(lastUsedAt) : "Never"),
   },
 ];
 
-/** Lists all tokens, or only those of the access policies in `of`. */
-export function TokenTable({ of }: { of?: ReadonlySet<string> }) {
-  const { pages, error } = useAllPages(listTokens, {});
-  if (error) return <ErrorMessage error={error} />;
-  if (!pages) return null;
+/** A token whose secret is on the page, and the ID of the token that it replaces. */
+type NewToken = { created: CreateTokenResponse; replacesId?: string };
+
+type Props = {
+  /** Lists only the tokens of these access policies. */
+  of?: ReadonlySet<string>;
+  tenant?: string;
+};
+
+/** Lists tokens, with the forms to create, replace, revoke and delete them. */
+export function TokenList({ of, tenant }: Props) {
+  // The search is not in the URL, because it can be a part of a secret.
+  const [search, setSearch] = useState("");
+  const [order, setOrder] = useState<"name" | "used">("name");
+  const [newToken, setNewToken] = useState<NewToken>();
+  const { pages, error } = useAllPages(TokenService.method.listTokens, {});
+
+  const all = pages?.flatMap((one) => one.tokens) ?? [];
+  const listed = all.filter(({ policy }) => !of || of.has(policy));
+  const replaced = all.find(({ id }) => id === newToken?.replacesId);
+  const actions: Column<Token> = {
+    name: "(Actions)",
+    width: "176px",
+    number: true,
+    cell: (token) => <TokenActions token={token} all={all} tenant={tenant} onReplaced={setNewToken} />,
+  };
   return (
-    <SimpleTable
-      label="Tokens"
-      columns={columns}
-      rows={pages.flatMap((one) => one.tokens).filter(({ policy }) => !of || of.has(policy))}
-      id={({ id }) => id}
-      empty={
-        <>
-          <b>No tokens yet.</b> A token has the permissions of its access policy. Its secret is shown only once.
-        </>
-      }
-    />
+    <div className={css.tokens}>
+      {newToken && (
+        <NewTokenSecret
+          key={newToken.created.token?.id}
+          created={newToken.created}
+          onClose={() => setNewToken(undefined)}
+        >
+          {replaced && <ReplacedToken token={replaced} />}
+        </NewTokenSecret>
+      )}
+      <div className={css.tools}>
+        <SearchField
+          label="Name, policy or leaked secret"
+          width={280}
+          value={search}
+          onChange={(event) => setSearch(shortenSecret(event.target.value))}
+        />
+        <SegmentedControl label="Order" of={orders} value={order} onChoose={setOrder} />
+        <ActionButton
+          main
+          permission={PERMISSION}
+          form={(close) => (
+            <CreateTokenForm tenant={tenant} onCreated={(created) => setNewToken({ created })} onClose={close} />
+          )}
+        >
+          Create token
+        </ActionButton>
+      </div>
+      {error && <ErrorMessage error={error} />}
+      {pages && !error && (
+        <SimpleTable
+          label="Tokens"
+          columns={[...tokenColumns, actions]}
+          rows={sortRows(findTokens(listed, search), tokenColumns, order)}
+          id={({ id }) => id}
+          empty={
+            listed.length > 0 ? (
+              "No tokens match."
+            ) : (
+              <>
+                <b>No tokens yet.</b> A token has the permissions of its access policy. Its secret is shown only once.
+              </>
+            )
+          }
+        />
+      )}
+    </div>
   );
 }
+
+type ActionsProps = {
+  token: Token;
+  all: readonly Token[];
+  tenant: string | undefined;
+  onReplaced: (token: NewToken) => void;
+};
+
+const TokenActions = ({ token, all, tenant, onReplaced }: ActionsProps) => (
+  <span className={page.offer}>
+    <ActionButton
+      permission={PERMISSION}
+      form={(close) => (
+        <CreateTokenForm
+          suggested={proposeReplacement(token, all, BigInt(Date.now()) * 1_000_000n)}
+          replaces={token.name}
+          tenant={tenant}
+          onCreated={(created) => onReplaced({ created, replacesId: token.id })}
+          onClose={close}
+        />
+      )}
+    >
+      Replace
+    </ActionButton>{" "}
+    {token.revokedAt ? (
+      <ActionButton
+        key="delete"
+        permission={PERMISSION}
+        form={(close) => <DeleteTokenForm token={token} onClose={close} />}
+      >
+        Delete
+      </ActionButton>
+    ) : (
+      <ActionButton
+        key="revoke"
+        permission={PERMISSION}
+        form={(close) => <RevokeTokenForm token={token} onClose={close} />}
+      >
+        Revoke
+      </ActionButton>
+    )}
+  </span>
+);
+
+/** The second step of a replacement. It is separate, so that senders can switch to the new token first. */
+const ReplacedToken = ({ token }: { token: Token }) => (
+  <div>
+    <p role="status">
+      The old token <b>{token.name}</b> {token.revokedAt ? "is revoked." : "works until you revoke it."}
+    </p>
+    {!token.revokedAt && (
+      <ActionButton permission={PERMISSION} form={(close) => <RevokeTokenForm token={token} onClose={close} />}>
+        Revoke old token
+      </ActionButton>
+    )}
+  </div>
+);
 
 function TokenStatus({ of: { revokedAt, revokeReason, expiresAt } }: { of: Token }) {
   if (revokedAt) return <StatusBadge>Revoked{revokeReason && `: ${revokeReason}`}</StatusBadge>;
@@ -78,37 +187,3 @@ function TokenStatus({ of: { revokedAt, revokeReason, expiresAt } }: { of: Token
   const over = Number(expiresAt / 1_000_000n) < Date.now();
   return <StatusBadge>{`${over ? "Expired" : "Expires"} ${formatDate(expiresAt)}`}</StatusBadge>;
 }
-
-function RevokeTokenForm({ token: { name, version }, onClose }: { token: Token; onClose: () => void }) {
-  const [reason, setReason] = useState("");
-  return (
-    <ChangeForm
-      title={`Revoke ${name}`}
-      warning="Requests that use this token will be rejected. This cannot be undone."
-      method={revokeToken}
-      request={{ name, reason }}
-      ifMatch={version}
-      action="Revoke token"
-      onClose={onClose}
-    >
-      <TextField
-        label="Reason"
-        help="Shown in the token list to explain why the token stopped working."
-        autoFocus
-        value={reason}
-        onValueChange={setReason}
-      />
-    </ChangeForm>
-  );
-}
-
-const DeleteTokenForm = ({ token: { name, version }, onClose }: { token: Token; onClose: () => void }) => (
-  <ChangeForm
-    title={`Delete ${name}`}
-    method={deleteToken}
-    request={{ name }}
-    ifMatch={version}
-    action="Delete token"
-    onClose={onClose}
-  />
-);

@@ -7,12 +7,13 @@ import { effectiveAt, lastMonths, monthsAround } from "../../format/period";
 import { MILLIONTHS, money, parseOptional } from "../../format/units";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
-import { FormField } from "../../ui/Dialog";
+import { FormField, TextField } from "../../ui/Dialog";
 import { QuantityField } from "../../ui/QuantityField";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
 import { useInitialValue } from "../../ui/useInitialValue";
+import { AddressField, PaymentDaysField, parsePaymentDays } from "../billing/InvoiceFields";
 import { PriceEditor } from "../billing/PriceEditor";
 import { fromPriceDrafts, toPriceDrafts } from "../billing/prices";
 
@@ -24,6 +25,7 @@ export function BillingTermsSection({ account }: { account: Account }) {
   const columns: readonly Column<DatedTerms>[] = [
     { name: "From", width: "140px", cell: ({ from }) => formatMonth(from) },
     { name: "Rate card", width: "160px", cell: ({ terms }) => terms?.card },
+    { name: "Cost centre", width: "140px", cell: ({ terms }) => terms?.costCentre },
     {
       name: "Custom prices",
       width: "auto",
@@ -61,6 +63,9 @@ const toTermsDraft = (terms: DatedTerms["terms"]) => ({
   minimum: terms?.minimum === undefined ? "" : formatPlainAmount(terms.minimum),
   tax: String((terms?.taxPpm ?? 0) / 10_000),
   prices: toPriceDrafts(terms?.overrides ?? {}),
+  recipient: terms?.recipient ?? "",
+  costCentre: terms?.costCentre ?? "",
+  days: String(terms?.paymentDays ?? ""),
 });
 
 type TermsFormProps = { account: Account; period?: string; onClose: () => void };
@@ -76,7 +81,8 @@ export function BillingTermsForm({ account, period = lastMonths(1)[0] ?? "", onC
   const last = effectiveAt(terms, from);
   const now = last?.terms;
   const [touched, setTouched] = useState<Partial<ReturnType<typeof toTermsDraft>>>({});
-  const { card = cards[0]?.card ?? "", minimum, tax, prices } = { ...toTermsDraft(now), ...touched };
+  const draft = { ...toTermsDraft(now), ...touched };
+  const { card = cards[0]?.card ?? "", minimum, tax, prices, recipient, costCentre, days } = draft;
   const currency = cards.find((one) => one.card === card)?.currency ?? "";
   const parsedMinimum = parseOptional(money(currency), minimum);
   const ppm = MILLIONTHS.parse(tax);
@@ -85,7 +91,8 @@ export function BillingTermsForm({ account, period = lastMonths(1)[0] ?? "", onC
   const since = last?.from === from ? now?.since : undefined;
   const begins = BigInt(Date.parse(from)) * 1_000_000n;
   const until = now?.until && now.until > begins ? now.until : undefined;
-  const ready = parsedMinimum !== undefined && ppm !== undefined && own !== undefined;
+  const term = parsePaymentDays(days);
+  const ready = parsedMinimum !== undefined && ppm !== undefined && own !== undefined && term !== undefined;
   return (
     <ChangeForm
       title={`Set billing terms for ${tenant}`}
@@ -99,6 +106,9 @@ export function BillingTermsForm({ account, period = lastMonths(1)[0] ?? "", onC
                 card,
                 taxPpm: Number(ppm),
                 overrides: own.prices,
+                recipient,
+                costCentre,
+                ...term,
                 ...(parsedMinimum !== null && { minimum: parsedMinimum }),
                 ...(since && { since }),
                 ...(until && { until }),
@@ -148,6 +158,22 @@ export function BillingTermsForm({ account, period = lastMonths(1)[0] ?? "", onC
         inputMode="decimal"
         value={tax}
         onValueChange={(tax) => setTouched({ ...touched, tax })}
+      />
+      <AddressField
+        label="Recipient"
+        help="Printed on invoices: the tenant's name and address."
+        value={recipient}
+        onValueChange={(recipient) => setTouched({ ...touched, recipient })}
+      />
+      <TextField
+        label="Cost centre"
+        value={costCentre}
+        onValueChange={(costCentre) => setTouched({ ...touched, costCentre })}
+      />
+      <PaymentDaysField
+        help="Leave empty to use the rate card's number."
+        value={days}
+        onValueChange={(days) => setTouched({ ...touched, days })}
       />
       <p>Custom prices override the prices on the rate card.</p>
       <PriceEditor currency={currency} prices={prices} onValueChange={(prices) => setTouched({ ...touched, prices })} />

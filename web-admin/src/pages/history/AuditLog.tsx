@@ -9,7 +9,6 @@ import {
   ResourceService,
 } from "takt-admin/gen/takt/admin/v1/resources_pb";
 import { formatCount } from "../../format/quantity";
-import { readableSentence } from "../../format/sentence";
 import { formatDate, formatTime } from "../../format/time";
 import { Button } from "../../ui/controls";
 import { ErrorMessage } from "../../ui/ErrorMessage";
@@ -22,7 +21,7 @@ type Props = {
   label: string;
   /** The filters of the `ListHistory` request. */
   filters: MessageInitShape<typeof ListHistoryRequestSchema>;
-  /** Shows only the changes whose author contains this text. The server has no such filter. */
+  /** Shows only the changes whose author contains this text. */
   by?: string | undefined;
   /** Omits automatic changes, which have no network address. */
   onlyUsers?: boolean;
@@ -39,18 +38,15 @@ const MAX_AUTOMATIC_PAGES = 10;
 export function AuditLogTable({ label, filters, by = "", onlyUsers, renderActions, empty }: Props) {
   const { data, error, hasNextPage, isFetching, isFetchingNextPage, fetchNextPage } = useInfiniteQuery(
     ResourceService.method.listHistory,
-    { pageSize: by ? 1000 : 100, pageToken: "", ...filters },
+    { pageSize: 100, pageToken: "", ...filters, actor: by },
     {
       pageParamKey: "pageToken",
       getNextPageParam: (last) => last.nextPageToken || undefined,
       placeholderData: keepPreviousData,
     },
   );
-  const person = by.trim().toLowerCase();
   const entries = data?.pages.flatMap((one) => one.entries) ?? [];
-  const rows = entries.filter(
-    ({ principal, address }) => principal.toLowerCase().includes(person) && (address || !onlyUsers),
-  );
+  const rows = onlyUsers ? entries.filter(({ address }) => address) : entries;
 
   const isSearching =
     hasNextPage && !error && rows.length < MIN_ROWS && (data?.pages.length ?? 0) < MAX_AUTOMATIC_PAGES;
@@ -113,7 +109,7 @@ const entryColumns: readonly Column<AuditEntry>[] = [
     cell: ({ sentences }) =>
       sentences.map((sentence) => (
         <div key={sentence}>
-          <TextWithCode>{readableSentence(sentence)}</TextWithCode>
+          <TextWithCode>{sentence}</TextWithCode>
         </div>
       )),
   },

@@ -1,7 +1,7 @@
 import { type Invoice, type InvoiceLine, InvoiceLineKind } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { InvoiceStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { formatAmount, formatMoney, formatMonth, formatTaxRate, formatUnitPrice } from "../../format/money";
-import { dimensionLabel, formatBilledQuantity } from "../../format/quantity";
+import { dimensionLabel, formatBilledQuantity, pluralize } from "../../format/quantity";
 import { formatDate } from "../../format/time";
 import { invoiceLineKey } from "./compare";
 import css from "./Invoice.module.css";
@@ -23,7 +23,7 @@ export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
     <article className={css.paper} aria-label="Invoice">
       <header>
         <div>
-          <h2>{name}</h2>
+          <h2>{invoice.recipient.split("\n")[0] || name}</h2>
           <p>
             {invoice.number ? `Invoice No. ${invoice.number}` : "Draft invoice"} for {formatMonth(invoice.period)}
             {invoice.standing === InvoiceStanding.VOID && ", voided"}
@@ -31,6 +31,7 @@ export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
         </div>
         {invoice.finalisedAt > 0n && <p>{formatDate(invoice.finalisedAt)}</p>}
       </header>
+      <InvoiceDetails invoice={invoice} />
       <table>
         <thead>
           <tr>
@@ -61,6 +62,13 @@ export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
           ))}
         </tbody>
         <tfoot>
+          {invoice.tax !== 0n && (
+            <tr className={css.net}>
+              <td>Total without tax</td>
+              <td colSpan={3}>{formatMoney(invoice.net, invoice.currency)}</td>
+              {before && <td className={css.last}>{formatAmount(before.net, invoice.currency)}</td>}
+            </tr>
+          )}
           <tr>
             <td>Total</td>
             <td colSpan={3}>{formatMoney(invoice.total, invoice.currency)}</td>
@@ -70,6 +78,28 @@ export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
       </table>
       {invoice.lines.length === 0 && <p>No usage and no charges in this period.</p>}
     </article>
+  );
+}
+
+/** Lists the parties and the due date, as far as the rate card and the terms set them. */
+function InvoiceDetails({ invoice: { issuer, recipient, costCentre, dueAt, paymentDays } }: { invoice: Invoice }) {
+  const term = paymentDays === undefined ? "" : `${pluralize(paymentDays, "day")} after the invoice date`;
+  const details = [
+    ["From", issuer],
+    ["To", recipient],
+    ["Cost centre", costCentre],
+    ["Due", dueAt ? formatDate(dueAt) : term],
+  ].filter(([, text]) => text);
+  if (details.length === 0) return null;
+  return (
+    <dl className={css.details}>
+      {details.map(([label, text]) => (
+        <div key={label}>
+          <dt>{label}</dt>
+          <dd>{text}</dd>
+        </div>
+      ))}
+    </dl>
   );
 }
 

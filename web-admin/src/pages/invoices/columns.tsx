@@ -35,14 +35,14 @@ const period: Column<InvoiceRow> = {
 };
 const total: Column<InvoiceRow> = {
   name: "Total",
-  order: ["total", ({ invoice }) => invoice.total],
+  order: ["total", ({ invoice }) => [invoice.currency, invoice.total]],
   width: "136px",
   number: true,
   cell: ({ invoice }) => formatMoney(invoice.total, invoice.currency),
 };
 const before: Column<InvoiceRow> = {
   name: "Previous month",
-  order: ["before", ({ before }) => before?.total],
+  order: ["before", ({ before }) => before && [before.currency, before.total]],
   width: "136px",
   number: true,
   cell: ({ before }) => <span className={page.faint}>{before && formatMoney(before.total, before.currency)}</span>,

@@ -52,7 +52,13 @@ test("a spreadsheet gets numbers as numbers, and no formula", () => {
     standing: InvoiceStanding.PAID,
     draftedAt: 1_797_500_400_120_000_000n,
     reference: "=1+1",
+    net: -1_000_000_000n,
+    tax: -234_500_000n,
+    costCentre: "47,11",
+    dueAt: 1_800_000_000_000_000_000n,
   });
   const [, row] = invoicesToCsv([it], new Map([["shop", 'Shop "Ltd", Ulm']])).split("\r\n");
-  expect(row).toBe(`7,shop,"Shop ""Ltd"", Ulm",2026-11,EUR,-1234.50,Paid,standard,2026-12-17,,,'=1+1,`);
+  expect(row).toBe(
+    `7,shop,"Shop ""Ltd"", Ulm",2026-11,EUR,-1234.50,Paid,standard,2026-12-17,,,'=1+1,,-1000.00,-234.50,"47,11",2027-01-15`,
+  );
 });

@@ -4,7 +4,9 @@ import { formatPlainAmount } from "../../format/money";
 import { nanosToDate } from "../../format/time";
 import { invoiceStateLabels } from "./status";
 
-const HEADER = "number,tenant,name,month,currency,total,standing,rate card,drafted,final,settled,reference,invoice";
+// Other programs read the columns by position, so add new ones at the end.
+const HEADER =
+  "number,tenant,name,month,currency,total,standing,rate card,drafted,final,settled,reference,invoice,net,tax,cost centre,due";
 
 /** Other programs match on these values, so they stay fixed where the console's labels differ. */
 const states = { ...invoiceStateLabels, [InvoiceStanding.FINAL]: "To be paid", [InvoiceStanding.VOID]: "Taken back" };
@@ -30,6 +32,7 @@ export function invoicesToCsv(invoices: Invoice[], names: ReadonlyMap<string, st
         it.reference,
         it.invoice,
       ],
+      ...[formatPlainAmount(it.net), formatPlainAmount(it.tax), it.costCentre, formatIsoDate(it.dueAt)],
     ]
       .map(escapeCell)
       .join(","),

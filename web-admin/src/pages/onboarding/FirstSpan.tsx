@@ -2,7 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
 import { TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
-import { useTenantTraffic } from "../../api/traffic";
+import { useTenantTraffic } from "../../api/tenantTraffic";
 import { formatBytes, pluralize } from "../../format/quantity";
 import { CopyableId } from "../../ui/controls";
 import { ErrorMessage } from "../../ui/ErrorMessage";

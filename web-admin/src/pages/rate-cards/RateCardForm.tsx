@@ -6,6 +6,7 @@ import { money } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { FormField, TextField } from "../../ui/Dialog";
 import { QuantityField } from "../../ui/QuantityField";
+import { AddressField, PaymentDaysField, parsePaymentDays } from "../billing/InvoiceFields";
 import { PriceEditor } from "../billing/PriceEditor";
 import { emptyPriceDraft, fromPriceDrafts, type PriceDraft, toPriceDrafts } from "../billing/prices";
 
@@ -21,7 +22,11 @@ export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyO
   const [minimum = last?.minimum ? formatPlainAmount(last.minimum) : "", setMinimum] = useState<string>();
   const [prices = last ? toPriceDrafts(last.prices) : [emptyPriceDraft()], setPrices] = useState<PriceDraft[]>();
   const parsedMinimum = money(currency).parse(minimum.trim() || "0");
-  const list = parsedMinimum === undefined ? undefined : fromPriceDrafts(prices, parsedMinimum);
+  const [issuer = last?.issuer ?? "", setIssuer] = useState<string>();
+  const [days = String(last?.paymentDays ?? ""), setDays] = useState<string>();
+  const priced = parsedMinimum === undefined ? undefined : fromPriceDrafts(prices, parsedMinimum);
+  const term = parsePaymentDays(days);
+  const list = priced && term && { ...priced, issuer, ...term };
   return (
     <ChangeForm
       title={card ? `Set prices for ${card.card}` : copyOf ? `Copy rate card ${copyOf.card}` : "Create a rate card"}
@@ -71,6 +76,13 @@ export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyO
         onValueChange={setMinimum}
       />
       <PriceEditor currency={currency} prices={prices} onValueChange={setPrices} />
+      <AddressField
+        label="Issuer"
+        help="Printed on invoices: your name, address, tax ID and bank account."
+        value={issuer}
+        onValueChange={setIssuer}
+      />
+      <PaymentDaysField help="Leave empty for invoices without a due date." value={days} onValueChange={setDays} />
     </ChangeForm>
   );
 }

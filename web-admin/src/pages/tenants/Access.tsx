@@ -3,7 +3,7 @@ import { useAllPages } from "../../api/useAllPages";
 import { tenantAccess as route } from "../../routes";
 import { Section, SectionList } from "../../ui/Section";
 import { AccessPolicyTable } from "../access/Policies";
-import { TokenTable } from "../access/Tokens";
+import { TokenList } from "../access/Tokens";
 
 /** Lists the access policies that apply to a tenant, and their tokens. */
 export function TenantAccessTab() {
@@ -17,7 +17,7 @@ export function TenantAccessTab() {
       </Section>
       {names.size > 0 && (
         <Section title="Tokens">
-          <TokenTable of={names} />
+          <TokenList key={tenant} of={names} tenant={tenant} />
         </Section>
       )}
     </SectionList>

@@ -1,8 +1,10 @@
 import { useQuery } from "@connectrpc/connect-query";
+import { Link } from "@tanstack/react-router";
 import { type Budget, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { formatMoney } from "../../format/money";
 import { formatUsage } from "../../format/quantity";
 import { StatusBadge } from "../../ui/controls";
+import page from "../../ui/Page.module.css";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
@@ -34,8 +36,16 @@ const columns: readonly Column<Budget>[] = [
 export function BudgetsSection({ tenant }: { tenant: string }) {
   const { data } = useQuery(LedgerService.method.getUsage, { tenant });
   if (!data) return null;
+
+  const change = (
+    <span className={page.links}>
+      <Link to="/tenants/$tenant/limits" params={{ tenant }} search={{ q: "budget." }}>
+        Change budgets
+      </Link>
+    </span>
+  );
   return (
-    <Section title="Budgets for this month">
+    <Section title="Budgets for this month" actions={change}>
       <SimpleTable
         label="Budgets"
         columns={columns}

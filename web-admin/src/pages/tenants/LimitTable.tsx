@@ -1,7 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import type { ReactNode } from "react";
 import { type GetOverridesResponse, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
-import { formatLimit } from "../../format/limit";
+import { RULES_LIMIT } from "../../format/attributeRule";
+import { BUDGET_AMOUNT, formatLimit } from "../../format/limit";
 import type { LimitsSearch } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { SearchField, SegmentedControl } from "../../ui/controls";
@@ -10,6 +11,9 @@ import { TextWithCode } from "../../ui/TextWithCode";
 import { ChangeLimitForm } from "./ChangeLimit";
 import css from "./Limits.module.css";
 import { buildLimitRows, type LimitRow } from "./limitRows";
+
+/** The limits that a team lead may change. */
+const TEAM_LIMITS = [BUDGET_AMOUNT, "budget.received_bytes", RULES_LIMIT];
 
 const layerLabels = ["Built-in", "All tenants", "This tenant", "Set by tenant"];
 
@@ -96,7 +100,7 @@ export function LimitTable({
             {shown.map((row) => (
               <LimitTableRow key={row.field.name} row={row} currency={currency}>
                 <ActionButton
-                  permission="overrides:write"
+                  permission={TEAM_LIMITS.includes(row.field.name) ? "team-limits" : "overrides:write"}
                   form={(close) => (
                     <ChangeLimitForm
                       layer={layer}

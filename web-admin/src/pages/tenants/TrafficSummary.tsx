@@ -1,7 +1,8 @@
 import { useContext } from "react";
 import { RevisionTimeContext } from "../../api/revisionTime";
+import { useTenantTraffic } from "../../api/tenantTraffic";
 import { useServesTenantTraces } from "../../api/traceTenant";
-import { useSeesTraffic, useTenantTraffic } from "../../api/traffic";
+import { useSeesTraffic } from "../../api/traffic";
 import { formatMoney } from "../../format/money";
 import { formatBytes, pluralize } from "../../format/quantity";
 import { KeyValueList } from "../../ui/Section";

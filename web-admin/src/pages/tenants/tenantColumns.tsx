@@ -1,4 +1,5 @@
-import { type Tenant, TenantState, type TenantTraffic } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import { type Tenant, TenantState } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import type { TenantTraffic } from "takt-admin/gen/takt/admin/v1/traffic_pb";
 import { formatMoney } from "../../format/money";
 import { formatBytes } from "../../format/quantity";
 import { LabelChip, StatusBadge } from "../../ui/controls";
@@ -94,7 +95,10 @@ export const columnsWithTraffic: readonly Column<TenantRow>[] = [
     hint: "This month's cost before credits and tax. It can be an hour old.",
     width: "100px",
     number: true,
-    order: ["cost", ({ traffic }) => (traffic?.cost?.currency ? traffic.cost.usage : undefined)],
+    order: [
+      "cost",
+      ({ traffic }) => (traffic?.cost?.currency ? [traffic.cost.currency, traffic.cost.usage] : undefined),
+    ],
     cell: ({ traffic }) => traffic?.cost?.currency && formatMoney(traffic.cost.usage, traffic.cost.currency),
   },
   {

@@ -1,0 +1,104 @@
+import { createClient } from "@connectrpc/connect";
+import { TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { accessibilityViolations } from "./accessibility";
+import { adminTransport } from "./admin";
+import { createLead, createToken, sendBatch, settleSettings, signIn, WITH_AUTHENTICATION } from "./platformTeam";
+import { seed } from "./seed";
+import { expect, test } from "./server";
+
+const TENANT = "alder-bank";
+
+test("a team lead finds and replaces a leaked token", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  await seed(takt.url, takt.token, 30);
+  const lead = await createLead(takt, TENANT);
+  const leaked = await createToken(takt, "checkout", ["traces:write"], TENANT);
+  await createToken(takt, "auditor", ["queries:audit"], TENANT);
+  await createToken(takt, "neighbour", ["traces:write"], "delta-retail");
+  await settleSettings(takt);
+  await sendBatch(takt, TENANT, leaked, 1);
+  const dialog = page.getByRole("dialog");
+  const rows = page.getByRole("table", { name: "Tokens" }).locator("tbody tr");
+  const search = page.getByLabel("Name, policy or leaked secret");
+
+  await test.step("the lead sees one tenant and its tokens", async () => {
+    await signIn(page, takt, "tenants", lead);
+    await expect(page.getByRole("row")).toHaveText([/Tenant/, /Alder Bank/]);
+    await page.getByRole("row", { name: /Alder Bank/ }).click();
+    await page.getByRole("main").getByRole("link", { name: "Access" }).click();
+    await expect(rows).toHaveText([/^auditor.*Never/, /^checkout/, /^lead/]);
+    await page.getByRole("button", { name: "By last use" }).click();
+    await expect(rows).toHaveText([/^checkout/, /^lead/, /^auditor/]);
+    await expect(page.getByRole("main")).not.toContainText("neighbour");
+  });
+
+  await test.step("a stronger token cannot be replaced", async () => {
+    await search.fill("AUDIT");
+    await expect(rows).toHaveCount(1);
+    await rows.getByRole("button", { name: "Replace" }).click();
+    await expect(dialog.getByRole("alert")).toContainText("queries:audit");
+    await dialog.getByRole("button", { name: "Cancel" }).click();
+  });
+
+  await search.fill(`OTEL_EXPORTER_OTLP_HEADERS=authorization=Bearer%20${leaked}`);
+  await expect(search).toHaveValue(leaked.slice(0, 12));
+  await expect(rows).toHaveText([/^checkout/]);
+  await rows.getByRole("button", { name: "Replace" }).click();
+  await expect(dialog.getByLabel("Expires (UTC)")).not.toHaveValue("");
+  await dialog.getByRole("button", { name: "Create token" }).click();
+  const banner = page.getByRole("region", { name: "New token" });
+  const secret = await banner.getByText(/^takt_/).innerText();
+  await banner.getByRole("button", { name: "Revoke old token" }).click();
+  await dialog.getByLabel("Reason").fill("leaked in a log");
+  await dialog.getByRole("button", { name: "Revoke token" }).click();
+  await expect(banner).toContainText("The old token checkout is revoked.");
+  expect(await accessibilityViolations(page)).toEqual([]);
+
+  await settleSettings(takt);
+  await sendBatch(takt, TENANT, secret, 1);
+  await expect(sendBatch(takt, TENANT, leaked, 1)).rejects.toThrow("401");
+  const tokens = createClient(TokenService, adminTransport(takt.url, takt.token));
+  expect((await tokens.getToken({ name: "checkout-2" })).token?.policy).toBe("checkout");
+});
+
+test("a team lead changes the budget and attribute rules, but no other limit", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  await seed(takt.url, takt.token, 4);
+  const overrides = createClient(OverridesService, adminTransport(takt.url, takt.token));
+  const rules = JSON.stringify([{ name: "card", action: "mask", detect: "card" }]);
+  await overrides.changeOverrides({
+    scope: { scope: { case: "defaults", value: true } },
+    set: { "ingestion.attribute_rules": rules, "ingestion.rate_limit_bytes": "7MB" },
+  });
+  const dialog = page.getByRole("dialog");
+
+  await signIn(page, takt, `tenants/${TENANT}/limits`, await createLead(takt, TENANT));
+  const limit = page.getByRole("row", { name: /^ingestion\.\s?rate_limit_bytes/ });
+  await expect(limit).toContainText("7 MB/s");
+  await expect(limit.getByRole("button", { name: "Change" })).toBeDisabled();
+
+  await page.getByRole("main").getByRole("link", { name: "Usage" }).click();
+  await page.getByRole("link", { name: "Change budgets" }).click();
+  await page
+    .getByRole("row", { name: /^budget\.\s?amount/ })
+    .getByRole("button", { name: "Change" })
+    .click();
+  await dialog.getByRole("textbox").fill("200");
+  await dialog.getByRole("button", { name: "Set limit" }).click();
+  await expect(dialog).toBeHidden();
+
+  await page.getByRole("link", { name: "Attribute rules" }).click();
+  await page.getByRole("switch", { name: "Card numbers" }).click();
+  await expect(dialog.getByRole("alert")).toContainText("only an operator");
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await page.getByRole("switch", { name: "E-mail addresses" }).click();
+  await dialog.getByRole("button", { name: "Turn on masking" }).click();
+  await expect(dialog).toBeHidden();
+
+  const stored = await overrides.getOverrides({ scope: { scope: { case: "tenant", value: TENANT } } });
+  expect(stored.overrides?.fields).toEqual({
+    "budget.amount": "200000000",
+    "ingestion.attribute_rules": expect.stringMatching(/card.*email/),
+  });
+});
