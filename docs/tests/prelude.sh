@@ -5,6 +5,7 @@ trap 'jobs=$(jobs -p); [ -z "$jobs" ] || kill $jobs || true; wait' EXIT
 # Programs of the pages, as the tests have them.
 
 curl() { command curl --fail-with-body --no-progress-meter "$@"; }
+grpcurl() { "$TOOLS/python/bin/grpcurl" "$@"; }
 python() { "$PAGE_PYTHON" "$@"; }
 otelcol() {
 	echo 'service: { telemetry: { metrics: { level: none } } }' >.no-metrics.yaml
