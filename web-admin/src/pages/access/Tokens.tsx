@@ -36,12 +36,12 @@ const tokenColumns: readonly Column<Token>[] = [
       </>
     ),
   },
-  { name: "Policy", width: "15%", cell: ({ policy }) => policy },
+  { name: "Policy", width: "12%", cell: ({ policy }) => policy },
   { name: "State", width: "15%", cell: (token) => <TokenStatus of={token} /> },
-  { name: "Created", width: "112px", cell: ({ createdAt }) => formatDate(createdAt) },
+  { name: "Created", width: "100px", cell: ({ createdAt }) => formatDate(createdAt) },
   {
     name: "Last used",
-    width: "112px",
+    width: "100px",
     order: ["used", ({ lastUsedAt }) => lastUsedAt],
     cell: ({ lastUsedAt }) => (lastUsedAt ? formatDate(lastUsedAt) : "Never"),
   },
@@ -69,7 +69,7 @@ export function TokenList({ of, tenant }: Props) {
   const replaced = all.find(({ id }) => id === newToken?.replacesId);
   const actions: Column<Token> = {
     name: "(Actions)",
-    width: "176px",
+    width: "152px",
     number: true,
     cell: (token) => <TokenActions token={token} all={all} tenant={tenant} onReplaced={setNewToken} />,
   };
