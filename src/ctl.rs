@@ -18,6 +18,7 @@ mod grace_period;
 mod licence;
 mod money;
 mod policies;
+mod queries;
 mod renamed;
 mod rules;
 mod schema;
@@ -27,6 +28,7 @@ mod text;
 mod traffic;
 mod update;
 mod usage;
+mod volume;
 mod warnings;
 mod watch;
 
@@ -258,7 +260,9 @@ async fn run_method(
         }
         return Ok(());
     }
-    let whole = verb.is_list() && matches.get_one::<String>("page-size").is_none();
+    let whole = verb.is_list()
+        && matches.get_one::<String>("page-size").is_none()
+        && !queries::lists_whole_log(&request);
     if verb.is_read_only() && matches.get_flag(flags::WATCH) {
         let ask = async || {
             let response = call_method(client, verb, request.clone(), whole).await?;

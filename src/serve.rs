@@ -23,7 +23,9 @@ pub(crate) mod open_files;
 mod panics;
 mod peer_http;
 mod queries;
+mod query_log;
 mod receivers;
+mod redaction_criteria;
 mod reload;
 pub(crate) mod retention_preview;
 mod ring;
@@ -39,6 +41,7 @@ mod tls;
 mod token_uses;
 mod traffic;
 mod usage;
+mod volume;
 mod welcome;
 pub(crate) mod wiring;
 
@@ -97,9 +100,16 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let traffic = traffic::share_traffic(&mut control, &storage, &distributor, &server.clock);
     let receiver =
         server.build_receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
-    let planner = server.start_maintenance(&control, &storage);
-    let settled = settled::router(&control, &storage, planner, &server.stages);
     let frontend = server.build_executor(&storage, &distributor, cells)?;
+    let (query_log, query_log_routes) = server.start_query_log(&mut control, &storage, &frontend);
+    let (volume, volume_routes) =
+        server.share_volume(&mut control, &storage, &distributor, &gateway, &frontend);
+    let records = maintenance::RedactedRecords {
+        query_log: query_log.clone(),
+        volume,
+    };
+    let planner = server.start_maintenance(&control, &storage, records);
+    let settled = settled::router(&control, &storage, planner, &server.stages);
     let restorer = server.start_dropped_trace_restorer(&storage, &frontend);
     let sampling = server.build_remote_sampling(&storage);
     let metrics = takt_query_api::Metrics::register(&mut server.registry);
@@ -109,7 +119,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
         &control,
         &storage,
         (distributor, &frontend),
-        singletons.for_nodes.merge(traffic),
+        singletons.for_nodes.merge(traffic).merge(volume_routes).merge(query_log_routes),
     );
     let (membership, ring) = server
         .join_cluster(&storage.placement, &control.following)
@@ -151,6 +161,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let outcome = stages.wait_for_shutdown(&mut signals).await;
     ready.mark_stopping();
     stages.drain(settings.server.drain_budget).await;
+    query_log.flush_at_shutdown().await;
     storage.placement.close().await;
     telemetry.flush().await;
     outcome

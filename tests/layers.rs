@@ -77,6 +77,7 @@ const LAYERS: &[(CrateLayer, &[&str])] = &[
             "takt-store-reader",
             "takt-live",
             "takt-meter",
+            "takt-volume",
             "takt-generator",
             "takt-peers",
             "takt-distributor",
@@ -85,6 +86,8 @@ const LAYERS: &[(CrateLayer, &[&str])] = &[
             "takt-recent",
             "takt-cells",
             "takt-compact",
+            "takt-query-log",
+            "takt-query-log-store",
             // The write path reads the follower's view, so the follower is in a layer below `Edge`.
             "takt-follower",
         ],
@@ -312,6 +315,7 @@ const READ_PATH: &[&str] = &[
     "takt-cells",
     "takt-follower",
     "takt-peers",
+    "takt-query-log",
     "takt-recent",
     "takt-store-reader",
 ];

@@ -8,6 +8,7 @@ mod journal;
 mod otlp;
 mod otlp_json;
 mod partition;
+mod query_log;
 mod rollup;
 mod traceql;
 
@@ -49,6 +50,7 @@ pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<FuzzTarget>> {
         block::scan_target(golden)?,
         rollup::target(golden)?,
         partition::target()?,
+        query_log::target()?,
     ])
 }
 

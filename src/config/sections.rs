@@ -18,6 +18,7 @@ mod kafka;
 mod metering;
 mod overrides;
 mod query;
+mod query_log;
 mod receivers;
 mod routing;
 mod ruler;
@@ -70,6 +71,7 @@ pub(crate) struct Settings {
     /// Interval between usage reports to the control plane.
     pub(crate) report_every: Duration,
     pub(crate) query: takt_query::Settings,
+    pub(crate) query_log: takt_query_log_store::Settings,
     /// Settings for alerting and recording rules, or `None` if this process does not evaluate rules.
     pub(crate) ruler: Option<takt_rules::Settings>,
     pub(crate) generator: generator::GeneratorConfig,
@@ -113,6 +115,7 @@ impl Settings {
         let compaction = compaction::read_section(fields, &server).filter(|_| !storage.read_only);
         let report_every = metering::read_section(fields);
         let query = query::read_section(fields, &server, &multitenancy);
+        let query_log = query_log::read_section(fields, &storage);
         let ruler = ruler::read_section(fields, &server, &multitenancy)
             .filter(|_| target.has(ProcessRole::QueryFrontend));
         let of_builders = ingest.kafka.as_ref().map(|it| it.consumer_group.as_str());
@@ -152,6 +155,7 @@ impl Settings {
             compaction,
             report_every,
             query,
+            query_log,
             ruler,
             generator,
             canary,

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::schema::OUTCOME;
 use super::table::{ColumnWidths, format_table};
-use super::{attention, money, text, traffic, usage};
+use super::{attention, money, queries, text, traffic, usage};
 use crate::terminal::{
     LAYOUT_CHARACTERS, escape_for_terminal, is_terminal_control, json_escape_controls,
 };
@@ -104,7 +104,9 @@ pub(super) fn message_to_json(message: &DynamicMessage) -> Result<serde_json::Va
 
 /// Formats a response for people: a summary for a change, a table for a list, and one line per field for a resource.
 fn format_text(message: &DynamicMessage) -> Result<String> {
-    if let Some(text) = format_diff(message) {
+    if let Some(text) =
+        format_diff(message).or_else(|| super::volume::format_volume_response(message))
+    {
         return Ok(text);
     }
     let mut text = String::new();
@@ -135,6 +137,9 @@ fn format_text(message: &DynamicMessage) -> Result<String> {
                 if of.full_name() == traffic::TENANT_TRAFFIC =>
             {
                 text.push_str(&traffic::format_traffic(items));
+            }
+            (Value::List(items), Kind::Message(of)) if of.full_name() == queries::QUERY_RECORD => {
+                text.push_str(&queries::format_queries(items));
             }
             (Value::List(items), Kind::Message(of)) if of.full_name() == attention::NEED => {
                 text.push_str(&attention::format_problems(items));

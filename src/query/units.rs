@@ -36,7 +36,7 @@ pub(super) fn format_time_of_day(at_ms: i64, span_ms: i64) -> String {
 }
 
 /// Formats a duration with three significant digits, such as `950ns`, `12.3ms` or `1.50s`.
-pub(super) fn format_duration(nanos: u64) -> String {
+pub(crate) fn format_duration(nanos: u64) -> String {
     #[expect(clippy::cast_precision_loss, reason = "three digits are shown")]
     let exact = nanos as f64;
     match nanos {

@@ -29,6 +29,7 @@ use tonic::service::Routes;
 use tower::ServiceExt as _;
 
 use super::LocalControlPlane;
+use super::query_log::log_rejected_reads;
 use super::receivers::ReceiverSockets;
 use super::shutdown::ShutdownStages;
 use super::{cors, welcome};
@@ -283,8 +284,11 @@ pub(super) fn router(
         grpc = grpc.add_service(QuerierService::new(frontend.clone()).into_server());
     }
     let gateway = gateway.clone();
-    let auth_layer =
-        from_fn(move |request, next| takt_gateway::auth_middleware(gateway.clone(), request, next));
+    let executor = frontend.clone();
+    let auth_layer = (
+        from_fn(move |request, next| log_rejected_reads(executor.clone(), request, next)),
+        from_fn(move |request, next| takt_gateway::auth_middleware(gateway.clone(), request, next)),
+    );
     let (mut grpc, mut http) = (grpc.into_axum_router(), http);
     if let Some(admin) = admin {
         let deciding = admin.clone();
@@ -329,12 +333,14 @@ pub(super) fn router(
 /// Connects the admin methods that need traces to the query executor, which every process has, whatever its roles.
 fn with_trace_access(admin: LocalControlPlane, executor: &Executor) -> LocalControlPlane {
     let (recommender, finder, counter) = (executor.clone(), executor.clone(), executor.clone());
-    let advisor = takt_server::PolicyRecommender::new(move |set| {
-        takt_sampling_ops::recommend(recommender.clone(), set)
+    let advisor = takt_server::PolicyRecommender::new(move |caller, set| {
+        takt_sampling_ops::recommend(recommender.clone(), caller, set)
     });
     let decisions = takt_server::DecisionReader::new(
-        move |tenant, trace| takt_sampling_ops::trace_decision(finder.clone(), tenant, trace),
-        move |tenant| takt_sampling_ops::decision_counts(counter.clone(), tenant),
+        move |caller, tenant, trace| {
+            takt_sampling_ops::trace_decision(finder.clone(), caller, tenant, trace)
+        },
+        move |caller, tenant| takt_sampling_ops::decision_counts(counter.clone(), caller, tenant),
     );
     let services = admin.services.with_policy_recommender(advisor);
     LocalControlPlane {

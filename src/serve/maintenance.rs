@@ -6,10 +6,17 @@ use std::sync::Arc;
 use takt_follower::ReplicaSelector;
 use takt_lane::quarantine::QuarantineDir;
 use takt_query::Executor;
+use takt_query_log_store::QueryLogStore;
 use takt_sampling_ops::DroppedTraceRestorer;
 
 use super::{ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, wiring};
 use crate::config::ProcessRole;
+
+/// The records besides spans that a redaction covers.
+pub(super) struct RedactedRecords {
+    pub(super) query_log: QueryLogStore,
+    pub(super) volume: Arc<dyn takt_compact::VolumeSaver>,
+}
 
 impl ServerBuilder<'_> {
     /// Starts compaction and retention, if they are enabled. Returns the progress of the planner, if
@@ -18,13 +25,16 @@ impl ServerBuilder<'_> {
         &mut self,
         control: &ControlPlaneHandles,
         storage: &SpanStorage,
+        records: RedactedRecords,
     ) -> Option<takt_compact::PlannerProgress> {
         match control.replicas.clone() {
             ControlPlaneTransport::Local(router) => {
-                self.start_compaction_and_retention(storage, ReplicaSelector::new(vec![router]))
+                let replicas = ReplicaSelector::new(vec![router]);
+                self.start_compaction_and_retention(storage, records, replicas)
             }
             ControlPlaneTransport::Remote(channels) => {
-                self.start_compaction_and_retention(storage, ReplicaSelector::new(channels))
+                let replicas = ReplicaSelector::new(channels);
+                self.start_compaction_and_retention(storage, records, replicas)
             }
         }
     }
@@ -32,6 +42,7 @@ impl ServerBuilder<'_> {
     fn start_compaction_and_retention<S: takt_follower::ControlChannel>(
         &mut self,
         storage: &SpanStorage,
+        records: RedactedRecords,
         replicas: ReplicaSelector<S>,
     ) -> Option<takt_compact::PlannerProgress> {
         let tasks = &self.stages.pipeline.build;
@@ -48,6 +59,8 @@ impl ServerBuilder<'_> {
                 catalogue: storage.dropped.clone(),
                 quarantine: QuarantineDir::new(lanes.dropped.builder.quarantine_dir),
             }),
+            query_log: Some(records.query_log),
+            volume: Some(records.volume),
             clock: Arc::clone(&self.clock),
             metrics: takt_compact::Metrics::register(&mut self.registry),
             problems: self.problems.clone(),

@@ -21,7 +21,7 @@ use takt_follower::{AsyncAction, ViewHandle};
 use takt_model::{TenantId, TimeRange, format_float};
 use takt_peers::{Peer, Peers};
 use takt_query::request::MetricsRequest;
-use takt_query::{Executor, RequestContext};
+use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
 use takt_rules::{
     IncidentQuery, InstantSample, QueryEvaluator, RuleQueryError, RuleStateAvailability,
     RuleStateSnapshot, RuleStateStore, RuleStateVersion, Ruler, Settings,
@@ -186,8 +186,13 @@ impl RuleQueryEvaluator {
     /// a lagging live store, because a rule cannot use a partial result. The other half leaves time to report why the
     /// query failed.
     fn new(frontend: &Executor, settings: &Settings) -> Self {
+        let ruler = takt_kit::ReadCaller {
+            name: takt_query_log::RULER.to_owned(),
+            address: None,
+        };
         Self {
             context: RequestContext::new(frontend)
+                .with_reader(ruler, takt_query::ReadApi::Rule)
                 .with_journal_wait(settings.evaluation_timeout / 2),
             external_url: settings.external_url.clone(),
         }
@@ -201,13 +206,34 @@ impl QueryEvaluator for RuleQueryEvaluator {
         query: &str,
         window: TimeRange,
     ) -> Result<Vec<InstantSample>, RuleQueryError> {
+        let request = ReadRequest::new("rule").with_parameter("q", query);
+        let read = TrackedRead::begin(&self.context, vec![tenant.clone()], request);
+        // Erasing the deeply nested type keeps the compiler within its recursion limit.
+        let evaluation = self.evaluate(read.context(), tenant, query, window).boxed();
+
+        let evaluated = read.run(async { Ok(evaluation.await) }).await;
+        if let Ok(Err(error)) = &evaluated {
+            read.fail(&error.to_string());
+        }
+        let evaluated = read.finish(evaluated);
+        evaluated.map_err(|cancelled| RuleQueryError::Failed(Box::new(cancelled)))?
+    }
+}
+
+impl RuleQueryEvaluator {
+    async fn evaluate(
+        &self,
+        context: &RequestContext,
+        tenant: &TenantId,
+        query: &str,
+        window: TimeRange,
+    ) -> Result<Vec<InstantSample>, RuleQueryError> {
         if let Some(query) = IncidentQuery::parse(query) {
-            return incidents::evaluate(&self.context, &self.external_url, tenant, query, window)
-                .await;
+            return incidents::evaluate(context, &self.external_url, tenant, query, window).await;
         }
         let tenants = slice::from_ref(tenant);
         let response =
-            takt_query::query_instant(&self.context, tenants, instant_request(query, window)).await;
+            takt_query::query_instant(context, tenants, instant_request(query, window)).await;
         let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
         if response.status() == PartialStatus::Partial {
             return Err(RuleQueryError::Partial(response.message));

@@ -20,6 +20,7 @@ import kafka_loss
 import large_rollup
 import problems
 import quarantine
+import query_log
 import resources
 import rollback
 import rollups
@@ -39,6 +40,7 @@ READERS = {
     "problems": problems.read,
     "large-rollup": large_rollup.read,
     "kafka-loss": kafka_loss.read,
+    "query-log": query_log.read,
 }
 # Takt recovers from most unreadable files, for example by scanning spans, and only logs them.
 COMPLAINT = re.compile(r" (WARN|ERROR) .*( path=\S*(journal|view)|cannot read|is damaged)")

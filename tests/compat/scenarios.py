@@ -9,6 +9,7 @@ import kafka_loss
 import large_rollup
 import problems
 import quarantine
+import query_log
 import resources
 import rollback
 import rollups
@@ -179,4 +180,5 @@ SCENARIOS: dict[str, Callable[[Sandbox], Json]] = {
     "problems": problems.write,
     "large-rollup": large_rollup.write,
     "kafka-loss": kafka_loss.write,
+    "query-log": query_log.write,
 }

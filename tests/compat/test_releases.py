@@ -108,6 +108,10 @@ class Releases(FixtureCase):
     def test_a_large_rollup_and_its_copy_without_attributes(self) -> None:
         self.check_scenario("large-rollup")
 
+    @unittest.skipUnless(any(RELEASES.glob("*/query-log.json")), "no release has a query log yet")
+    def test_the_query_log(self) -> None:
+        self.check_scenario("query-log")
+
     def test_expired_blocks_are_restored(self) -> None:
         for release, expected in recorded("expired").items():
             with self.subTest(release):

@@ -28,6 +28,7 @@ mod operator;
 mod outage;
 mod partitions;
 mod query_command;
+mod query_log;
 mod receivers;
 mod reflection;
 mod restart;
@@ -44,6 +45,7 @@ mod tempo;
 mod tempo_blocks;
 mod terminal;
 mod traffic;
+mod volume;
 
 use std::path::Path;
 

@@ -131,6 +131,14 @@ const WORK_QUEUES: &[WorkQueue] = &[
         test: "a_full_queue_refuses_and_has_room_again",
     },
     WorkQueue {
+        name: "entries of the query log",
+        file: "data-plane/queries/query-log/src/recorder/pending.rs",
+        uses: 0,
+        limit: "MAX_WAITING_BYTES",
+        metric: "takt_query_log_waiting_bytes",
+        test: "a_long_outage_drops_and_counts_the_oldest_entries",
+    },
+    WorkQueue {
         name: "writes to a shared cache",
         file: "data-plane/storage/store-reader/src/shared.rs",
         uses: 1,

@@ -6,6 +6,7 @@
 mod backoff;
 mod blocking;
 pub mod budget;
+mod caller;
 pub mod clock;
 pub mod code;
 pub mod erased;
@@ -27,6 +28,7 @@ pub mod token_use;
 pub use backoff::Backoff;
 pub use blocking::{blocking, spawn_blocking};
 pub use budget::{BudgetExhausted, MemoryBudget, MemoryReservation};
+pub use caller::ReadCaller;
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use code::{ApiError, ErrorCode, retry_after, root_cause};
 pub use erased::TypeErasedArc;

@@ -65,12 +65,22 @@ async fn list_traffic(
     let state = call.read_state().await?;
     let reader = call.shared.traffic.as_ref();
     let mut traffic = reader.ok_or_else(traces_unavailable_error)?.read().await;
-    if !traffic.missing_nodes.is_empty() && !may_read_nodes(&call, &guard)? {
-        traffic.missing_nodes = vec![HIDDEN_NODES.to_owned()];
-    }
+    hide_node_names(&call, &guard, &mut traffic.missing_nodes)?;
 
     // One page can require computing a thousand invoices.
     blocking(move || list(&call, &state, traffic, only.as_ref(), &page)).await
+}
+
+/// Replaces the names of missing processes, unless the caller may read nodes.
+pub(crate) fn hide_node_names(
+    call: &AdminCallContext,
+    guard: &AuthGuard,
+    missing_nodes: &mut Vec<String>,
+) -> Result<(), Status> {
+    if !missing_nodes.is_empty() && !may_read_nodes(call, guard)? {
+        *missing_nodes = vec![HIDDEN_NODES.to_owned()];
+    }
+    Ok(())
 }
 
 fn may_read_nodes(call: &AdminCallContext, guard: &AuthGuard) -> Result<bool, Status> {

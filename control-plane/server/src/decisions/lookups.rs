@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use takt_kit::ReadCaller;
 use takt_model::{TenantId, TraceId};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -16,27 +17,29 @@ use crate::request::parse_tenant;
 
 type DecisionResult = Result<wire::TraceDecision, Status>;
 type CountsResult = Result<wire::GetDecisionCountsResponse, Status>;
+type FindDecision =
+    dyn Fn(ReadCaller, TenantId, TraceId) -> BoxFuture<'static, DecisionResult> + Send + Sync;
 
 /// Callbacks that read a tenant's sampling decisions from the data plane.
 #[derive(Clone, derive_more::Debug)]
 #[debug("DecisionReader")]
 pub struct DecisionReader {
-    find: Arc<dyn Fn(TenantId, TraceId) -> BoxFuture<'static, DecisionResult> + Send + Sync>,
-    count: Arc<dyn Fn(TenantId) -> BoxFuture<'static, CountsResult> + Send + Sync>,
+    find: Arc<FindDecision>,
+    count: Arc<dyn Fn(ReadCaller, TenantId) -> BoxFuture<'static, CountsResult> + Send + Sync>,
 }
 
 impl DecisionReader {
     pub fn new<F, C>(
-        find: impl Fn(TenantId, TraceId) -> F + Send + Sync + 'static,
-        count: impl Fn(TenantId) -> C + Send + Sync + 'static,
+        find: impl Fn(ReadCaller, TenantId, TraceId) -> F + Send + Sync + 'static,
+        count: impl Fn(ReadCaller, TenantId) -> C + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = DecisionResult> + Send + 'static,
         C: Future<Output = CountsResult> + Send + 'static,
     {
         Self {
-            find: Arc::new(move |tenant, trace| find(tenant, trace).boxed()),
-            count: Arc::new(move |tenant| count(tenant).boxed()),
+            find: Arc::new(move |caller, tenant, trace| find(caller, tenant, trace).boxed()),
+            count: Arc::new(move |caller, tenant| count(caller, tenant).boxed()),
         }
     }
 }
@@ -45,8 +48,8 @@ impl DecisionReader {
 impl Default for DecisionReader {
     fn default() -> Self {
         Self::new(
+            |_, _, _| async { Err(traces_unavailable_error()) },
             |_, _| async { Err(traces_unavailable_error()) },
-            |_| async { Err(traces_unavailable_error()) },
         )
     }
 }
@@ -57,14 +60,14 @@ pub(super) fn register_handlers(methods: &mut HandlerRegistry) {
         let trace = parse_trace_id(&request.trace_id)?;
         let state = call.read_state().await?;
         require_tenant(&state, &tenant)?;
-        let decision = Some((call.shared.decisions.find)(tenant, trace).await?);
+        let decision = Some((call.shared.decisions.find)(call.read_caller(), tenant, trace).await?);
         Ok(wire::GetDecisionResponse { decision })
     });
     methods.add_unary(|call, request: wire::GetDecisionCountsRequest| async move {
         let tenant = parse_tenant(&request.tenant)?;
         let state = call.read_state().await?;
         require_tenant(&state, &tenant)?;
-        (call.shared.decisions.count)(tenant).await
+        (call.shared.decisions.count)(call.read_caller(), tenant).await
     });
 }
 

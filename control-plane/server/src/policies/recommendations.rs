@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use takt_domain::policies::Command;
-use takt_kit::{ApiError, ErrorCode};
+use takt_kit::{ApiError, ErrorCode, ReadCaller};
 use takt_policy::recommendation::Recommendation;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -22,21 +22,25 @@ type RecommendationsResult = Result<wire::ListRecommendationsResponse, Status>;
 #[derive(Clone, derive_more::Debug)]
 #[debug("PolicyRecommender")]
 pub struct PolicyRecommender(
-    Arc<dyn Fn(wire::PolicySet) -> BoxFuture<'static, RecommendationsResult> + Send + Sync>,
+    Arc<
+        dyn Fn(ReadCaller, wire::PolicySet) -> BoxFuture<'static, RecommendationsResult>
+            + Send
+            + Sync,
+    >,
 );
 
 impl PolicyRecommender {
     pub fn new<A: Future<Output = RecommendationsResult> + Send + 'static>(
-        recommend: impl Fn(wire::PolicySet) -> A + Send + Sync + 'static,
+        recommend: impl Fn(ReadCaller, wire::PolicySet) -> A + Send + Sync + 'static,
     ) -> Self {
-        Self(Arc::new(move |set| recommend(set).boxed()))
+        Self(Arc::new(move |caller, set| recommend(caller, set).boxed()))
     }
 }
 
 /// The default recommender always fails. It is for a process that cannot read traces.
 impl Default for PolicyRecommender {
     fn default() -> Self {
-        Self::new(|_| async { Err(traces_unavailable_error()) })
+        Self::new(|_, _| async { Err(traces_unavailable_error()) })
     }
 }
 
@@ -46,8 +50,8 @@ pub(super) fn register_handlers(methods: &mut HandlerRegistry) {
             let tenant = parse_tenant(&request.tenant)?;
             let state = call.read_state().await?;
             require_tenant(&state, &tenant)?;
-            let mut advice =
-                call.shared.advisor.0(to_wire::policy_set_to_wire(&state, &tenant)).await?;
+            let set = to_wire::policy_set_to_wire(&state, &tenant);
+            let mut advice = call.shared.advisor.0(call.read_caller(), set).await?;
             advice.recommendations.retain_mut(|one| {
                 let both = state
                     .policies

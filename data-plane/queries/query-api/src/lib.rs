@@ -7,6 +7,7 @@
 mod caller;
 mod http;
 mod json;
+mod logged_request;
 mod mcp;
 mod metrics;
 mod missing_data;
@@ -17,6 +18,7 @@ mod streaming;
 mod tenancy;
 
 pub use self::http::{ApiState, BuildInfo, StatusPages, router, status_router};
+pub use logged_request::log_rejected_read;
 pub use metrics::Metrics;
 pub use missing_data::FAIL_ON_MISSING_DATA_HEADER;
 pub use params::Params;

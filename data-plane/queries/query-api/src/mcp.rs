@@ -31,11 +31,14 @@ use serde_json::json;
 use serde_json::value::RawValue;
 use takt_model::TenantId;
 use takt_query::work::QueryHandle;
-use takt_query::{PARTIAL_HEADER, QueryError, RequestContext, WARNING_HEADER};
+use takt_query::{
+    PARTIAL_HEADER, QueryError, ReadApi, ReadRequest, RequestContext, WARNING_HEADER,
+};
 use tower::ServiceExt as _;
 
-use crate::caller::request_context;
+use crate::caller::context_for_api;
 use crate::http::{self as paths, ApiState};
+use crate::logged_request::tenants_or_log_rejection;
 use crate::metrics::ToolLabel;
 use crate::{missing_data, response, tenancy};
 use excerpt::ResultPart;
@@ -54,12 +57,12 @@ pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Re
         return response::not_found();
     }
     let headers = request.headers();
-    let tenants =
-        match tenancy::tenants_from_headers(headers, executor.settings(), &executor.view()) {
-            Ok(tenants) => tenants,
-            Err(failure) => return response::from_error(&failure),
-        };
-    let caller = request_context(executor, request.extensions());
+    let caller = context_for_api(executor, request.extensions(), ReadApi::Mcp);
+    let tenants = match tenants_or_log_rejection(&caller, headers, || ReadRequest::new("/api/mcp"))
+    {
+        Ok(tenants) => tenants,
+        Err(failure) => return response::from_error(&failure),
+    };
     let caller = match missing_data::apply_header(caller, headers) {
         Ok(caller) => caller,
         Err(failure) => return response::from_error(&failure),

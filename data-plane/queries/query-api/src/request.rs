@@ -3,7 +3,7 @@
 pub(crate) mod diff;
 pub(crate) mod differences;
 pub(crate) mod latency;
-mod logfmt;
+pub(crate) mod logfmt;
 pub mod metrics;
 pub mod search;
 pub(crate) mod tags;

@@ -12,13 +12,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
-use http::HeaderMap;
 use takt_model::TenantId;
-use takt_query::request::{TagNamesRequest, TagValuesRequest, encode_tags};
-use takt_query::work::{Deadline, MemoryLease, QueryPermit};
+use takt_query::request::{TagValuesRequest, encode_tags};
+use takt_query::work::MemoryLease;
 use takt_query::{
-    Executor, MetricsRun, QueryError, QueryResponse, RequestContext, SearchRun, TagNamesResult,
-    to_instant,
+    Executor, MetricsRun, QueryError, QueryResponse, ReadApi, RequestContext, SearchRun,
+    TagNamesResult, TrackedRead, to_instant,
 };
 use takt_wire::tempopb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
 use takt_wire::tempopb::{
@@ -30,9 +29,10 @@ use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
 
-use crate::caller::request_context;
+use crate::caller::context_for_api;
+use crate::logged_request::{describe_request, tenants_or_log_rejection};
 use crate::params::{FIRST_NANOSECONDS, Params};
-use crate::{missing_data, request, response, tenancy};
+use crate::{missing_data, request, response};
 use split::SplitResponse;
 
 /// Tempo's streaming gRPC API.
@@ -51,107 +51,102 @@ impl StreamingService {
         StreamingQuerierServer::new(self)
     }
 
-    fn handler<T>(&self, request: &Request<T>) -> Result<StreamHandler, QueryError> {
-        let context = request_context(&self.0, request.extensions());
+    /// Identifies the tenants of a request, logs it as a call of `method`, and admits it.
+    fn admit<T>(
+        &self,
+        request: &Request<T>,
+        method: &str,
+        params: Params,
+    ) -> Result<AdmittedGrpcCall, QueryError> {
+        let context = context_for_api(&self.0, request.extensions(), ReadApi::Grpc);
         let headers = request.metadata().clone().into_headers();
-        missing_data::apply_header(context, &headers).map(StreamHandler)
-    }
-}
+        let describe = || describe_request(&format!("StreamingQuerier/{method}"), &params);
+        let tenants = tenants_or_log_rejection(&context, &headers, describe)?;
 
-/// Handles one streaming gRPC request in that request's context.
-struct StreamHandler(RequestContext);
-
-impl StreamHandler {
-    fn admit(&self, metadata: &MetadataMap) -> Result<AdmittedGrpcCall, QueryError> {
-        let headers: HeaderMap = metadata.clone().into_headers();
-        let tenants =
-            tenancy::tenants_from_headers(&headers, self.0.settings(), &self.0.executor().view())?;
+        let prepared = missing_data::apply_header(context.clone(), &headers);
+        let context = prepared.as_ref().unwrap_or(&context);
+        let lease = context.begin_query(&tenants).handle().new_memory_lease();
+        let mut read = TrackedRead::begin(context, tenants, describe());
+        read.check(prepared)?;
+        read.admit()?;
         Ok(AdmittedGrpcCall {
-            _admitted: self.0.admit_query(&tenants[0])?,
-            lease: self.0.begin_query(&tenants).handle().new_memory_lease(),
-            deadline: Deadline::after(self.0.settings().api_timeout),
-            context: self.0.clone(),
-            tenants,
+            read,
+            params,
+            lease,
         })
-    }
-
-    async fn start_search(
-        &self,
-        request: Request<SearchRequest>,
-    ) -> Result<QueryStream<SearchRun>, QueryError> {
-        let call = self.admit(request.metadata())?;
-        let params = search_params(request.get_ref());
-        let longest = self.0.executor().limits(&call.tenants).max_search_duration;
-        let search =
-            request::search::parse(&params, self.0.settings(), self.0.executor().now(), longest)?;
-        let run = takt_query::plan_search(&self.0, &call.tenants, &search);
-        let run = call.deadline.run(run).await?;
-        Ok(QueryStream::new(&self.0, run, call))
-    }
-
-    async fn start_metrics<R: IncrementalQuery>(
-        &self,
-        metadata: &MetadataMap,
-        params: &Params,
-        is_instant: bool,
-        form: impl FnOnce(MetricsRun) -> R,
-    ) -> Result<QueryStream<R>, QueryError> {
-        let call = self.admit(metadata)?;
-        let longest = self.0.executor().limits(&call.tenants).max_metrics_duration;
-        let parse = if is_instant {
-            request::metrics::parse_instant
-        } else {
-            request::metrics::parse_range
-        };
-        let request = parse(params, self.0.settings(), self.0.executor().now(), longest)?;
-        let run = takt_query::plan_metrics(&self.0, &call.tenants, request);
-        let run = call.deadline.run(run).await?;
-        Ok(QueryStream::new(&self.0, form(run), call))
-    }
-
-    async fn tag_names(
-        &self,
-        request: Request<SearchTagsRequest>,
-    ) -> Result<(AdmittedGrpcCall, TagNamesResult), QueryError> {
-        let call = self.admit(request.metadata())?;
-        let names = self.parse_names_request(request.get_ref())?;
-        let found = takt_query::tag_names(&self.0, &call.tenants, &names);
-        let found = call.deadline.run(found).await?;
-        Ok((call, found))
-    }
-
-    /// Streams a result that has no intermediate messages.
-    fn stream_final_result<T: SplitResponse>(
-        &self,
-        mut call: AdmittedGrpcCall,
-        response: QueryResponse<T>,
-    ) -> StreamResult<T> {
-        let packet = self.0.settings().max_grpc_streaming_packet_size;
-        let messages = stream::iter(call.final_messages(response, packet)?);
-        let messages = messages.map(move |message| {
-            let _until_sent = &call;
-            message
-        });
-        Ok(Response::new(messages.boxed()))
     }
 }
 
 type MessageStream<T> = BoxStream<'static, Result<T, Status>>;
 type StreamResult<T> = Result<Response<MessageStream<T>>, Status>;
 
-/// The tenants, deadline and resources of a gRPC request that has passed admission control.
+/// A gRPC request that has passed admission control.
 struct AdmittedGrpcCall {
-    context: RequestContext,
-    tenants: Vec<TenantId>,
-    /// The query's deadline. It uses `api_timeout`, as HTTP queries do.
-    deadline: Deadline,
+    read: TrackedRead,
+    /// The request as HTTP parameters, so that both APIs share their parsers.
+    params: Params,
     /// Memory reserved for the messages that the client has not received yet.
     lease: MemoryLease,
-    /// Counts the request as a running query until this permit is dropped.
-    _admitted: QueryPermit,
 }
 
 impl AdmittedGrpcCall {
+    fn context(&self) -> &RequestContext {
+        self.read.context()
+    }
+
+    fn tenants(&self) -> &[TenantId] {
+        self.read.tenants()
+    }
+
+    async fn plan_search(&self) -> Result<SearchRun, QueryError> {
+        let executor = self.context().executor();
+        let longest = executor.limits(self.tenants()).max_search_duration;
+        let search =
+            request::search::parse(&self.params, executor.settings(), executor.now(), longest)?;
+        takt_query::plan_search(self.context(), self.tenants(), &search).await
+    }
+
+    async fn plan_metrics(&self, is_instant: bool) -> Result<MetricsRun, QueryError> {
+        let executor = self.context().executor();
+        let longest = executor.limits(self.tenants()).max_metrics_duration;
+        let parse = if is_instant {
+            request::metrics::parse_instant
+        } else {
+            request::metrics::parse_range
+        };
+        let request = parse(&self.params, executor.settings(), executor.now(), longest)?;
+        takt_query::plan_metrics(self.context(), self.tenants(), request).await
+    }
+
+    async fn tag_names(&self) -> Result<TagNamesResult, QueryError> {
+        let executor = self.context().executor();
+        let names =
+            request::tags::parse_names_request(&self.params, executor.settings(), executor.now())?;
+        takt_query::tag_names(self.context(), self.tenants(), &names).await
+    }
+
+    fn parse_values_request(&self, tag: &str) -> Result<TagValuesRequest, QueryError> {
+        let executor = self.context().executor();
+        let settings = executor.settings();
+        let parsed =
+            request::tags::parse_values_request(tag, &self.params, settings, executor.now());
+        self.read.check(parsed.map_err(QueryError::from))
+    }
+
+    /// Streams a result that has no intermediate messages.
+    fn stream_final_result<T: SplitResponse>(
+        mut self,
+        response: QueryResponse<T>,
+    ) -> StreamResult<T> {
+        let packet = self.context().settings().max_grpc_streaming_packet_size;
+        let messages = stream::iter(self.final_messages(response, packet)?);
+        let messages = messages.map(move |message| {
+            let _until_sent = &self;
+            message
+        });
+        Ok(Response::new(messages.boxed()))
+    }
+
     /// Splits the final result into messages of about `packet` bytes each. If the result has gRPC trailers, the last
     /// item is an `Err` with the status code `Ok`, because tonic sends a stream's trailers only as part of a status.
     fn final_messages<T: SplitResponse>(
@@ -159,9 +154,11 @@ impl AdmittedGrpcCall {
         response: QueryResponse<T>,
         packet: usize,
     ) -> Result<VecDeque<Result<T, Status>>, QueryError> {
-        self.lease.resize(response.message.encoded_len())?;
         let trailers = response::metadata_headers(&response);
-        missing_data::check_result(&self.context, &trailers)?;
+        let reserved = self.lease.resize(response.message.encoded_len());
+        let checked = reserved.and_then(|()| missing_data::check_result(self.context(), &trailers));
+        self.read.finish(checked)?;
+
         let parts = response.message.into_parts(packet).into_iter();
         let mut messages: VecDeque<_> = parts.map(Ok).collect();
         if !trailers.is_empty() {
@@ -255,13 +252,14 @@ struct QueryStream<R: IncrementalQuery> {
 }
 
 impl<R: IncrementalQuery> QueryStream<R> {
-    fn new(context: &RequestContext, run: R, call: AdmittedGrpcCall) -> Self {
+    fn new(run: R, call: AdmittedGrpcCall) -> Self {
+        let settings = call.context().settings();
         Self {
             run: Some(run),
             ready: VecDeque::new(),
             sent: Instant::now(),
-            interval: context.settings().stream_every,
-            max_message_bytes: context.settings().max_grpc_streaming_packet_size,
+            interval: settings.stream_every,
+            max_message_bytes: settings.max_grpc_streaming_packet_size,
             call,
         }
     }
@@ -284,14 +282,14 @@ impl<R: IncrementalQuery> QueryStream<R> {
 
     /// Advances the query by one step, and queues the final result or, if one is due, an intermediate result.
     async fn step(&mut self, mut run: R) -> Result<(), QueryError> {
-        let deadline = self.call.deadline;
-        if !deadline.run(run.advance()).await? {
-            let answer = deadline.run(run.finish()).await?;
+        let read = &self.call.read;
+        if !read.run(run.advance()).await? {
+            let answer = read.run(run.finish()).await?;
             self.ready = self.call.final_messages(answer, self.max_message_bytes)?;
             return Ok(());
         }
         if self.sent.elapsed() >= self.interval {
-            let diff = deadline.run(run.next_intermediate_result()).await?;
+            let diff = read.run(run.next_intermediate_result()).await?;
             self.ready = diff
                 .into_parts(self.max_message_bytes)
                 .into_iter()
@@ -315,123 +313,104 @@ impl StreamingQuerier for StreamingService {
     type MetricsQueryInstantStream = MessageStream<QueryInstantResponse>;
 
     async fn search(&self, request: Request<SearchRequest>) -> StreamResult<SearchResponse> {
-        let handler = self.handler(&request)?;
-        let stepping = handler.start_search(request).await?;
-        Ok(Response::new(stepping.into_stream()))
+        let call = self.admit(&request, "Search", search_params(request.get_ref()))?;
+        let run = call.read.run(call.plan_search()).await?;
+        Ok(Response::new(QueryStream::new(run, call).into_stream()))
     }
 
     async fn search_tags(
         &self,
         request: Request<SearchTagsRequest>,
     ) -> StreamResult<SearchTagsResponse> {
-        let handler = self.handler(&request)?;
-        let (call, found) = handler.tag_names(request).await?;
-        handler.stream_final_result(call, found.into_v1_response())
+        let call = self.admit(&request, "SearchTags", tag_names_params(request.get_ref()))?;
+        let found = call.read.run(call.tag_names()).await?;
+        call.stream_final_result(found.into_v1_response())
     }
 
     async fn search_tags_v2(
         &self,
         request: Request<SearchTagsRequest>,
     ) -> StreamResult<SearchTagsV2Response> {
-        let handler = self.handler(&request)?;
-        let (call, found) = handler.tag_names(request).await?;
-        handler.stream_final_result(call, found.into_v2_response())
+        let call = self.admit(
+            &request,
+            "SearchTagsV2",
+            tag_names_params(request.get_ref()),
+        )?;
+        let found = call.read.run(call.tag_names()).await?;
+        call.stream_final_result(found.into_v2_response())
     }
 
     async fn search_tag_values(
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> StreamResult<SearchTagValuesResponse> {
-        let handler = self.handler(&request)?;
-        let call = handler.admit(request.metadata())?;
-        let values = handler.parse_values_request(request.get_ref())?;
-        let found = takt_query::tag_values_v1(&handler.0, &call.tenants, &values);
-        let found = call.deadline.run(found).await?;
-        handler.stream_final_result(call, found)
+        let message = request.get_ref();
+        let call = self.admit(&request, "SearchTagValues", tag_values_params(message))?;
+        let values = call.parse_values_request(&message.tag_name)?;
+        let found = takt_query::tag_values_v1(call.context(), call.tenants(), &values);
+        let found = call.read.run(found).await?;
+        call.stream_final_result(found)
     }
 
     async fn search_tag_values_v2(
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> StreamResult<SearchTagValuesV2Response> {
-        let handler = self.handler(&request)?;
-        let call = handler.admit(request.metadata())?;
-        let values = handler.parse_values_request(request.get_ref())?;
-        let found = takt_query::tag_values_v2(&handler.0, &call.tenants, &values);
-        let found = call.deadline.run(found).await?;
-        handler.stream_final_result(call, found)
+        let message = request.get_ref();
+        let call = self.admit(&request, "SearchTagValuesV2", tag_values_params(message))?;
+        let values = call.parse_values_request(&message.tag_name)?;
+        let found = takt_query::tag_values_v2(call.context(), call.tenants(), &values);
+        let found = call.read.run(found).await?;
+        call.stream_final_result(found)
     }
 
     async fn metrics_query_range(
         &self,
         request: Request<QueryRangeRequest>,
     ) -> StreamResult<QueryRangeResponse> {
-        let handler = self.handler(&request)?;
         let params = range_query_params(request.get_ref());
-        let stepping = handler
-            .start_metrics(request.metadata(), &params, false, |run| run)
-            .await?;
-        Ok(Response::new(stepping.into_stream()))
+        let call = self.admit(&request, "MetricsQueryRange", params)?;
+        let run = call.read.run(call.plan_metrics(false)).await?;
+        Ok(Response::new(QueryStream::new(run, call).into_stream()))
     }
 
     async fn metrics_query_instant(
         &self,
         request: Request<QueryInstantRequest>,
     ) -> StreamResult<QueryInstantResponse> {
-        let handler = self.handler(&request)?;
         let message = request.get_ref();
         let params = Params::from_iter([
             ("q", message.query.clone()),
             ("start", timestamp_param(message.start)),
             ("end", timestamp_param(message.end)),
         ]);
-        let stepping = handler
-            .start_metrics(request.metadata(), &params, true, InstantQuery)
-            .await?;
-        Ok(Response::new(stepping.into_stream()))
+        let call = self.admit(&request, "MetricsQueryInstant", params)?;
+        let run = InstantQuery(call.read.run(call.plan_metrics(true)).await?);
+        Ok(Response::new(QueryStream::new(run, call).into_stream()))
     }
 }
 
-impl StreamHandler {
-    fn parse_names_request(
-        &self,
-        message: &SearchTagsRequest,
-    ) -> Result<TagNamesRequest, QueryError> {
-        let params = Params::from_iter([
-            ("scope", message.scope.clone()),
-            ("q", message.query.clone()),
-            ("start", nonzero_param(message.start)),
-            ("end", nonzero_param(message.end)),
-            ("limit", nonzero_param(message.max_tags_per_scope)),
-        ]);
-        Ok(request::tags::parse_names_request(
-            &params,
-            self.0.settings(),
-            self.0.executor().now(),
-        )?)
-    }
-
-    fn parse_values_request(
-        &self,
-        message: &SearchTagValuesRequest,
-    ) -> Result<TagValuesRequest, QueryError> {
-        let params = Params::from_iter([
-            ("q", message.query.clone()),
-            ("start", nonzero_param(message.start)),
-            ("end", nonzero_param(message.end)),
-            ("limit", nonzero_param(message.max_tag_values)),
-        ]);
-        let settings = self.0.settings();
-        Ok(request::tags::parse_values_request(
-            &message.tag_name,
-            &params,
-            settings,
-            self.0.executor().now(),
-        )?)
-    }
+fn tag_names_params(message: &SearchTagsRequest) -> Params {
+    Params::from_iter([
+        ("scope", message.scope.clone()),
+        ("q", message.query.clone()),
+        ("start", nonzero_param(message.start)),
+        ("end", nonzero_param(message.end)),
+        ("limit", nonzero_param(message.max_tags_per_scope)),
+    ])
 }
 
-/// Converts a gRPC search request to HTTP parameters, so that both APIs share one parser.
+fn tag_values_params(message: &SearchTagValuesRequest) -> Params {
+    Params::from_iter([
+        ("tag", message.tag_name.clone()),
+        ("q", message.query.clone()),
+        ("start", nonzero_param(message.start)),
+        ("end", nonzero_param(message.end)),
+        ("limit", nonzero_param(message.max_tag_values)),
+    ])
+}
+
+/// Converts a gRPC search request to HTTP parameters.
 fn search_params(message: &SearchRequest) -> Params {
     Params::from_iter([
         ("q", message.query.clone()),

@@ -9,7 +9,6 @@ pub(crate) mod read_limit;
 pub mod request;
 pub(crate) mod response;
 pub(crate) mod settings;
-pub(crate) mod slow_queries;
 pub mod work;
 
 /// The [fingerprint](takt_block::TraceFilter::fingerprint) of a trace ID.

@@ -7,6 +7,7 @@ pub(crate) mod context;
 pub(crate) mod job_cache;
 pub(crate) mod non_random_id_cache;
 pub(crate) mod queriers;
+pub(crate) mod read;
 pub(crate) mod restored_trace_cache;
 pub(crate) mod split_trace_cache;
 
@@ -19,7 +20,8 @@ use takt_follower::{Role, View, ViewHandle};
 use takt_kit::{Clock, FairBudget};
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_peers::{LocalOrPeer, LossRegistry, Peers};
-use takt_recent::{ReadMeter, ReadUsage, RecentSpanLocator, RejectedSpanLog};
+use takt_query_log::QueryRecorder;
+use takt_recent::{ReadMeter, RecentSpanLocator, RejectedSpanLog};
 use takt_store_reader::CatalogueReader;
 
 use self::job_cache::JobCache;
@@ -32,7 +34,6 @@ use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::limits::QueryLimits;
 use crate::base::metrics::Metrics;
 use crate::base::settings::Settings;
-use crate::base::slow_queries::SlowQuery;
 use crate::base::work::{AdmissionControl, WorkerPool};
 
 /// Concurrent trace lookups per worker for callers with a label policy. The number is low enough that each lookup ends long before
@@ -77,6 +78,7 @@ pub(crate) struct ExecutorState {
     /// Limits the concurrent trace lookups of callers with a label policy.
     pub(crate) lookups: WorkerPool,
     pub(crate) admission: AdmissionControl,
+    recorder: QueryRecorder,
     /// The memory budget of all queries.
     pub(crate) memory: FairBudget,
     pub(crate) queriers: QuerierPool,
@@ -108,6 +110,7 @@ impl Executor {
             workers: WorkerPool::new(settings.workers),
             lookups: WorkerPool::new(settings.workers * LOOKUPS_PER_WORKER),
             admission: AdmissionControl::new(settings.max_outstanding_per_tenant, metrics.clone()),
+            recorder: QueryRecorder::new(deps.view.clone(), Arc::clone(&deps.clock)),
             memory,
             queriers: QuerierPool::new(settings, queriers, metrics),
             job_cache: JobCache::new(settings.job_cache_bytes),
@@ -180,10 +183,10 @@ impl Executor {
         Some(&self.0.deps.dropped.as_ref()?.rejections)
     }
 
-    /// Returns the slowest recent queries, the slowest first.
+    /// Returns the running reads of this process, and those that have ended recently.
     #[must_use]
-    pub fn slow_queries(&self) -> Vec<SlowQuery> {
-        self.metrics().slowest.list()
+    pub fn recorder(&self) -> &QueryRecorder {
+        &self.0.recorder
     }
 
     /// Returns the limits of a query over `tenants`: the strictest value of each limit.
@@ -219,14 +222,6 @@ impl Executor {
         meter.map_or_else(String::new, |meter| {
             meter.cost_attribution_metrics(self.now())
         })
-    }
-
-    /// Records the bytes that a query has read.
-    pub(crate) fn record_bytes_read(&self, tenants: &[TenantId], bytes: u64) {
-        self.metrics().bytes_inspected.inc_by(bytes);
-        if let Some(bill) = self.usage_recorder(tenants) {
-            bill.add(ReadUsage::QueriedBytes, bytes);
-        }
     }
 
     /// Returns a recorder that bills usage to `tenants`, or `None` if this process does not meter usage.

@@ -4,7 +4,8 @@
 //! - A result contains every span that was acknowledged before the query, or is marked as partial.
 //! - A query uses a limited share of memory and CPU, and stops when its client disconnects.
 //!
-//! [`Executor`] is the long-lived service, and [`RequestContext`] is the state of one request. Each
+//! [`Executor`] is the long-lived service, and [`RequestContext`] is the state of one request. A
+//! [`TrackedRead`] logs the request, and lets an auditor cancel it. Each
 //! operation is a function that takes the context. Start reading at [`plan_search`]. It compiles a
 //! request into a `QueryPlan`, for which `jobs::schedule` chooses the stripes to read.
 //! `takt-query-api` serves the operations over HTTP and gRPC.
@@ -32,9 +33,9 @@ pub use base::response::{
 pub use base::settings::{
     Metrics as MetricsSettings, Search as SearchSettings, Settings, TraceById as TraceByIdSettings,
 };
-pub use base::slow_queries::SlowQuery;
 pub use base::{request, work};
 pub use executor::context::{CellScope, RequestContext};
+pub use executor::read::TrackedRead;
 pub use executor::{DroppedSpanStores, Executor, ExecutorDeps};
 pub use operations::find::{FindRequest, FindResponse, find_value};
 pub use operations::querier_service::QuerierService;
@@ -44,3 +45,4 @@ pub use operations::search::{SearchRun, plan_search, search};
 pub use operations::series::{MetricsRun, plan_metrics, query_instant, query_range, to_instant};
 pub use operations::tags::{TagNamesResult, tag_names, tag_values_v1, tag_values_v2};
 pub use operations::trace_by_id::{TraceResult, find_trace, trace_diff, trace_view};
+pub use takt_query_log::{ReadApi, ReadRequest, SlowQuery};

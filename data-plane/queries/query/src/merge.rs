@@ -35,7 +35,6 @@ use self::concurrency::search_concurrency;
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::read_limit::ReadLimit;
-use crate::base::slow_queries::QueryTimer;
 use crate::base::work::{MemoryLease, QueryHandle, RunningQuery};
 use crate::executor::context::RequestContext;
 use crate::jobs::job::{BlockJob, JobOutput, QueryCost};
@@ -84,7 +83,6 @@ pub(crate) struct QueryExecution {
     in_flight: InFlightJobs,
     pub(crate) result: MergedResult,
     pub(crate) progress: QueryProgress,
-    _timer: QueryTimer,
 }
 
 /// The split traces that a query evaluates as a whole.
@@ -136,8 +134,7 @@ impl QueryExecution {
     pub(crate) fn record_cost(&self) {
         self.input
             .context
-            .executor()
-            .record_bytes_read(&self.input.tenants, self.progress.cost.bytes);
+            .bill_bytes_read(&self.input.tenants, self.progress.cost.bytes);
     }
 
     /// Lists the query's sources and prepares its execution. No job starts yet.
@@ -149,14 +146,13 @@ impl QueryExecution {
         tenants: &[TenantId],
         plan: QueryPlan,
     ) -> Result<Self, QueryError> {
-        let timer = (context.executor().metrics().slowest).start_timer(tenants, plan.text());
         let listed = list_sources_for_plan(context, tenants, &plan).await?;
         let blocks = listed.0.blocks_that_may_match(&plan);
         let plan = plan
             .with_restriction(!context.has_full_access(tenants))
             .with_pruning(context.read_limit(tenants).allows_pruning());
         let plan = Arc::new(plan.with_exemplar_pages_for(&blocks));
-        Ok(Self::from_sources(context, tenants, plan, listed, timer))
+        Ok(Self::from_sources(context, tenants, plan, listed))
     }
 
     /// Prepares the execution of a query whose sources are already listed.
@@ -165,7 +161,6 @@ impl QueryExecution {
         tenants: &[TenantId],
         plan: Arc<QueryPlan>,
         (mut sources, running): (QuerySources, RunningQuery),
-        timer: QueryTimer,
     ) -> Self {
         if plan.never_matches() {
             sources.recent.clear();
@@ -211,7 +206,6 @@ impl QueryExecution {
             in_flight: FuturesOrdered::new(),
             result: merged_result,
             progress,
-            _timer: timer,
         }
     }
 
@@ -350,6 +344,7 @@ impl QueryExecution {
 
     /// Adds the cost of a finished job to the progress. Fails if the query has exceeded its limit on bytes read.
     fn add_cost(&mut self, cost: QueryCost) -> Result<(), QueryError> {
+        self.input.context.log_bytes_read(cost.bytes);
         self.progress.cost += cost;
 
         let QueryCost { bytes, spans, .. } = self.progress.cost;

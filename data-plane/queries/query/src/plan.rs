@@ -345,15 +345,6 @@ impl QueryPlan {
         }
     }
 
-    /// Returns the canonical TraceQL, or `None` for a tag list.
-    pub(crate) fn text(&self) -> Option<&str> {
-        match self {
-            Self::Search(search) => Some(search.text.as_str()),
-            Self::Metrics(metrics) => Some(metrics.text.as_str()),
-            Self::List(_) => None,
-        }
-    }
-
     /// Returns the query's time range.
     pub(crate) fn window(&self) -> TimeRange {
         match self {

@@ -31,6 +31,7 @@ mod static_math;
 mod token;
 mod tree;
 mod validate;
+mod values;
 mod warning;
 
 pub use attribute::parse_tag;
@@ -49,6 +50,7 @@ pub use tree::{
     BinaryOp, Expr, Field, FieldKind, Filter, INTRINSIC_TAGS, Intrinsic, Kind, Scope, Static,
     Status, UnaryOp,
 };
+pub use values::{LiteralComparison, QueryLiteral, QueryLiterals, find_literals};
 
 #[cfg(test)]
 mod tests;

@@ -5,11 +5,10 @@
 use std::collections::BTreeMap;
 use std::slice;
 
-use takt_kit::{ApiError, ErrorCode};
+use takt_kit::{ApiError, ErrorCode, ReadCaller};
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_policy::sampling::PolicyId;
-use takt_query::work::Deadline;
-use takt_query::{Executor, QueryError, RequestContext};
+use takt_query::{Executor, QueryError, ReadApi, ReadRequest, RequestContext, TrackedRead};
 use takt_sampling::{DailySamplingCounts, PolicyEffect, TailPolicySet};
 use takt_store::decision_counts::RETENTION;
 use takt_wire::takt::admin::v1 as wire;
@@ -25,12 +24,15 @@ use crate::explain::{SamplingExplanation, explain};
 /// Fails if the tenant is deleted or runs too many queries, or if stored spans cannot be read.
 pub async fn trace_decision(
     executor: Executor,
+    caller: ReadCaller,
     tenant: TenantId,
     id: TraceId,
 ) -> Result<wire::TraceDecision, Status> {
-    let context = &RequestContext::new(&executor);
-    let work = Box::pin(explain(context, slice::from_ref(&tenant), id));
-    let explanation = run_admin_query(context, &tenant, work).await?;
+    let request = ReadRequest::new("DecisionService/GetDecision");
+    let request = request.with_parameter("traceId", id.to_string());
+    let tenants = slice::from_ref(&tenant);
+    let work = |context| async move { Box::pin(explain(&context, tenants, id)).await };
+    let explanation = run_admin_query(&executor, caller, &tenant, request, work).await?;
     Ok(decision_to_wire(explanation))
 }
 
@@ -40,24 +42,44 @@ pub async fn trace_decision(
 /// Fails if the tenant is deleted, runs too many queries or has spans in another cell.
 pub async fn decision_counts(
     executor: Executor,
+    caller: ReadCaller,
     tenant: TenantId,
 ) -> Result<wire::GetDecisionCountsResponse, Status> {
-    let context = &RequestContext::new(&executor);
-    let work = Box::pin(count_decisions(context, &tenant));
-    run_admin_query(context, &tenant, work).await
+    let request = ReadRequest::new("DecisionService/GetDecisionCounts");
+    let tenant = &tenant;
+    let work = |context| async move { Box::pin(count_decisions(&context, tenant)).await };
+    run_admin_query(&executor, caller, tenant, request, work).await
 }
 
-/// Runs `work` with the admission check and the timeout that apply to the tenant's queries.
-pub(crate) async fn run_admin_query<T>(
-    context: &RequestContext,
+/// Runs `work` like a query of the tenant: it is logged, admitted and timed, and can be cancelled.
+pub(crate) async fn run_admin_query<T, F>(
+    executor: &Executor,
+    caller: ReadCaller,
     tenant: &TenantId,
-    work: impl Future<Output = Result<T, QueryError>>,
-) -> Result<T, Status> {
-    let may_read = context.executor().view().ensure_tenant_may_read(tenant);
-    may_read.map_err(|error| error.to_grpc_status())?;
-    let _admitted = context.admit_query(tenant).map_err(to_admin_status)?;
-    let deadline = Deadline::after(context.settings().api_timeout);
-    deadline.run(work).await.map_err(to_admin_status)
+    request: ReadRequest,
+    work: impl FnOnce(RequestContext) -> F,
+) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, QueryError>>,
+{
+    let tenants = vec![tenant.clone()];
+    if let Err(error) = executor.view().ensure_tenant_may_read(tenant) {
+        let recorder = executor.recorder();
+        recorder.record_rejection(
+            &caller,
+            ReadApi::Admin,
+            &tenants,
+            request,
+            &error.to_string(),
+        );
+        return Err(error.to_grpc_status());
+    }
+
+    let context = RequestContext::new(executor).with_reader(caller, ReadApi::Admin);
+    let mut read = TrackedRead::begin(&context, tenants, request);
+    read.admit().map_err(to_admin_status)?;
+    let result = read.run(work(read.context().clone())).await;
+    read.finish(result).map_err(to_admin_status)
 }
 
 pub(crate) fn to_admin_status(error: QueryError) -> Status {

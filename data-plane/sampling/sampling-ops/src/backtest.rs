@@ -327,7 +327,9 @@ impl<'a> BacktestSource<'a> {
             SourceSpans::Stored(meta) => &store.open_cached(meta).await?,
             SourceSpans::Live(segment) => {
                 let splits = self.splits.clone();
+                let context = self.dataset.clone();
                 let add = move |columns: &SpanColumns, handle: &QueryHandle| {
+                    context.log_bytes_read(columns.memory() as u64);
                     Ok(run.add_spans(columns, splits.as_deref(), handle))
                 };
                 let run = workers.run_on_segment(segment, handle, add).await?;
@@ -345,6 +347,7 @@ impl<'a> BacktestSource<'a> {
                 |decode| workers.spawn(handle, decode),
             );
             let columns = columns.await?;
+            self.dataset.log_bytes_read(columns.memory() as u64);
             lease.resize(run.memory_bytes() + columns.memory())?;
             let splits = self.splits.clone();
             let add =

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use takt_kit::ReadCaller;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_policy::recommendation::{Recommendation, SLOW_MILLIS};
 use takt_policy::sampling::PolicyId;
 use takt_policy::support::affects_tail_sampling;
-use takt_query::{Executor, InvalidRequest, QueryError, RequestContext};
+use takt_query::{Executor, InvalidRequest, QueryError, ReadRequest, RequestContext};
 use takt_sampling::TailPolicySet;
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
@@ -38,13 +39,16 @@ struct CandidatePolicies {
 /// Fails if the backtest fails, or `set` uses an unsupported feature.
 pub async fn recommend(
     executor: Executor,
+    caller: ReadCaller,
     set: wire::PolicySet,
 ) -> Result<wire::ListRecommendationsResponse, tonic::Status> {
-    let context = &RequestContext::new(&executor);
     let tenant = TenantId::new(&set.tenant)
         .map_err(|error| to_admin_status(InvalidRequest::message(error.to_string()).into()))?;
-    let work = Box::pin(compute_recommendations(context, &tenant, set));
-    run_admin_query(context, &tenant, work).await
+    let request = ReadRequest::new("PolicyService/ListRecommendations");
+    let tenant = &tenant;
+    let work =
+        |context| async move { Box::pin(compute_recommendations(&context, tenant, set)).await };
+    run_admin_query(&executor, caller, tenant, request, work).await
 }
 
 async fn compute_recommendations(
@@ -157,7 +161,7 @@ impl CandidatePolicies {
             Some(wire::Recommendation {
                 id: one.to_string(),
                 message: describe_benefit(one, backtest, kept, forecast)?,
-                policies: one.policies(),
+                policies: one.policies_to_add(self.own > 0),
                 forecast: Some(forecast),
                 dismissed: false,
             })
@@ -186,8 +190,9 @@ impl CandidatePolicies {
             self.names.contains(&spec.name)
                 || self.specs[..self.own].iter().any(|own| is_like(own, spec))
         };
-        recommendation.is_applicable(self.own > 0)
-            && !recommendation.policies().iter().any(is_there)
+        let is_sampled = self.own > 0;
+        let added = recommendation.policies_to_add(is_sampled);
+        recommendation.is_applicable(is_sampled) && !added.iter().any(is_there)
     }
 
     fn forecast_kept_traces(

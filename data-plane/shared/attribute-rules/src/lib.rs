@@ -3,15 +3,19 @@
 //! [`Rewriter::rewrite_request`] walks the protobuf fields of a request (`request`), and decides by
 //! key which rules apply to each value (`selection`). `text` then finds and replaces the matches in
 //! one value. Most values stop at the `prefilter`. The others are unescaped (`unescape`) and
-//! searched (`detect`, `pattern`).
+//! searched (`detect`, `pattern`). [`Rewriter::rewrite_stored`] sends stored spans the same way.
 
 mod detect;
 mod hash;
 mod json;
+mod json_tokens;
 mod pattern;
+mod placeholder;
 mod prefilter;
+mod query;
 mod request;
 mod selection;
+mod stored;
 mod text;
 mod unescape;
 
@@ -19,8 +23,10 @@ use takt_model::attribute_rules::AttributeRules;
 use takt_model::{Secret, TenantId};
 
 use crate::hash::TenantHasher;
+pub use crate::query::{MASKED_VALUE, ValueSubject};
 use crate::request::RequestWriter;
 use crate::selection::RuleIndex;
+pub use crate::stored::{RewrittenSpans, StoredSpansError};
 
 /// The reason why a process cannot apply a tenant's rules. It must then reject the tenant's spans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -63,6 +63,14 @@ impl RuleIndex {
         }
     }
 
+    /// Returns the selection for a value that could belong to any key.
+    pub(crate) fn select_all(&self) -> Selection {
+        Selection {
+            selected: self.everywhere | self.keyed,
+            exempt: 0,
+        }
+    }
+
     /// Returns the selection for the attribute `key`, which is nested in `parent`.
     #[inline]
     pub(crate) fn select_attribute(&self, parent: Selection, key: &[u8]) -> Selection {

@@ -12,6 +12,7 @@
 mod caller;
 pub mod forward_auth;
 mod middleware;
+mod probe;
 mod rejections;
 pub mod routes;
 
@@ -38,7 +39,7 @@ use takt_policy::scope::Scope;
 
 use caller::{AuthenticationError, Caller, CallerIdentity};
 use forward_auth::ForwardAuthClient;
-pub use middleware::{auth_middleware, is_grpc};
+pub use middleware::{RejectedRead, auth_middleware, is_grpc};
 use rejections::AuthRejectionLog;
 
 /// The header that names the tenant, or several tenants separated by `|`.
@@ -193,13 +194,25 @@ impl Gateway {
         peer: Option<&Peer>,
         scope: Scope,
     ) -> Result<AuthorizedCaller, ApiError> {
+        let admitted = self.admit_or_identify(headers, peer, scope).await;
+        admitted.map_err(|error| error.reject)
+    }
+
+    /// Like [`admit`](Self::admit), but an error also has the caller's identity, if it is known.
+    async fn admit_or_identify(
+        &self,
+        headers: &mut HeaderMap,
+        peer: Option<&Peer>,
+        scope: Scope,
+    ) -> Result<AuthorizedCaller, AuthenticationError> {
         if self.0.settings.auth == AuthMode::Off {
             return Ok(AuthorizedCaller::default());
         }
         // Ask first, because the view may arrive during the check.
         let joined = self.0.settings.first_view.require_received();
         let checked = self.check_access(headers, peer, scope, true).await;
-        let (identity, allowed) = checked.map_err(|reject| joined.err().unwrap_or(reject))?;
+        let (identity, allowed) =
+            checked.map_err(|error| joined.err().map_or(error, Into::into))?;
         Ok(AuthorizedCaller {
             access_filter: allowed.access_filter,
             stamps: allowed.stamps,
@@ -224,7 +237,7 @@ impl Gateway {
             return Ok(());
         };
         let again = self.check_access(&shown.headers, shown.peer.as_ref(), shown.scope, false);
-        match again.await {
+        match again.await.map_err(|error| error.reject) {
             Ok((_, again)) => {
                 let is_same = again.tenants == shown.tenants
                     && again.access_filter == admitted.access_filter
@@ -253,6 +266,18 @@ impl Gateway {
         }
     }
 
+    /// Returns the time with which the expiry of tokens and policies is compared.
+    fn time_for_expiry(&self, view: &takt_follower::View) -> takt_model::UnixNano {
+        // This process's clock may be behind. The control log records the time whenever a token or a policy expires.
+        // That time never goes back, so it is ignored if a wrong clock may have left it far ahead.
+        let now = self.0.clock.now();
+        let is_log_plausible = view.decided_at.since(now) <= Duration::from_hours(24);
+        match is_log_plausible {
+            true => now.max(view.decided_at),
+            false => now,
+        }
+    }
+
     /// Authenticates and authorises a caller. `is_new` is false when a running request is checked again, so that the
     /// request counts only once towards the rate limit.
     async fn check_access(
@@ -261,21 +286,14 @@ impl Gateway {
         peer: Option<&Peer>,
         scope: Scope,
         is_new: bool,
-    ) -> Result<(CallerIdentity, AccessGrant), ApiError> {
-        let (view, now) = (self.0.view.load(), self.0.clock.now());
+    ) -> Result<(CallerIdentity, AccessGrant), AuthenticationError> {
+        let view = self.0.view.load();
+        let now = self.time_for_expiry(&view);
         let access = &view.access;
         let asked = (headers, peer, scope);
-        // This process's clock may be behind. The control log records the time whenever a token or a policy expires.
-        // That time never goes back, so it is ignored if a wrong clock may have left it far ahead.
-        let is_log_plausible = view.decided_at.since(now) <= Duration::from_hours(24);
-        let now = match is_log_plausible {
-            true => now.max(view.decided_at),
-            false => now,
-        };
         let caller = self.authenticate(access, headers, peer, now).await;
-        let caller = caller.map_err(|AuthenticationError { reject, identity }| {
-            self.record_rejection(access, &reject, identity.as_ref(), asked);
-            reject
+        let caller = caller.inspect_err(|AuthenticationError { reject, identity }| {
+            self.record_rejection(access, reject, identity.as_ref(), asked);
         })?;
         let Caller {
             policies,
@@ -294,7 +312,8 @@ impl Gateway {
             }
             Err(reject) => {
                 self.record_rejection(access, &reject, Some(&identity), asked);
-                Err(reject)
+                let identity = Some(identity);
+                Err(AuthenticationError { reject, identity })
             }
         }
     }

@@ -8,12 +8,49 @@ use axum::middleware::Next;
 use axum::response::Response;
 use futures::FutureExt as _;
 use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Version};
 use takt_http::{Peer, RevocableBody, discard_body};
-use takt_kit::{ApiError, ErrorCode};
+use takt_kit::{ApiError, ErrorCode, ReadCaller};
+use takt_model::TenantId;
+use takt_policy::scope::Scope;
 
+use crate::caller::{AuthenticationError, CallerIdentity};
+use crate::rejections::{describe_caller, requested_tenants};
 use crate::routes::{self, RouteAccess};
 use crate::{AuthMode, Gateway, mask_auth_failure_reason};
+
+/// The extension of a response that rejects a read by a known caller. The query log records it.
+#[derive(Debug, Clone)]
+pub struct RejectedRead {
+    pub caller: ReadCaller,
+    /// The tenants that the caller named, which need not exist.
+    pub tenants: Vec<TenantId>,
+    pub message: String,
+}
+
+impl Gateway {
+    fn read_caller(&self, identity: &CallerIdentity, peer: Option<&Peer>) -> ReadCaller {
+        ReadCaller {
+            name: describe_caller(&self.0.view.load().access, identity),
+            address: peer.map(|peer| peer.address),
+        }
+    }
+
+    fn rejected_read(&self, error: &AuthenticationError, request: &Parts) -> Option<RejectedRead> {
+        let identity = error.identity.as_ref()?;
+        let tenants = match self.0.settings.multitenancy {
+            true => requested_tenants(&self.0.view.load().access, Some(identity), &request.headers),
+            false => TenantId::SINGLE.to_owned(),
+        };
+        let tenants = tenants.split('|');
+        Some(RejectedRead {
+            caller: self.read_caller(identity, request.extensions.get()),
+            tenants: tenants.filter_map(|it| TenantId::new(it).ok()).collect(),
+            message: error.reject.to_string(),
+        })
+    }
+}
 
 /// Passes a request on if its caller has the scope that the endpoint requires, and rejects it otherwise.
 pub async fn auth_middleware(gateway: Gateway, request: Request, next: Next) -> Response {
@@ -51,13 +88,21 @@ pub async fn auth_middleware(gateway: Gateway, request: Request, next: Next) -> 
     let named = path
         .strip_prefix("/metrics/tenants/")
         .map(HeaderValue::from_str);
+    let reads_spans = matches!(scope, Scope::TracesRead | Scope::MetricsRead) && named.is_none();
     let (mut head, body) = request.into_parts();
     if let Some(Ok(tenant)) = named {
         head.headers.insert("x-scope-orgid", tenant);
     }
     let peer = head.extensions.get::<Peer>();
-    match gateway.admit(&mut head.headers, peer, scope).await {
+    match gateway
+        .admit_or_identify(&mut head.headers, peer, scope)
+        .await
+    {
         Ok(admitted) => {
+            if let Some(credentials) = &admitted.request {
+                let caller = gateway.read_caller(&credentials.identity, peer);
+                head.extensions.insert(caller);
+            }
             if let Some(credential) = admitted.credential {
                 head.extensions.insert(credential);
             }
@@ -71,7 +116,12 @@ pub async fn auth_middleware(gateway: Gateway, request: Request, next: Next) -> 
             if !ends {
                 discard_body(body).await;
             }
-            refused(&mask_auth_failure_reason(error))
+            let read = gateway.rejected_read(&error, &head).filter(|_| reads_spans);
+            let mut response = refused(&mask_auth_failure_reason(error.reject));
+            if let Some(read) = read {
+                response.extensions_mut().insert(read);
+            }
+            response
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -106,24 +106,7 @@ impl Gateway {
             Some(who) => describe_caller(access, who),
             None => describe_unauthenticated(&credentials, peer),
         };
-        let tenant = headers.get(TENANT).map(HeaderValue::as_bytes);
-        let tenant = match (tenant, &credentials) {
-            (Some(tenant), _) => sanitize_name(&String::from_utf8_lossy(tenant)),
-            (None, Ok(Credentials::Secret { tenants, .. })) => {
-                let names: Vec<&str> = tenants.iter().map(TenantId::as_str).collect();
-                names.join("|")
-            }
-            (None, _) => String::new(),
-        };
-        let own = who
-            .filter(|_| tenant.is_empty())
-            .and_then(|who| match &who.method {
-                AuthMethod::Token(hash) => access.tenant_of_token(hash),
-                AuthMethod::Issuer(_) | AuthMethod::Certificate(_) | AuthMethod::ForwardAuth(_) => {
-                    None
-                }
-            });
-        let tenant = own.map_or(tenant, TenantId::to_string);
+        let tenant = sanitize_name(&requested_tenants(access, who, headers));
         let address = address.map(|address| address.to_string());
         tracing::warn!(
             reason,
@@ -136,8 +119,32 @@ impl Gateway {
     }
 }
 
+/// Returns the tenants for which a rejected request was meant, separated by `|`. They are not valid
+/// if the caller's header is not.
+pub(crate) fn requested_tenants(
+    access: &AccessIndex,
+    who: Option<&CallerIdentity>,
+    headers: &HeaderMap,
+) -> String {
+    let named = match (headers.get(TENANT), Credentials::from_headers(headers)) {
+        (Some(header), _) => String::from_utf8_lossy(header.as_bytes()).into_owned(),
+        (None, Ok(Credentials::Secret { tenants, .. })) => {
+            let names: Vec<&str> = tenants.iter().map(TenantId::as_str).collect();
+            names.join("|")
+        }
+        (None, _) => String::new(),
+    };
+    match who.map(|who| &who.method) {
+        Some(AuthMethod::Token(hash)) if named.is_empty() => {
+            let own = access.tenant_of_token(hash);
+            own.map(TenantId::to_string).unwrap_or_default()
+        }
+        _ => named,
+    }
+}
+
 /// Formats a caller's identity for a log message, such as `token:<name>` or `oidc:<issuer>:<subject>`.
-fn describe_caller(access: &AccessIndex, who: &CallerIdentity) -> String {
+pub(crate) fn describe_caller(access: &AccessIndex, who: &CallerIdentity) -> String {
     match &who.method {
         AuthMethod::Token(hash) => format!("token:{}", access.token_name(hash).unwrap_or_default()),
         AuthMethod::Issuer(vouched) => {

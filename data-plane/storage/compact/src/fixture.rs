@@ -50,6 +50,8 @@ impl Fixture {
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
             quarantine: QuarantineDir::new(dir.path().join("set-aside")),
+            query_log: None,
+            volume: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(clock.clone()),

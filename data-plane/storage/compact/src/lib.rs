@@ -1,4 +1,4 @@
-//! Maintains stored blocks: merges small ones, deletes expired ones, and removes redacted traces.
+//! Maintains stored blocks: merges small ones, deletes expired ones, and redacts traces and attributes.
 //!
 //! The `takt` binary starts the two background tasks with [`spawn_planner`] and [`spawn_worker`].
 //!
@@ -24,6 +24,8 @@ pub mod index;
 mod metrics;
 pub mod plan;
 mod planner;
+mod query_log;
+mod redaction_criteria;
 pub mod retention;
 mod rewrite;
 mod select;
@@ -32,6 +34,7 @@ mod split_traces;
 mod striped;
 #[cfg(test)]
 mod tests;
+mod volume;
 mod worker;
 
 use std::sync::Arc;
@@ -42,6 +45,7 @@ use takt_kit::{Clock, Problems, Tasks};
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockFormat, RollupAttributes, TenantId};
 use takt_placement::{Leftovers, Placement};
+use takt_query_log_store::QueryLogStore;
 use takt_store::Catalogue;
 
 use planner::CompactionPlanner;
@@ -54,6 +58,7 @@ pub use planner::progress::PlannerProgress;
 pub use rewrite::{RewriteError, RewriteOptions, RewriteStats};
 pub use sizes::SizeLimits;
 pub use striped::SpanFilterFn;
+pub use volume::VolumeSaver;
 
 /// Settings for compaction, retention and block verification.
 #[derive(Debug, Clone, Copy)]
@@ -134,6 +139,10 @@ pub struct CompactorContext {
     pub leftovers: Leftovers,
     /// The store of the traces that sampling dropped, if such traces are retained.
     pub dropped: Option<DroppedTraceStore>,
+    /// The query log, which redactions and the deletion of a tenant cover too.
+    pub query_log: Option<QueryLogStore>,
+    /// Reaches the unsaved samples of the tenants' volume, which redactions cover too.
+    pub volume: Option<Arc<dyn VolumeSaver>>,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
     pub problems: Problems,
@@ -163,7 +172,7 @@ impl CompactorContext {
     }
 }
 
-/// Spawns the compaction planner, and the retention task for dropped traces if they are stored.
+/// Spawns the compaction planner, and the tasks that maintain dropped traces and the query log.
 #[must_use]
 pub fn spawn_planner<S: ControlChannel>(
     parts: CompactorContext,
@@ -172,6 +181,12 @@ pub fn spawn_planner<S: ControlChannel>(
 ) -> PlannerProgress {
     if let Some(dropped) = parts.dropped.clone() {
         tasks.spawn_until_stopped("dropped_traces", dropped.run_retention(parts.clone()));
+    }
+    if let Some(log) = parts.query_log.clone() {
+        tasks.spawn_until_stopped(
+            "query_log_upkeep",
+            query_log::run_maintenance(log, parts.clone()),
+        );
     }
     let planner = CompactionPlanner::new(parts, control);
     let progress = planner.progress.clone();

@@ -264,6 +264,8 @@ impl Tenant {
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
             quarantine: QuarantineDir::new(quarantine),
+            query_log: None,
+            volume: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),

@@ -59,6 +59,15 @@ enum JobError {
     Control(Box<tonic::Status>),
 }
 
+impl From<takt_query_log_store::Error> for JobError {
+    fn from(error: takt_query_log_store::Error) -> Self {
+        match error {
+            takt_query_log_store::Error::Store(error) => error.into(),
+            other => Self::Retryable(other.to_string()),
+        }
+    }
+}
+
 impl From<takt_store::Error> for JobError {
     fn from(error: takt_store::Error) -> Self {
         Self::Rewrite(error.into())
@@ -231,7 +240,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
                     deleted = result.objects_deleted,
                     "job done"
                 );
-                self.control.complete_job(job, result).await
+                let completed = self.control.complete_job(job, result).await;
+                if completed.is_ok() {
+                    self.delete_criteria(job).await;
+                }
+                completed
             }
             Err(error) => {
                 self.parts.metrics.errors.inc();
@@ -263,11 +276,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Some(Kind::Retention(_)) => self.apply_retention(&tenant, progress).await,
             Some(Kind::Redaction(redaction)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
-                let check = self.ensure_block_not_replaced(&tenant, &redaction, job.attempt);
-                let checked = Box::pin(check).await;
-                // Run even if the block is gone: a job that an operator retries may still have to delete the replaced copy.
-                let result = Box::pin(self.redact(&tenant, &redaction, progress)).await;
-                checked.and(result)
+                Box::pin(self.run_redaction(&tenant, &redaction, job.attempt, progress)).await
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
@@ -454,6 +463,13 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let store = self.parts.catalogue.store();
         let counts = store.with_sub_prefix(takt_store::decision_counts::DIRECTORY);
         counts.delete_tenant(tenant).await?;
+        let profiles = store.with_sub_prefix(takt_store::volume::DIRECTORY);
+        profiles.delete_tenant(tenant).await?;
+        if let Some(log) = &self.parts.query_log {
+            Box::pin(log.purge(tenant)).await?;
+        }
+        let criteria = store.with_sub_prefix(takt_store::redactions::DIRECTORY);
+        criteria.delete_tenant(tenant).await?;
         copies.ensure_none()?;
         let finished = Step::Finished(wire::PurgeEnd {});
         self.control

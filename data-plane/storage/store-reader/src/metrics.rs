@@ -71,7 +71,7 @@ impl Metrics {
         self.unreadable.inc_by(now.1 - before.1);
     }
 
-    pub(crate) fn record_read(&self, bytes: usize) {
+    pub fn record_read(&self, bytes: usize) {
         self.read_bytes.inc_by(bytes as u64);
     }
 

@@ -13,10 +13,13 @@ mod conditional;
 mod counts;
 mod objects;
 mod open;
+mod query_log;
 mod ranged;
+pub mod redactions;
 mod stripes;
 mod tempo;
 mod upload;
+pub mod volume;
 mod write_attempts;
 
 use std::sync::Arc;

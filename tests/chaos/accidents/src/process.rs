@@ -171,6 +171,8 @@ impl Process {
             view: self.following.view().clone(),
             placement: Placement::Local(Lanes::default()),
             quarantine: QuarantineDir::new(PathBuf::new()),
+            query_log: None,
+            volume: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::clone(&self.clock),

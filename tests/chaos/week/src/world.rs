@@ -162,6 +162,8 @@ impl World {
             view: self.view.clone(),
             placement: Placement::Local(self.lane.clone().into()),
             quarantine: QuarantineDir::new(self.dir.path().join("set-aside")),
+            query_log: None,
+            volume: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),

@@ -13,17 +13,19 @@ use prost::Message as _;
 use serde::Serialize;
 use takt_http::{BodyError, read_body};
 use takt_model::{TenantId, UnixNano};
-use takt_query::work::{Deadline, MemoryLease};
+use takt_query::work::MemoryLease;
 use takt_query::{
     Executor, InvalidRequest, QueryError, QueryLimits, QueryResponse, RequestContext, Settings,
+    TrackedRead,
 };
 
 use super::ApiState;
 use crate::caller::request_context;
 use crate::json::NamedMessage;
+use crate::logged_request::{describe_request, tenants_or_log_rejection};
 use crate::params::{Params, decode_path_segment};
 use crate::response::{EncodedResponse, ResponseFormat};
-use crate::{missing_data, request, response, tenancy};
+use crate::{missing_data, request, response};
 
 pub(super) fn router() -> Router<ApiState> {
     Router::new()
@@ -60,8 +62,11 @@ takt_model::named! {
 pub(super) struct IncomingQuery {
     context: RequestContext,
     headers: HeaderMap,
+    path: String,
     query_string: String,
     form: Option<Body>,
+    /// Parameters that only the query log needs, because the handler takes them from the body.
+    logged_parameters: Vec<(&'static str, String)>,
 }
 
 impl IncomingQuery {
@@ -69,9 +74,16 @@ impl IncomingQuery {
         Self {
             context,
             headers,
+            path: uri.path().to_owned(),
             query_string: uri.query().unwrap_or_default().to_owned(),
             form: None,
+            logged_parameters: Vec::new(),
         }
+    }
+
+    pub(super) fn with_logged_parameter(mut self, name: &'static str, value: String) -> Self {
+        self.logged_parameters.push((name, value));
+        self
     }
 }
 
@@ -226,8 +238,8 @@ impl AsRef<[u8]> for BodyWithMemoryLease {
 }
 
 impl IncomingQuery {
-    /// Runs `work` with the steps that all query routes share: tenancy, admission, the timeout, the
-    /// check for missing data, and metrics.
+    /// Runs `work` with the steps that all query routes share: tenancy, the query log, admission,
+    /// the timeout, cancellation, the check for missing data, and metrics.
     pub(super) async fn run<F>(
         self,
         op: OperationLabel,
@@ -239,53 +251,58 @@ impl IncomingQuery {
         let Self {
             context,
             headers,
-            mut query_string,
+            path,
+            query_string,
             form,
+            logged_parameters,
         } = self;
-        let timeout = context.settings().api_timeout;
-        let tenants = match tenancy::tenants_from_headers(
-            &headers,
-            context.settings(),
-            &context.executor().view(),
-        ) {
+        let describe = |params: &Params| {
+            let extra = logged_parameters.iter();
+            extra.fold(describe_request(&path, params), |request, (name, value)| {
+                request.with_parameter(name, value)
+            })
+        };
+        let mut params = Params::parse(&query_string);
+        let tenants = match tenants_or_log_rejection(&context, &headers, || describe(&params)) {
             Ok(tenants) => tenants,
             Err(failure) => return response::from_error(&failure),
         };
-        let tenant = tenants[0].clone();
         let mut counted = QueryMetricsGuard {
             executor: context.executor().clone(),
-            tenant: tenant.clone(),
+            tenant: tenants[0].clone(),
             op,
             outcome: None,
         };
-        let context = match missing_data::apply_header(context, &headers) {
-            Ok(context) => context,
-            Err(failure) => return counted.finish(Err(failure)),
-        };
-        let mut lease = context.begin_query(&tenants).handle().new_memory_lease();
+
         // Read the form before admission, so that a slow upload does not count as a running query.
-        if let Some(form) = form {
+        let mut lease = context.begin_query(&tenants).handle().new_memory_lease();
+        let mut prepared = missing_data::apply_header(context.clone(), &headers);
+        if let Some(form) = form.filter(|_| prepared.is_ok()) {
             match read_form(form, &mut lease).await {
-                Ok(form) => query_string = format!("{query_string}&{form}"),
-                Err(failure) => return counted.finish(Err(failure)),
+                Ok(form) => params = Params::parse(&format!("{query_string}&{form}")),
+                Err(failure) => prepared = Err(failure),
             }
         }
-        let _admitted = match context.admit_query(&tenant) {
-            Ok(admitted) => admitted,
-            Err(failure) => return counted.finish(Err(failure)),
-        };
+
+        let context = prepared.as_ref().unwrap_or(&context);
+        let mut read = TrackedRead::begin(context, tenants, describe(&params));
+        if let Err(failure) = read.check(prepared).and_then(|_| read.admit()) {
+            return counted.finish(Err(failure));
+        }
         let call = AdmittedQuery {
-            params: Params::parse(&query_string),
+            params,
             format: ResponseFormat::from_accept_header(&headers),
-            tenants,
-            context: context.clone(),
+            tenants: read.tenants().to_vec(),
+            context: read.context().clone(),
         };
-        let deadline = Deadline::after(timeout);
-        let result = deadline.run(work(call)).await;
-        counted.finish(result.and_then(|response| {
-            missing_data::check_result(&context, response.headers())?;
+        let result = read.run(Box::pin(work(call))).await.and_then(|response| {
+            missing_data::check_result(read.context(), response.headers())?;
+            if response.status().is_server_error() {
+                read.fail(&response.status().to_string());
+            }
             Ok(response)
-        }))
+        });
+        counted.finish(read.finish(result))
     }
 }
 

@@ -67,6 +67,10 @@ const ROUTES: &[(&str, &str)] = &[
     ("/api/metrics/query_range", "api_metrics_query_range"),
     ("/api/metrics/query", "api_metrics_query"),
     ("/api/differences", "api_differences"),
+    (
+        "/api/attribute-rules/preview",
+        "api_attribute_rules_preview",
+    ),
     ("/api/services", "api_services"),
     ("/api/incidents", "api_incidents"),
     ("/api/errors", "api_errors"),
@@ -136,7 +140,7 @@ pub(super) fn router() -> Router<ApiState> {
         .route("/status/overrides/{tenant}", any(tenant_overrides))
         .route(
             "/status/queries",
-            any(async |State(state): State<ApiState>| Json(state.executor.slow_queries())),
+            any(async |State(state): State<ApiState>| Json(state.executor.recorder().slowest())),
         )
 }
 

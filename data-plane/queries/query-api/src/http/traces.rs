@@ -67,11 +67,16 @@ async fn diff(
     if method != Method::POST {
         return response::plain_text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
     }
-    let query =
+    let mut query =
         IncomingQuery::from_url(request_context(&state.executor, &extensions), headers, &uri);
+    let request = request::diff::parse(&body);
+    if let Ok(request) = &request {
+        let ids = format!("{},{}", request.base.id, request.compare.id);
+        query = query.with_logged_parameter("ids", ids);
+    }
     query
         .run(OperationLabel::Traces, async |call: AdmittedQuery| {
-            let request = request::diff::parse(&body)?;
+            let request = request?;
             let found = Box::pin(takt_query::trace_diff(
                 &call.context,
                 &call.tenants,

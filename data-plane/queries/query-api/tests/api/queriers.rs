@@ -10,6 +10,7 @@ use takt_model::{TenantId, TraceId, UnixNano};
 use takt_query::{Executor, QuerierService, QueryError, RequestContext, Settings};
 use takt_query_api::{Params, request};
 use takt_wire::takt::query::v1 as proto;
+use tokio::sync::{Notify, watch};
 use tonic::service::Routes;
 
 use crate::fixture::{self, Fixture, Journals, Where, serve, span};
@@ -205,6 +206,60 @@ async fn time_on_processors_elsewhere_is_paid_by_who_asks() {
     });
     answers(&away).await;
     assert!(fixture.used("queried_cpu_nanoseconds") > MINUTE);
+    stop(tasks).await;
+    fixture.close().await;
+}
+
+/// A querier whose jobs never end.
+struct Stuck {
+    /// Each running job has a receiver of this channel.
+    jobs: watch::Sender<()>,
+    has_job: Arc<Notify>,
+}
+
+#[tonic::async_trait]
+impl proto::querier_service_server::QuerierService for Stuck {
+    async fn run(
+        &self,
+        _: tonic::Request<proto::RunRequest>,
+    ) -> Result<tonic::Response<proto::RunResponse>, tonic::Status> {
+        let _running = self.jobs.subscribe();
+        self.has_job.notify_one();
+        std::future::pending().await
+    }
+}
+
+#[tokio::test]
+async fn cancelling_a_query_stops_its_jobs_in_other_queriers() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Blocks).await;
+    let tasks = Tasks::default();
+    let jobs = watch::Sender::new(());
+    let has_job = Arc::new(Notify::new());
+    let querier = Stuck {
+        jobs: jobs.clone(),
+        has_job: Arc::clone(&has_job),
+    };
+    let service = proto::querier_service_server::QuerierServiceServer::new(querier);
+    let frontend = fixture.another(Settings {
+        queriers: vec![serve(Routes::new(service), &tasks).await],
+        api_timeout: Duration::ZERO,
+        querier_timeout: Duration::from_hours(1),
+        ..Settings::default()
+    });
+
+    let pages = fixture::pages_of(&frontend);
+    let search = fixture::ask_of(&pages, "/api/search?q=%7B%7D&start=1&end=1000");
+    let (response, ()) = tokio::join!(search, async {
+        has_job.notified().await;
+        let tenant = TenantId::for_single_tenant_mode();
+        let recorder = frontend.recorder();
+        let id = recorder.running(&tenant)[0].id;
+        assert!(recorder.cancel(&tenant, id, "auditor").is_some());
+    });
+
+    assert_eq!(response.status, 499, "{}", response.text());
+    jobs.closed().await;
     stop(tasks).await;
     fixture.close().await;
 }

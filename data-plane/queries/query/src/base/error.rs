@@ -103,6 +103,10 @@ pub enum QueryError {
     /// The client disconnected, or the server is stopping.
     #[error("context canceled")]
     Cancelled,
+    #[error(
+        "an administrator has cancelled this query (ID {0}); narrow the time range or make the query more selective before you run it again"
+    )]
+    CancelledByAuditor(uuid::Uuid),
     #[error("a block cannot be read: {0}")]
     Store(#[source] takt_store_reader::Error),
     /// Requests to the object store fail or time out. The data may be intact, so the client should retry.
@@ -192,7 +196,7 @@ impl QueryError {
             Self::TimedOut | Self::StoreUnavailable(_) | Self::MissingData(_) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
-            Self::Cancelled => {
+            Self::Cancelled | Self::CancelledByAuditor(_) => {
                 StatusCode::from_u16(499).expect("499 is in the range of status codes")
             }
             Self::Store(_)

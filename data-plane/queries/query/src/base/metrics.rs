@@ -12,8 +12,6 @@ use prometheus_client::registry::{Registry, Unit};
 use takt_kit::{FairBudget, PerTenantMetrics};
 use takt_model::TenantId;
 
-use super::slow_queries::SlowQueryLog;
-
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct QueryLabels {
     pub(crate) tenant: String,
@@ -75,7 +73,6 @@ takt_kit::metrics! {
         pub(crate) job_retries: Counter,
         #[metric("takt_query_job_hedges", "Slow query jobs for which a duplicate (hedged) job was started")]
         pub(crate) job_hedges: Counter,
-        pub(crate) slowest: SlowQueryLog,
         tenants: PerTenantMetrics<String>,
     }
 }

@@ -30,8 +30,7 @@ use tokio::time::Instant;
 
 use super::bill::UsageRecorder;
 use super::error::QueryError;
-pub(crate) use admission::AdmissionControl;
-pub use admission::QueryPermit;
+pub(crate) use admission::{AdmissionControl, QueryPermit};
 use fair_semaphore::{FairSemaphore, WorkerPermit};
 pub use memory::MemoryLease;
 use memory::MemoryWait;
@@ -290,16 +289,18 @@ impl Drop for RunningQuery {
 
 /// The time limit of a query.
 #[derive(Debug, Clone, Copy)]
-pub struct Deadline(Option<Instant>);
+pub(crate) struct Deadline(Option<Instant>);
 
 impl Deadline {
+    pub(crate) const NONE: Self = Self(None);
+
     /// Returns the deadline that is `limit` from now. Zero means no deadline.
-    pub fn after(limit: Duration) -> Self {
+    pub(crate) fn after(limit: Duration) -> Self {
         Self((!limit.is_zero()).then(|| Instant::now() + limit))
     }
 
     /// Returns the result of `work`, or [`QueryError::TimedOut`].
-    pub async fn run<T>(
+    pub(crate) async fn run<T>(
         self,
         work: impl Future<Output = Result<T, QueryError>>,
     ) -> Result<T, QueryError> {

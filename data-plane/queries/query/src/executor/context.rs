@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_kit::CredentialKey;
+use takt_kit::{CredentialKey, ReadCaller};
 use takt_model::TenantId;
 use takt_model::journal::Topic;
 use takt_policy::access_filter::AccessFilter;
+use takt_query_log::{ByteCounter, ReadApi};
+use takt_recent::ReadUsage;
 use takt_store_reader::{CatalogueReader, StoreReader};
 use takt_traceql::{Query, Static};
 use tokio::time::Instant;
@@ -27,6 +29,11 @@ pub struct RequestContext {
     access_filter: Option<Arc<CompiledAccessFilter>>,
     /// Distinguishes the callers of one tenant, for fair sharing.
     credential: Option<CredentialKey>,
+    /// The caller's name in the query log.
+    reader: Arc<ReadCaller>,
+    api: ReadApi,
+    /// Counts the bytes for the query log.
+    bytes_read: ByteCounter,
     /// Maximum wait for the live store to read the spans that were acknowledged before the request.
     journal_wait: Duration,
     dataset: KeptOrDropped,
@@ -69,6 +76,9 @@ impl RequestContext {
             executor: executor.clone(),
             access_filter: None,
             credential: None,
+            reader: Arc::new(ReadCaller::anonymous(None)),
+            api: ReadApi::Http,
+            bytes_read: ByteCounter::default(),
             journal_wait: executor.settings().journal_wait,
             dataset: KeptOrDropped::Kept,
             cell_scope: CellScope::All,
@@ -86,6 +96,19 @@ impl RequestContext {
         self.access_filter =
             access_filter.map(|access_filter| Arc::new(CompiledAccessFilter::new(access_filter)));
         self.credential = credential;
+        self
+    }
+
+    /// Sets the caller and the interface that the query log records.
+    #[must_use]
+    pub fn with_reader(mut self, reader: ReadCaller, api: ReadApi) -> Self {
+        self.reader = Arc::new(reader);
+        self.api = api;
+        self
+    }
+
+    pub(crate) fn with_byte_counter(mut self, counter: &ByteCounter) -> Self {
+        self.bytes_read = counter.clone();
         self
     }
 
@@ -149,6 +172,16 @@ impl RequestContext {
     #[must_use]
     pub fn executor(&self) -> &Executor {
         &self.executor
+    }
+
+    #[must_use]
+    pub fn reader(&self) -> &ReadCaller {
+        &self.reader
+    }
+
+    #[must_use]
+    pub fn api(&self) -> ReadApi {
+        self.api
     }
 
     #[must_use]
@@ -238,9 +271,27 @@ impl RequestContext {
     ///
     /// # Errors
     /// When the tenant or the caller already runs too many queries.
-    pub fn admit_query(&self, tenant: &TenantId) -> Result<QueryPermit, QueryError> {
+    pub(crate) fn admit_query(&self, tenant: &TenantId) -> Result<QueryPermit, QueryError> {
         let admission = &self.executor.state().admission;
         admission.try_admit(tenant, self.credential)
+    }
+
+    /// Records bytes that the request has read in the query log, the metrics and the bill.
+    pub(crate) fn record_bytes_read(&self, tenants: &[TenantId], bytes: u64) {
+        self.log_bytes_read(bytes);
+        self.bill_bytes_read(tenants, bytes);
+    }
+
+    /// Adds to the bytes that the query log and the list of running queries show.
+    pub fn log_bytes_read(&self, bytes: u64) {
+        self.bytes_read.add(bytes);
+    }
+
+    pub(crate) fn bill_bytes_read(&self, tenants: &[TenantId], bytes: u64) {
+        self.executor.metrics().bytes_inspected.inc_by(bytes);
+        if let Some(bill) = self.executor.usage_recorder(tenants) {
+            bill.add(ReadUsage::QueriedBytes, bytes);
+        }
     }
 
     /// Starts tracking a query's memory and CPU time. The memory counts toward the first tenant.

@@ -128,6 +128,7 @@ pub async fn read_trace(
     let (sources, running) = list_sources(context, tenants, window, Some(id)).await?;
     let (mut fragments, _) =
         read_fragments(context, &request, &sources, projection, running.handle()).await?;
+    context.log_bytes_read(fragments.iter().map(|it| it.bytes_read).sum());
     let parts = oldest_first(&mut fragments).into_iter().filter_map(|part| {
         let trace = part.columns.traces.find(id)?;
         Some(reorder::select_traces(&part.columns, &[trace]))

@@ -102,11 +102,10 @@ pub async fn count_spans_by_service(
         .with_pruning(context.read_limit(tenants).allows_pruning());
     let plan = Arc::new(plan);
 
-    let timer = executor.metrics().slowest.start_timer(tenants, plan.text());
     let (mut sources, running) = Box::pin(list_sources_for_plan(context, tenants, &plan)).await?;
     let stored = count_spans_in_rollups(context, &plan, &mut sources, running.handle());
     let stored = Box::pin(stored).await?;
-    let mut run = QueryExecution::from_sources(context, tenants, plan, (sources, running), timer);
+    let mut run = QueryExecution::from_sources(context, tenants, plan, (sources, running));
     run.merge_output(stored).await?;
     while run.advance().await? {}
     run.record_cost();

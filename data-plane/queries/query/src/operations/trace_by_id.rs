@@ -141,9 +141,7 @@ async fn find_trace_in_sources(
         partial_reasons.extend(dropped_spans_warning(context, tenant, request.id, &kept).await);
     }
     let cost = to_lookup_metrics(&fragments);
-    context
-        .executor()
-        .record_bytes_read(tenants, cost.inspected_bytes);
+    context.record_bytes_read(tenants, cost.inspected_bytes);
     let metrics = match has_full_access {
         true => cost,
         false => TraceByIdMetrics::default(),

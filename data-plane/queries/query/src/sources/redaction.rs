@@ -110,9 +110,7 @@ async fn mask_stored_trace(
     else {
         return Ok(None);
     };
-    context
-        .executor()
-        .record_bytes_read(std::slice::from_ref(&meta.tenant), fragment.bytes_read);
+    context.record_bytes_read(std::slice::from_ref(&meta.tenant), fragment.bytes_read);
 
     let mask = Arc::clone(mask);
     let work = move |handle: &QueryHandle| mask_trace(&fragment.columns, &mask, id, handle);

@@ -21,7 +21,7 @@ pub(crate) struct AdmissionControl {
 
 /// A permit for one running query, which is released on drop.
 #[derive(Debug)]
-pub struct QueryPermit {
+pub(crate) struct QueryPermit {
     tenant: TenantId,
     slot: FairReservation,
     admission: AdmissionControl,

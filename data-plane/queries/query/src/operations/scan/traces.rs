@@ -111,9 +111,8 @@ impl<'a> TraceReader<'a> {
         // Under a label policy, a search that prunes is delayed, and a reader runs many searches.
         search.may_prune = context.has_full_access(tenants);
         let plan = Arc::new(QueryPlan::Search(search));
-        let timer = (context.executor().metrics().slowest).start_timer(tenants, plan.text());
         let listed = (self.sources.clone(), context.begin_query(tenants));
-        let mut run = QueryExecution::from_sources(context, tenants, plan, listed, timer);
+        let mut run = QueryExecution::from_sources(context, tenants, plan, listed);
         while run.advance().await? {}
         run.record_cost();
         self.check_read_limit(run.progress.cost.bytes, run.progress.cost.spans)?;
@@ -174,7 +173,7 @@ impl<'a> TraceReader<'a> {
         let request = ScanRequest::new(projection.clone());
         let parts = gather::read_fragments(context, &places, &located, &request, handle).await?;
         let bytes = parts.memory() as u64;
-        context.executor().record_bytes_read(&self.tenants, bytes);
+        context.record_bytes_read(&self.tenants, bytes);
         let spans = parts.fragments.iter().map(|it| it.len() as u64).sum();
         self.check_read_limit(bytes, spans)?;
         let convert = move |_: &QueryHandle| Ok(convert(&parts.merge_deduplicated()));

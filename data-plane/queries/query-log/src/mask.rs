@@ -1,0 +1,218 @@
+//! Removes sensitive values from the texts of an entry.
+//!
+//! This module finds the values and what they are compared with. A [`ValueMask`] decides which of
+//! them to replace: a tenant's attribute rules (`rules`), or a redaction (`erasure`).
+
+mod erasure;
+mod rules;
+
+use takt_attribute_rules::{MASKED_VALUE, ValueSubject};
+use takt_traceql::{Field, FieldKind, Intrinsic, QueryLiteral, find_literals, parse_tag};
+
+pub use erasure::Erasure;
+pub use rules::apply_attribute_rules;
+
+use crate::{QueryLogEntry, ReadOutcome};
+
+const TRACE_ID: ValueSubject<'static> = ValueSubject::Field("trace:id");
+const SPAN_NAME: ValueSubject<'static> = ValueSubject::Field("span:name");
+const SERVICE_NAME: ValueSubject<'static> = ValueSubject::Attribute("service.name");
+
+/// Replaces an error message. A message can quote a part of a value, which no rule would match.
+const HIDDEN_MESSAGE: &str = "the message is hidden, because it may quote a masked value";
+
+/// The parameters whose values are queries.
+const QUERY_PARAMETERS: [&str; 5] = ["q", "query", "baselineQ", "selection", "tags"];
+/// The parameters whose values are times, durations or limits.
+const NUMERIC_PARAMETERS: [&str; 10] = [
+    "start",
+    "end",
+    "since",
+    "step",
+    "limit",
+    "spss",
+    "minDuration",
+    "maxDuration",
+    "baselineStart",
+    "baselineEnd",
+];
+
+/// Decides which values to replace.
+trait ValueMask {
+    /// Returns the replacement for `value`, or `None` if it may stay.
+    fn mask_value(&self, subject: ValueSubject<'_>, value: &str) -> Option<String>;
+
+    /// Whether the mask treats the values of `subject` differently from other text.
+    fn covers(&self, subject: ValueSubject<'_>) -> bool;
+}
+
+/// Applies `mask` to all texts that come from the caller. Returns whether the entry has changed.
+fn mask_entry(entry: &mut QueryLogEntry, mask: &impl ValueMask) -> bool {
+    let request = &mut entry.request;
+    let mut has_changed = mask_query(&mut request.query, mask);
+    for (name, value) in &mut request.parameters {
+        has_changed |= mask_parameter(name, value, mask);
+        has_changed |= mask_text(name, mask);
+    }
+    entry.is_masked |= has_changed;
+
+    let may_quote_request = matches!(entry.outcome, ReadOutcome::Invalid | ReadOutcome::Failed);
+    if entry.is_masked && may_quote_request {
+        has_changed |= replace(&mut entry.message, Some(HIDDEN_MESSAGE.to_owned()));
+    } else if entry.outcome != ReadOutcome::Cancelled {
+        has_changed |= mask_text(&mut entry.message, mask);
+    }
+    has_changed
+}
+
+/// Sets `text` to the replacement, if there is one. Returns whether it has changed.
+fn replace(text: &mut String, replacement: Option<String>) -> bool {
+    match replacement {
+        Some(replacement) if replacement != *text && !text.is_empty() => {
+            *text = replacement;
+            true
+        }
+        _ => false,
+    }
+}
+
+fn mask_text(text: &mut String, mask: &impl ValueMask) -> bool {
+    mask_compared_value(text, &[ValueSubject::Text], mask)
+}
+
+/// Masks a value that is compared with all of `subjects`.
+fn mask_compared_value(
+    value: &mut String,
+    subjects: &[ValueSubject<'_>],
+    mask: &impl ValueMask,
+) -> bool {
+    let mut has_changed = false;
+    for subject in subjects {
+        let replacement = mask.mask_value(*subject, value);
+        has_changed |= replace(value, replacement);
+
+        // A regular expression has backslashes inside a value, as in `ada@example\.com`.
+        if value.contains('\\') {
+            let plain = value.replace('\\', "");
+            let replacement = mask.mask_value(*subject, &plain);
+            has_changed |= replace(value, replacement);
+        }
+    }
+    has_changed
+}
+
+fn mask_query(query: &mut String, mask: &impl ValueMask) -> bool {
+    let found = find_literals(query);
+    if found.is_complete {
+        return mask_literals(query, found.literals, mask);
+    }
+    if names_covered_field(query, mask) {
+        return replace(query, Some(MASKED_VALUE.to_owned()));
+    }
+
+    // A value can extend over several tokens.
+    let has_changed = mask_text(query, mask);
+    let literals = find_literals(query).literals;
+    mask_literals(query, literals, mask) || has_changed
+}
+
+fn mask_literals(query: &mut String, literals: Vec<QueryLiteral>, mask: &impl ValueMask) -> bool {
+    let mut masked = String::new();
+    let mut copied = 0;
+    let copy = |masked: &mut String, text: &str| {
+        // The name of an attribute can be data too.
+        let mut text = text.to_owned();
+        mask_text(&mut text, mask);
+        masked.push_str(&text);
+    };
+
+    for mut literal in literals {
+        copy(&mut masked, &query[copied..literal.range.start]);
+        copied = literal.range.end;
+
+        let mut subjects = Vec::from_iter(literal.fields.iter().map(subject_of));
+        if subjects.is_empty() {
+            subjects.push(ValueSubject::Text);
+        }
+        match mask_compared_value(&mut literal.value, &subjects, mask) {
+            true => masked.push_str(&serde_json::Value::from(literal.value).to_string()),
+            false => masked.push_str(&query[literal.range]),
+        }
+    }
+    copy(&mut masked, &query[copied..]);
+    replace(query, Some(masked))
+}
+
+/// Whether any word of `text` could be the name of a field that `mask` covers.
+fn names_covered_field(text: &str, mask: &impl ValueMask) -> bool {
+    /// The longest scope is `parent.span.`.
+    const MAX_SCOPE_PARTS: usize = 2;
+
+    let ends_name = |it: char| it.is_whitespace() || "{}()[]=~!<>&|^,'\"`".contains(it);
+    let mut words = text.split(ends_name).filter(|word| !word.is_empty());
+    words.any(|word| {
+        let before_colon = word.split(':').next().unwrap_or(word);
+        let keys = [word, before_colon].into_iter().flat_map(|name| {
+            let dots = name.match_indices('.').take(MAX_SCOPE_PARTS);
+            dots.map(move |(dot, _)| &name[dot + 1..]).chain([name])
+        });
+        let field = parse_single_word(word);
+        let mut subjects = keys
+            .map(ValueSubject::Attribute)
+            .chain(field.iter().map(subject_of));
+        subjects.any(|subject| mask.covers(subject))
+    })
+}
+
+/// Like [`parse_tag`], but also accepts `anyAttribute`.
+fn parse_single_word(word: &str) -> Option<Field> {
+    let any_attribute = Field {
+        parent: false,
+        kind: FieldKind::Intrinsic(Intrinsic::AnyAttribute),
+    };
+    match word == Intrinsic::AnyAttribute.name() {
+        true => Some(any_attribute),
+        false => parse_tag(word),
+    }
+}
+
+fn subject_of(field: &Field) -> ValueSubject<'_> {
+    match &field.kind {
+        FieldKind::Attribute(_, key) => ValueSubject::Attribute(key),
+        FieldKind::Intrinsic(intrinsic) => match intrinsic {
+            Intrinsic::AnyAttribute => ValueSubject::AnyAttribute,
+            Intrinsic::Name | Intrinsic::TraceRootName => SPAN_NAME,
+            Intrinsic::StatusMessage => ValueSubject::Field("span:statusMessage"),
+            Intrinsic::TraceRootService => SERVICE_NAME,
+            Intrinsic::LinkTraceId => TRACE_ID,
+            other => ValueSubject::Field(other.name()),
+        },
+    }
+}
+
+fn mask_parameter(name: &str, value: &mut String, mask: &impl ValueMask) -> bool {
+    if QUERY_PARAMETERS.contains(&name) {
+        return mask_query(value, mask);
+    }
+    let is_numeric = |it: char| it.is_ascii_digit() || ".:+-TZnusmhdw".contains(it);
+    if NUMERIC_PARAMETERS.contains(&name) && value.chars().all(is_numeric) {
+        return false;
+    }
+
+    // Old clients send attributes as parameters, with or without `tags`.
+    let key = name.strip_prefix("tags.").unwrap_or(name);
+    let mut subjects = vec![ValueSubject::Attribute(key)];
+    match key {
+        "traceId" | "ids" => subjects = vec![TRACE_ID],
+        "value" => subjects.push(ValueSubject::AnyAttribute),
+        "name" | "root.name" => subjects.push(SPAN_NAME),
+        "service" | "root.service.name" => subjects.push(SERVICE_NAME),
+        "namespace" => subjects.push(ValueSubject::Attribute("service.namespace")),
+        "environment" => subjects.extend(
+            ["deployment.environment.name", "deployment.environment"].map(ValueSubject::Attribute),
+        ),
+        _ => {}
+    }
+    let has_masked_query = value.contains('{') && mask_query(value, mask);
+    mask_compared_value(value, &subjects, mask) || has_masked_query
+}

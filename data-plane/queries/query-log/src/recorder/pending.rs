@@ -1,0 +1,161 @@
+//! The entries that wait to be written to the object store.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use takt_model::TenantId;
+
+use crate::format::TARGET_BYTES;
+use crate::{EntryFilter, QueryLogEntry, ReadApi, ReadOutcome};
+
+/// Maximum size of the waiting entries. Beyond it, the oldest are dropped.
+const MAX_WAITING_BYTES: usize = 16 << 20;
+
+/// Waiting entries that fit in one object.
+#[derive(Debug, Default)]
+pub struct PendingBatch {
+    pub entries: Vec<Arc<QueryLogEntry>>,
+    last_number: u64,
+}
+
+#[derive(Default)]
+pub(super) struct PendingEntries {
+    /// The entries, numbered in the order in which they were added.
+    waiting: BTreeMap<u64, Arc<QueryLogEntry>>,
+    next_number: u64,
+    waiting_bytes: usize,
+    /// The sums of the recent evaluations of each rule.
+    summaries: BTreeMap<SummaryKey, Arc<QueryLogEntry>>,
+    summary_bytes: usize,
+    waiting_bytes_metric: Gauge,
+    lost_entries: Counter,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SummaryKey {
+    tenants: Vec<TenantId>,
+    query: String,
+    outcome: ReadOutcome,
+}
+
+impl PendingEntries {
+    pub(super) fn register_metrics(&self, registry: &mut Registry) {
+        registry.register(
+            "takt_query_log_waiting_bytes",
+            "Size of the query log's entries that wait to be written to the object store",
+            self.waiting_bytes_metric.clone(),
+        );
+        registry.register(
+            "takt_query_log_lost_entries",
+            "Entries of the query log that were dropped because the object store did not accept them in time",
+            self.lost_entries.clone(),
+        );
+    }
+
+    pub(super) fn add(&mut self, entry: QueryLogEntry) {
+        match entry.api {
+            ReadApi::Rule => self.add_to_summary(entry),
+            _ => self.push(Arc::new(entry)),
+        }
+    }
+
+    fn add_to_summary(&mut self, entry: QueryLogEntry) {
+        let key = SummaryKey {
+            tenants: entry.tenants.clone(),
+            query: entry.request.query.clone(),
+            outcome: entry.outcome,
+        };
+        match self.summaries.entry(key) {
+            Entry::Occupied(mut summary) => {
+                let summary = Arc::make_mut(summary.get_mut());
+                summary.count += 1;
+                summary.bytes_read = summary.bytes_read.saturating_add(entry.bytes_read);
+                summary.duration_nanos =
+                    summary.duration_nanos.saturating_add(entry.duration_nanos);
+            }
+            Entry::Vacant(slot) => {
+                self.summary_bytes += entry.size();
+                slot.insert(Arc::new(entry));
+            }
+        }
+
+        if self.summary_bytes >= TARGET_BYTES {
+            self.close_summaries();
+        }
+    }
+
+    pub(super) fn close_summaries(&mut self) {
+        self.summary_bytes = 0;
+        for summary in std::mem::take(&mut self.summaries).into_values() {
+            self.push(summary);
+        }
+    }
+
+    fn push(&mut self, entry: Arc<QueryLogEntry>) {
+        self.set_waiting_bytes(self.waiting_bytes + entry.size());
+        self.waiting.insert(self.next_number, entry);
+        self.next_number += 1;
+
+        while self.waiting_bytes > MAX_WAITING_BYTES {
+            self.remove_oldest();
+            self.lost_entries.inc();
+        }
+    }
+
+    fn remove_oldest(&mut self) {
+        if let Some((_, entry)) = self.waiting.pop_first() {
+            self.set_waiting_bytes(self.waiting_bytes - entry.size());
+        }
+    }
+
+    fn set_waiting_bytes(&mut self, bytes: usize) {
+        self.waiting_bytes = bytes;
+        self.waiting_bytes_metric
+            .set(i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+
+    pub(super) fn has_full_batch(&self) -> bool {
+        self.waiting_bytes >= TARGET_BYTES
+    }
+
+    pub(super) fn batches(&self) -> Vec<PendingBatch> {
+        let mut batches = Vec::new();
+        let mut batch = PendingBatch::default();
+        let mut bytes = 0;
+        for (number, entry) in &self.waiting {
+            batch.entries.push(Arc::clone(entry));
+            batch.last_number = *number;
+            bytes += entry.size();
+            if bytes >= TARGET_BYTES {
+                batches.push(std::mem::take(&mut batch));
+                bytes = 0;
+            }
+        }
+
+        if !batch.entries.is_empty() {
+            batches.push(batch);
+        }
+        batches
+    }
+
+    /// Removes the entries of `batch` and all older ones.
+    pub(super) fn remove(&mut self, batch: &PendingBatch) {
+        while self.waiting.range(..=batch.last_number).next().is_some() {
+            self.remove_oldest();
+        }
+    }
+
+    pub(super) fn matching(&self, filter: &EntryFilter) -> Vec<Arc<QueryLogEntry>> {
+        let entries = self.waiting.values().chain(self.summaries.values());
+        let entries = entries.filter(|entry| filter.matches(entry));
+        entries.cloned().collect()
+    }
+
+    pub(super) fn lost_entries(&self) -> u64 {
+        self.lost_entries.get()
+    }
+}

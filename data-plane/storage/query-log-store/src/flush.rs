@@ -1,0 +1,105 @@
+//! Writes this process's entries to the object store.
+
+use std::time::Duration;
+
+use takt_kit::{Problem, Problems};
+use takt_model::TenantId;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{Error, QueryLogStore};
+
+/// The period that one entry for the evaluations of a rule covers.
+const SUMMARY_PERIOD: Duration = Duration::from_hours(1);
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time that [`QueryLogStore::flush_tenant`] waits for running queries.
+const RUNNING_TIMEOUT: Duration = Duration::from_secs(45);
+
+impl QueryLogStore {
+    /// Writes the waiting entries. Sends no request if there are none.
+    ///
+    /// # Errors
+    /// When the store is unreachable or read-only. The entries then keep waiting.
+    pub async fn flush(&self) -> Result<(), Error> {
+        let _only_flush = self.flush_lock.lock().await;
+        for batch in self.recorder.pending_batches() {
+            let entries = batch.entries.clone();
+            self.write_object(self.batches_dir(), entries).await?;
+            self.recorder.mark_stored(&batch);
+        }
+        Ok(())
+    }
+
+    /// Stores every query that `tenant` has begun in this process, and keeps no copy in memory.
+    ///
+    /// # Errors
+    /// When the store is unreachable, or a query does not end.
+    pub async fn flush_tenant(&self, tenant: &TenantId) -> Result<(), Error> {
+        let ended = timeout(
+            RUNNING_TIMEOUT,
+            self.recorder.wait_for_running_reads(tenant),
+        );
+        ended.await.map_err(|_| Error::StillRunning)?;
+
+        self.recorder.forget_slowest(tenant);
+        self.recorder.close_summaries();
+        self.flush().await
+    }
+
+    /// Flushes at the configured interval, and earlier if an object is full. Never returns.
+    pub async fn run_writer(self, problems: Problems) {
+        let mut summaries_began = Instant::now();
+        let mut reported_loss = 0;
+        loop {
+            tokio::select! {
+                () = sleep(self.settings.flush_interval) => {}
+                () = self.recorder.wait_for_full_batch() => {}
+            }
+            if summaries_began.elapsed() >= SUMMARY_PERIOD {
+                self.recorder.close_summaries();
+                summaries_began = Instant::now();
+            }
+
+            let flushed = self.flush().await;
+            let lost = self.recorder.lost_entries() - reported_loss;
+            match flushed {
+                Ok(()) => {
+                    if lost > 0 {
+                        tracing::warn!(lost, "the query log has lost entries");
+                    }
+                    reported_loss += lost;
+                    problems.set("query_log", None);
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "cannot store the query log; retrying");
+                    problems.set("query_log", (lost > 0).then(|| loss_problem(&error)));
+                    sleep(RETRY_AFTER).await;
+                }
+            }
+        }
+    }
+
+    /// Stores the remaining entries, or logs how many are lost.
+    pub async fn flush_at_shutdown(&self) {
+        self.recorder.close_summaries();
+        let error = match timeout(SHUTDOWN_TIMEOUT, self.flush()).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error,
+            Err(_) => takt_store::Error::Timeout.into(),
+        };
+
+        let batches = self.recorder.pending_batches();
+        let lost: usize = batches.iter().map(|batch| batch.entries.len()).sum();
+        tracing::warn!(lost, %error, "cannot store the last entries of the query log");
+    }
+}
+
+fn loss_problem(error: &Error) -> Problem {
+    Problem::warning(
+        "The query log is losing entries",
+        format!(
+            "Takt cannot store them: {error}. It drops the oldest, and counts them in \
+             `takt_query_log_lost_entries_total`."
+        ),
+    )
+}

@@ -1,0 +1,88 @@
+//! Starts the query log, and connects it to the other processes, the gateway and the admin API.
+
+mod admin;
+mod cluster;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
+use futures::FutureExt as _;
+use takt_gateway::RejectedRead;
+use takt_query::{Executor, ReadApi};
+use takt_query_log_store::QueryLogStore;
+
+use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
+use admin::AdminQueryLog;
+use cluster::OtherProcesses;
+
+impl ServerBuilder<'_> {
+    /// Starts writing this process's part of the log, and lets its admin API, if it has one, read
+    /// the log. Also returns the routes that serve this process's part to the others.
+    pub(super) fn start_query_log(
+        &mut self,
+        control: &mut ControlPlaneHandles,
+        storage: &SpanStorage,
+        executor: &Executor,
+    ) -> (QueryLogStore, Router) {
+        let recorder = executor.recorder().clone();
+        recorder.register_metrics(&mut self.registry);
+        let others = OtherProcesses {
+            peers: storage.peers(),
+            view: storage.view.clone(),
+        };
+
+        let flushed = others.clone();
+        let log = QueryLogStore::new(
+            self.settings.query_log,
+            storage.catalogue.store().clone(),
+            recorder,
+            storage.view.clone(),
+            Arc::clone(&self.clock),
+        )
+        .with_peer_flusher(Arc::new(move |tenant| {
+            flushed.clone().flush(tenant).boxed()
+        }));
+
+        if self.settings.query_log.is_enabled {
+            let writer = log.clone().run_writer(self.problems.clone());
+            self.stages.api.spawn_until_stopped("query_log", writer);
+        }
+        if let Some(admin) = &mut control.admin {
+            let reader = Arc::new(AdminQueryLog {
+                log: log.clone(),
+                others,
+            });
+            admin.services = admin.services.clone().with_query_log_reader(reader);
+        }
+
+        let routes = cluster::router(log.clone());
+        (log, routes)
+    }
+}
+
+/// Middleware that logs the reads that the gateway rejects. It must run before the gateway.
+pub(super) async fn log_rejected_reads(
+    executor: Executor,
+    request: Request,
+    next: Next,
+) -> Response {
+    let uri = request.uri().clone();
+    let api = match takt_gateway::is_grpc(request.headers()) {
+        true => ReadApi::Grpc,
+        false => ReadApi::Http,
+    };
+
+    let response = next.run(request).await;
+    if let Some(rejected) = response.extensions().get::<RejectedRead>() {
+        let RejectedRead {
+            caller,
+            tenants,
+            message,
+        } = rejected;
+        takt_query_api::log_rejected_read(&executor, caller, api, tenants, &uri, message);
+    }
+    response
+}
