@@ -36,6 +36,7 @@ export const MENU_GROUPS = [
     "Security",
     [
       ["/history", "History"],
+      ["/queries", "Queries"],
       ["/access", "Access"],
     ],
   ],
