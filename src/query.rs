@@ -30,6 +30,7 @@ use takt_traceql::{MetricsExpr, QueryBody};
 use self::client::QueryClient;
 use self::screen::TerminalScreen;
 use self::services::ServiceReportSection;
+use crate::input::encoding::read_file_or_stdin;
 use crate::terminal;
 
 /// Options of a query.
@@ -166,6 +167,7 @@ enum ResponseKind {
     Values,
     Differences,
     Incidents,
+    RulePreview,
     Services(ServiceReportSection),
 }
 
@@ -176,11 +178,12 @@ enum ResponseKind {
 /// not Tempo's JSON.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let request = build_request(&args)?;
-    if let Some(Command::PreviewRules(own)) = &args.command {
-        return preview_rules::run(&args, own, request.params).await;
-    }
     let client = QueryClient::new(&args.server)?;
-    let mut response = client.get(&request.path, &request.params).await?;
+    let mut response = match request.kind {
+        // A pattern can contain personal data, and proxies log URLs.
+        ResponseKind::RulePreview => client.post_form(&request.path, &request.params).await?,
+        _ => client.get(&request.path, &request.params).await?,
+    };
     if let Some(limit) = args.limit {
         let remark = apply_limit(&request.kind, &mut response.body, limit as usize);
         response.remarks.extend(remark);
@@ -213,6 +216,7 @@ fn apply_limit(kind: &ResponseKind, body: &mut Value, limit: usize) -> Option<St
         | ResponseKind::Find
         | ResponseKind::Tags
         | ResponseKind::Values
+        | ResponseKind::RulePreview
         | ResponseKind::Differences => return None,
         ResponseKind::Range(_) | ResponseKind::Instant(_) => {
             return Some(format!(
@@ -271,7 +275,12 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
             }
             Command::PreviewRules(preview) => {
                 own_params.push(("q", Some(preview.among.clone())));
-                ("api/search".to_owned(), ResponseKind::Search)
+                let rules = preview.rules.as_deref().map(read_file_or_stdin);
+                own_params.push(("rules", rules.transpose()?));
+                (
+                    "api/attribute-rules/preview".to_owned(),
+                    ResponseKind::RulePreview,
+                )
             }
             Command::Services {
                 name,
@@ -355,6 +364,7 @@ fn render(kind: &ResponseKind, body: &Value, screen: &TerminalScreen) -> anyhow:
         ResponseKind::Values => tags::render_values(body),
         ResponseKind::Differences => differences::draw(body, screen),
         ResponseKind::Incidents => incidents::render(body, screen),
+        ResponseKind::RulePreview => preview_rules::render(body, screen),
         ResponseKind::Services(view) => services::render(body, view, screen),
     })
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use bytes::Bytes;
 use reqwest::Url;
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
@@ -74,12 +73,11 @@ impl QueryClient {
         segments: &[impl AsRef<str>],
         params: &[(&str, String)],
     ) -> anyhow::Result<ApiResponse> {
-        let url = build_url(&self.base, segments);
-        let request = match params.iter().map(|(_, value)| value.len()).sum() {
-            0..=MAX_URL_PARAM_BYTES => self.http.get(url).query(params),
-            _ => self.http.post(url).form(params),
-        };
-        self.send(request).await
+        if params.iter().map(|(_, value)| value.len()).sum::<usize>() > MAX_URL_PARAM_BYTES {
+            return self.post_form(segments, params).await;
+        }
+        let request = self.http.get(build_url(&self.base, segments));
+        self.send(request.query(params)).await
     }
 
     /// Posts a body, if there is one, to the path made of `segments`.
@@ -93,17 +91,14 @@ impl QueryClient {
         self.send(request.query(params).body(body)).await
     }
 
-    /// Requests the path made of `segments` as protobuf. Returns the body and the server's warnings.
-    pub(crate) async fn get_protobuf(
+    /// Posts the parameters as a form to the path made of `segments`.
+    pub(crate) async fn post_form(
         &self,
-        segments: &[&str],
-    ) -> anyhow::Result<(Bytes, Vec<String>)> {
-        let request = self.http.get(build_url(&self.base, segments));
-        let request = request.header(ACCEPT, "application/protobuf");
-        let response = self.successful_response(request).await?;
-        let warnings = header_warnings(response.headers());
-        let body = response.bytes().await;
-        Ok((body.map_err(reqwest::Error::without_url)?, warnings))
+        segments: &[impl AsRef<str>],
+        params: &[(&str, String)],
+    ) -> anyhow::Result<ApiResponse> {
+        let request = self.http.post(build_url(&self.base, segments));
+        self.send(request.form(params)).await
     }
 
     async fn successful_response(

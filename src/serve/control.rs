@@ -81,6 +81,9 @@ impl ServerBuilder<'_> {
                 settings,
                 clock(),
             ))
+            .with_redaction_criteria(Arc::new(super::redaction_criteria::CriteriaObjects(
+                self.stores.kept.store().clone(),
+            )))
             .with_cells(
                 settings.routing.name.clone(),
                 settings.routing.others.keys().cloned(),

@@ -35,7 +35,7 @@ use super::{FREQUENT_REPORTS, UNBOUNDED, binary, directory, send, shop};
 const TENANT: &str = "single-tenant";
 
 /// Fields of `ingest` that flush spans to blocks almost immediately.
-const FLUSH_AT_ONCE: &str = ", max_block_age: 100ms, trace_idle: 50ms";
+pub(super) const FLUSH_AT_ONCE: &str = ", max_block_age: 100ms, trace_idle: 50ms";
 
 /// Returns the configuration of a deployment, with the further sections in `more`.
 ///

@@ -106,7 +106,7 @@ fn file_contains(file: &[u8], text: &[u8]) -> bool {
 }
 
 /// Writes a quarantine file, as Takt does for a block that it cannot encode, and returns its path.
-fn write_quarantine_file(server: &Server, request: &[u8]) -> PathBuf {
+pub(super) fn write_quarantine_file(server: &Server, request: &[u8]) -> PathBuf {
     let dir = server.data_path("journal/set-aside");
     fs::create_dir_all(&dir).expect("the directory is created");
 
@@ -229,10 +229,7 @@ async fn a_redaction_removes_a_trace_from_every_file_and_its_dry_run_only_counts
     assert_eq!(client.span_ids(&trace).await.unwrap(), [""; 0]);
     assert_eq!(complete_count(&server, "").await, 10);
 
-    // The control log and its backup record who requested the redaction, and with which query.
-    let mut remaining = files_with(&data, secret);
-    remaining.retain(|path| !path.starts_with(data.join("control")));
-    remaining.retain(|path| !path.ends_with("@control.backup"));
+    let remaining = files_with(&data, secret);
     assert!(remaining.is_empty(), "{remaining:?}");
     assert!(files_with(&data, b"order-number-1").contains(&quarantine_file));
 }

@@ -22,6 +22,19 @@ pub const HASH_SECRET_FIELD: &str = "ingestion.attribute_hash_secret";
 /// Maximum number of rules in a list.
 pub const MAX_RULES: usize = 64;
 
+/// The keys by which rules select the fields outside attributes.
+const FIELD_KEYS: [&str; 9] = [
+    "span:name",
+    "span:statusMessage",
+    "span:traceState",
+    "event:name",
+    "link:traceState",
+    "resource:schemaUrl",
+    "instrumentation:name",
+    "instrumentation:version",
+    "instrumentation:schemaUrl",
+];
+
 const MAX_NAME_BYTES: usize = 64;
 const MAX_PATTERN_BYTES: usize = 1024;
 const MAX_COMPILED_PATTERN_BYTES: usize = 1 << 20;
@@ -220,6 +233,30 @@ impl AttributeRules {
             ));
         }
         Ok(rules)
+    }
+
+    /// Checks that each key with the prefix of a field, such as `span:`, names a field.
+    ///
+    /// # Errors
+    /// Fails on a key such as `span:title`, which would silently select nothing.
+    pub fn check_field_keys(&self) -> Result<(), String> {
+        let has_field_prefix = |key: &str| {
+            let colon = key.find(':');
+            colon.is_some_and(|at| FIELD_KEYS.iter().any(|it| it.starts_with(&key[..=at])))
+        };
+        for rule in self.as_slice() {
+            let mut keys = rule.keys.iter().chain(&rule.except_keys);
+            let unknown =
+                keys.find(|key| has_field_prefix(key) && !FIELD_KEYS.contains(&key.as_str()));
+            if let Some(key) = unknown {
+                return Err(format!(
+                    "rule `{}`: `{key:.64}` is not a field; use one of `{}`",
+                    rule.name,
+                    FIELD_KEYS.join("`, `")
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Returns a marker for stored rules that this version of Takt cannot parse. Spans must not be

@@ -11,6 +11,7 @@ pub mod journal;
 mod limits;
 mod named;
 pub mod re2;
+mod redaction;
 pub mod rules;
 mod secret;
 mod spans;
@@ -26,6 +27,7 @@ pub use limits::{
     RequestCategory, RetentionRule, RetentionRules, RollupAttributes, all_overrides,
     is_user_configurable, is_valid_cell_name, sanitise_label_name, suggest_similar_names,
 };
+pub use redaction::CriteriaReference;
 pub use rules::RuleGroups;
 pub use secret::{MASK, Secret, SecretUrl, mask_secrets, public_address};
 pub use spans::{KINDS, STATUSES};

@@ -9,12 +9,12 @@ mod fields;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use takt_model::attribute_rules::HASH_SECRET_FIELD;
+use takt_model::attribute_rules::{AttributeRules, HASH_SECRET_FIELD};
 use takt_model::{LimitError, Limits, OverridesPatch, Revision, Secret, TenantId, UnixNano};
 
 use crate::{CommandError, DecideResult, ResourceKey, ResourceKind, State, precondition};
 
-pub use attribute_rules::check_field_keys;
+pub use attribute_rules::has_attribute_rules;
 use attribute_rules::{check_node_support, hash_secret_event, with_current_hash_secret};
 pub use fields::OverrideFields;
 
@@ -336,7 +336,11 @@ fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<Stri
     }
     let mut patch = OverridesPatch::default();
     patch.set(name, text).map_err(to_command_error)?;
-    if let Some(Err(reason)) = patch.attribute_rules.as_ref().map(check_field_keys) {
+    if let Some(Err(reason)) = patch
+        .attribute_rules
+        .as_ref()
+        .map(AttributeRules::check_field_keys)
+    {
         let name = takt_model::attribute_rules::RULES_FIELD;
         return Err(to_command_error(LimitError::Value { name, reason }));
     }

@@ -1,5 +1,6 @@
 //! API handlers for background jobs, for operators and for workers.
 
+pub(crate) mod criteria;
 pub(crate) mod plan;
 pub(crate) mod worker;
 
@@ -54,10 +55,8 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
     });
     methods.add_unary(|call, request: wire::CreateJobsRequest| async move {
         let drafts = request.jobs.into_iter().map(parse_new_job);
-        let command = Command::Plan {
-            jobs: drafts.collect::<Result<_, _>>()?,
-        };
-        let changed = call.forbid_if_match()?.execute(command).await?;
+        let drafts = drafts.collect::<Result<_, _>>()?;
+        let changed = criteria::plan_jobs(&call, drafts, None).await?;
         let planned = changed.events.iter().filter_map(|event| match event {
             takt_domain::Event::Job(Event::Planned { job, .. }) => Some(*job),
             _ => None,
@@ -73,10 +72,14 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
             job: id,
             if_match: call.expected_version(),
         };
-        let (outcome, job) = call
-            .execute_and_get(command, |state| find(state, id))
-            .await?;
-        Ok(wire::CancelJobResponse { outcome, job })
+        let changed = call.execute(command).await?;
+        if let Some(job) = changed.state.jobs.get(id) {
+            criteria::delete_of_cancelled_job(&call, job).await;
+        }
+        Ok(wire::CancelJobResponse {
+            job: find(&changed.state, id),
+            outcome: changed.outcome,
+        })
     });
     methods.add_unary(|call, request: wire::RetryJobRequest| async move {
         let id = parse_job_id(&request.job)?;

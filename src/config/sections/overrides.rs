@@ -1,6 +1,5 @@
 //! `overrides`: the default limits, which apply unless a tenant overrides them. Keys use Tempo's names.
 
-use takt_domain::overrides::check_field_keys;
 use takt_model::attribute_rules::AttributeRules;
 use takt_model::{BlockFormat, LimitError, LimitField, Limits, OverridesPatch};
 
@@ -94,7 +93,7 @@ fn read_override_fields(
             fields.reject_field(name, reason.to_owned());
         }
         if name == "attribute_rules"
-            && let Some(Err(reason)) = rules.map(check_field_keys)
+            && let Some(Err(reason)) = rules.map(AttributeRules::check_field_keys)
         {
             fields.reject_field(name, reason);
         }

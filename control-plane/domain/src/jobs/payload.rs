@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use derive_more::Display;
-use takt_model::{BlockId, TraceId, UnixNano, named};
+use takt_model::{BlockId, CriteriaReference, TraceId, UnixNano, named};
 
 use super::{JobCommandError, MAX_BLOCKS, MAX_TEXT_BYTES, MAX_TRACES};
 
@@ -26,6 +26,7 @@ pub enum JobParams {
         block: BlockId,
         /// Traces to remove. Exactly one of `trace_ids` and `query` must be non-empty.
         trace_ids: Vec<TraceId>,
+        /// A [`CriteriaReference`], or a TraceQL query in a job from an earlier release.
         query: String,
         /// Only count the matches, without changing anything.
         dry_run: bool,
@@ -101,6 +102,15 @@ impl JobParams {
             Self::Index => JobKind::Index,
             Self::DecisionRetention => JobKind::DecisionRetention,
         }
+    }
+
+    /// Returns the reference to the query and rules of a redaction, if they are in the store.
+    #[must_use]
+    pub fn criteria(&self) -> Option<CriteriaReference> {
+        let Self::Redaction { query, .. } = self else {
+            return None;
+        };
+        CriteriaReference::parse(query)
     }
 
     /// Returns the blocks that the job works on. No other job can reserve them until this job finishes.

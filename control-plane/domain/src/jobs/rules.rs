@@ -241,6 +241,8 @@ fn lease_jobs(
     if node.is_some_and(|node| node.status == nodes::NodeStatus::Draining) {
         return Ok(Vec::new());
     }
+    // An earlier release cannot read the criteria of a redaction, and would fail the job.
+    let is_outdated = node.is_some_and(|node| nodes::is_outdated(node.profile.feature_level));
     let due = state.jobs.waiting().filter(|(_, job)| {
         // The retry time was computed from `since`. If the clock is now earlier than `since`, it was set back, so retry
         // without waiting.
@@ -248,6 +250,7 @@ fn lease_jobs(
         (job.not_before <= now || set_back)
             && (kinds.is_empty() || kinds.contains(&job.kind()))
             && !is_purge_too_early(state, job, now)
+            && !(is_outdated && job.payload.criteria().is_some())
     });
     let mut fence = state.jobs.fence;
     Ok(due

@@ -4,6 +4,7 @@ mod differences;
 mod find;
 mod latency;
 mod queries;
+mod rule_preview;
 mod sampling;
 mod services;
 mod status;
@@ -84,6 +85,7 @@ pub(crate) fn query_routes() -> Router<ApiState> {
         .merge(differences::router())
         .merge(latency::router())
         .merge(find::router())
+        .merge(rule_preview::router())
         .merge(sampling::router())
         .merge(services::router())
         .merge(traces::router())

@@ -12,7 +12,7 @@ use takt_block::{BlockMeta, BlockSpec};
 use takt_kit::Tasks;
 use takt_lane::Lanes;
 use takt_lane::sampler::SamplerHandle;
-use takt_model::{TenantId, TraceId};
+use takt_model::{BlockId, TenantId, TraceId};
 use takt_query::scan::{RestoreReason, read_trace};
 use takt_query::{Executor, QueryError, RequestContext};
 use takt_recent::ReadUsage;
@@ -184,6 +184,7 @@ pub(crate) async fn restore_traces(
     let running = context.begin_query(std::slice::from_ref(tenant));
     let mut lease = running.handle().new_memory_lease();
     let (mut restored, mut parts, mut bytes) = (RestoreCounts::default(), Vec::new(), 0);
+    let sources = list_dropped_blocks(context, tenant).await?;
     for (id, cause) in traces {
         let Some(spans) = spans_to_restore(context, tenant, id, cause).await? else {
             continue;
@@ -194,14 +195,32 @@ pub(crate) async fn restore_traces(
         lease.resize(2 * bytes)?;
         parts.push(spans);
         if bytes >= BLOCK_BYTES {
-            write_block(context, catalogue, tenant, std::mem::take(&mut parts)).await?;
+            write_block(
+                context,
+                catalogue,
+                tenant,
+                &sources,
+                std::mem::take(&mut parts),
+            )
+            .await?;
             bytes = 0;
         }
     }
     if !parts.is_empty() {
-        write_block(context, catalogue, tenant, parts).await?;
+        write_block(context, catalogue, tenant, &sources, parts).await?;
     }
     Ok(restored)
+}
+
+async fn list_dropped_blocks(
+    context: &RequestContext,
+    tenant: &TenantId,
+) -> Result<BTreeSet<BlockId>, QueryError> {
+    let Some(dataset) = context.for_dropped_traces() else {
+        return Ok(BTreeSet::new());
+    };
+    let listed = dataset.catalogue().refresh(tenant).await?;
+    Ok(listed.metas.iter().map(|meta| meta.block).collect())
 }
 
 /// Returns the dropped spans of a trace that are not among the kept ones, marked with the reason for the restore.
@@ -242,11 +261,13 @@ async fn spans_to_restore(
 /// Writes restored spans as a block, and removes the block again if another process has redacted them in the meantime.
 ///
 /// A redaction removes dropped spans before kept ones. So either the redaction finds the new block, or this function
-/// finds that the dropped spans are gone.
+/// finds that the dropped spans are gone or rewritten. `sources` are the blocks of dropped traces that existed before
+/// `parts` were read.
 async fn write_block(
     context: &RequestContext,
     catalogue: &Catalogue,
     tenant: &TenantId,
+    sources: &BTreeSet<BlockId>,
     parts: Vec<SpanColumns>,
 ) -> Result<(), QueryError> {
     let bytes: u64 = parts.iter().flat_map(|part| &part.traces.bytes).sum();
@@ -264,7 +285,7 @@ async fn write_block(
         takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
     let encoded = encoded.map_err(|error| QueryError::Internal(error.to_string()))?;
     catalogue.store().put_block(&encoded).await?;
-    if let Err(failure) = ensure_dropped_spans_exist(context, tenant, &ids).await {
+    if let Err(failure) = ensure_dropped_spans_unchanged(context, tenant, sources, &ids).await {
         // Other processes may have listed the block. Nothing is written for a purged tenant.
         if context.executor().view().may_need_spans(tenant)
             && let Err(error) = catalogue.remove_just_written_block(tenant, block).await
@@ -284,9 +305,10 @@ async fn write_block(
     Ok(())
 }
 
-async fn ensure_dropped_spans_exist(
+async fn ensure_dropped_spans_unchanged(
     context: &RequestContext,
     tenant: &TenantId,
+    sources: &BTreeSet<BlockId>,
     ids: &[TraceId],
 ) -> Result<(), QueryError> {
     let Some(dataset) = context.for_dropped_traces() else {
@@ -305,6 +327,18 @@ async fn ensure_dropped_spans_exist(
                 "trace {id} was deleted while it was being restored; repeat the request for the other traces"
             )));
         }
+    }
+
+    // Blocks of dropped traces are never merged, so only a redaction replaces them.
+    let is_redacted = |meta: &BlockMeta| {
+        !meta.takt.replaces.is_empty()
+            && !sources.contains(&meta.block)
+            && ids.iter().any(|id| meta.may_contain(*id))
+    };
+    if stored.metas.iter().any(|meta| is_redacted(meta)) {
+        let message =
+            "a redaction changed the traces while they were being restored; repeat the request";
+        return Err(QueryError::Unreadable(message.to_owned()));
     }
     Ok(())
 }

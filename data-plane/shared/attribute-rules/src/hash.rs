@@ -43,3 +43,10 @@ pub(crate) fn leading_hash_len(text: &[u8]) -> Option<usize> {
     let is_hash = digits.iter().all(u8::is_ascii_hexdigit) && rest.first() == Some(&SUFFIX);
     is_hash.then_some(PREFIX.len() + digits.len() + 1)
 }
+
+/// Whether `text` is the start of a hash whose end was truncated.
+pub(crate) fn is_truncated_hash(text: &[u8]) -> bool {
+    text.strip_prefix(PREFIX).is_some_and(|digits| {
+        digits.len() <= 2 * HASH_BYTES && digits.iter().all(u8::is_ascii_hexdigit)
+    })
+}

@@ -13,6 +13,7 @@ const MAX_NUMBER_BYTES: usize = 64;
 const MAX_NESTED_STRINGS: usize = 8;
 
 /// A JSON number outside any string of its own level.
+#[derive(Clone)]
 pub(crate) struct BareNumber<'a> {
     /// The number's range in the original text.
     pub(crate) range: Range<usize>,

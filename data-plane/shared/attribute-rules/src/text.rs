@@ -4,19 +4,19 @@
 //! matches are replaced together, and leave nothing between them.
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::ops::Range;
 
 use takt_model::attribute_rules::{AttributeAction, CompiledAttributeRule, SensitiveValue};
 
 use crate::detect::{bearer, card, email};
-use crate::json::JsonCursor;
+use crate::json::{BareNumber, JsonCursor};
+use crate::json_tokens::{self, Token};
 use crate::prefilter::Hints;
 use crate::selection::RuleSet;
 use crate::unescape::Unescaped;
-use crate::{ResultTooLarge, Rewriter, pattern};
-
-const MASKED: &[u8] = b"[masked]";
+use crate::{ResultTooLarge, Rewriter, pattern, placeholder};
 
 /// A text has at most one match for this many bytes of the size limit. This limits the memory of the
 /// list of matches.
@@ -39,6 +39,8 @@ impl RewrittenText<'_> {
 struct Match<'a> {
     range: Range<usize>,
     rule: &'a CompiledAttributeRule,
+    /// Set if a pattern has matched in a number, `true`, `false` or `null` of JSON text.
+    literal: Option<BareNumber<'static>>,
 }
 
 impl Rewriter {
@@ -91,12 +93,7 @@ impl Rewriter {
         out: &mut Vec<u8>,
     ) {
         match (action, &self.hasher) {
-            (AttributeAction::Mask, _) => out.extend_from_slice(match kind {
-                Some(SensitiveValue::Email) => b"[email]",
-                Some(SensitiveValue::Bearer) => b"[token]",
-                Some(SensitiveValue::Card) => b"[card]",
-                None => MASKED,
-            }),
+            (AttributeAction::Mask, _) => out.extend_from_slice(placeholder::mask(kind)),
             (AttributeAction::Hash, Some(hasher)) => hasher.write(value, out),
             _ => {}
         }
@@ -119,7 +116,12 @@ impl Rewriter {
         let mut out = Vec::with_capacity(text.len());
         let mut json = JsonCursor::new(&source);
         let mut copied = 0;
-        for Match { range, rule } in &matches {
+        for Match {
+            range,
+            rule,
+            literal,
+        } in &matches
+        {
             if range.start < copied {
                 copied = copied.max(range.end);
                 continue;
@@ -129,9 +131,16 @@ impl Rewriter {
                 rule.action,
                 AttributeAction::Drop | AttributeAction::Truncate
             );
-            let number = json.bare_number_at(range.clone());
+            let number = literal
+                .clone()
+                .or_else(|| json.bare_number_at(range.clone()));
             let (replaced, quote) = match number.filter(|it| it.range.start >= copied) {
                 Some(number) if !is_removal => (number.range, number.quote),
+                // The start of a number stays if it is still a number.
+                Some(number) if literal.is_some() => match text[number.range.start..range.start] {
+                    [.., b'0'..=b'9'] => (range.start..number.range.end, &[][..]),
+                    _ => (number.range, number.quote),
+                },
                 _ => (range.clone(), &[][..]),
             };
             let value = &source.text[source.covering_range(range.clone())];
@@ -165,16 +174,32 @@ impl Rewriter {
         let hints = Hints::find(&source.text);
         let max_matches = max_bytes / LIMIT_BYTES_PER_MATCH;
         let mut matches = Vec::new();
+        let json_tokens = LazyCell::new(|| json_tokens::tokens(source.original));
         for rule in self.rules.iter(searching) {
-            let mut add = |range: Range<usize>| {
+            let mut add = |range, literal| {
+                if matches.len() <= max_matches {
+                    matches.push(Match {
+                        range,
+                        rule,
+                        literal,
+                    });
+                }
+            };
+            let mut found = |range| {
                 let range = affected_range(rule, source, range);
-                if !range.is_empty() && matches.len() <= max_matches {
-                    matches.push(Match { range, rule });
+                if range.is_empty() {
+                    return;
+                }
+                if rule.detect.is_some() {
+                    add(range, None);
+                } else if !placeholder::is_part_of_one(source.original, &range) {
+                    let tokens = json_tokens.as_deref();
+                    split_pattern_match(rule.action, source.original, tokens, range, &mut add);
                 }
             };
             match rule.detect {
-                Some(kind) => find_sensitive_values(kind, key, source, hints, &mut add),
-                None => pattern::find(rule, source, &mut add),
+                Some(kind) => find_sensitive_values(kind, key, source, hints, &mut found),
+                None => pattern::find(rule, source, &mut found),
             }
         }
         if matches.len() > max_matches {
@@ -182,11 +207,52 @@ impl Rewriter {
         }
 
         // Of two equal matches, the mask wins, because it reveals less than a hash.
-        matches.sort_by_key(|Match { range, rule }| {
+        matches.sort_by_key(|Match { range, rule, .. }| {
             let is_mask = rule.action == AttributeAction::Mask;
             (range.start, Reverse((range.end, is_mask)))
         });
         Ok(matches)
+    }
+}
+
+/// Calls `add` with the parts of a pattern's match that can be replaced. They leave out the syntax of
+/// JSON text, which has `json_tokens`, and the placeholders that would be hashed again.
+fn split_pattern_match(
+    action: AttributeAction,
+    text: &[u8],
+    json_tokens: Option<&[Token]>,
+    range: Range<usize>,
+    add: &mut impl FnMut(Range<usize>, Option<BareNumber<'static>>),
+) {
+    let whole_text = [Token {
+        range: 0..text.len(),
+        quote: None,
+    }];
+    let tokens = json_tokens.unwrap_or(&whole_text);
+    let first = tokens.partition_point(|token| token.range.end <= range.start);
+    let tokens = tokens[first..]
+        .iter()
+        .take_while(|token| token.range.start < range.end);
+
+    let mut has_parts = false;
+    for token in tokens.filter(|token| !token.range.is_empty()) {
+        let part = range.start.max(token.range.start)..range.end.min(token.range.end);
+        let literal = token.quote.map(|quote| BareNumber {
+            range: token.range.clone(),
+            quote,
+        });
+        match action {
+            AttributeAction::Hash => {
+                placeholder::for_each_part_outside(text, part, |part| add(part, literal.clone()));
+            }
+            _ => add(part, literal),
+        }
+        has_parts = true;
+    }
+
+    // A match in the syntax alone still drops its attribute.
+    if !has_parts && action == AttributeAction::Drop {
+        add(range.start..range.start, None);
     }
 }
 

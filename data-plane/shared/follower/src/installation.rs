@@ -21,16 +21,21 @@ impl View {
         }
     }
 
-    /// Returns the jobs that are waiting or running, except purges that wait for the end of a grace
-    /// period.
-    #[must_use]
-    pub fn unfinished_jobs(&self) -> Vec<Job> {
+    /// Returns all jobs, including the history of finished ones.
+    pub fn jobs(&self) -> impl Iterator<Item = Job> {
         let job = |(_, row)| match decode_row(row) {
             Ok(Some(Row::Job(job))) => Some(job),
             _ => None,
         };
-        let jobs = self.rows.by_resource(Resource::Job).filter_map(job);
-        jobs.filter(|it| matches!(it.state(), JobState::Waiting | JobState::Leased))
+        self.rows.by_resource(Resource::Job).filter_map(job)
+    }
+
+    /// Returns the jobs that are waiting or running, except purges that wait for the end of a grace
+    /// period.
+    #[must_use]
+    pub fn unfinished_jobs(&self) -> Vec<Job> {
+        self.jobs()
+            .filter(|it| matches!(it.state(), JobState::Waiting | JobState::Leased))
             .filter(|it| it.kind != "tenant_purge" || !self.is_in_grace_period(&it.tenant))
             .collect()
     }

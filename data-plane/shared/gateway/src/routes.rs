@@ -38,6 +38,7 @@ const HTTP_ROUTES: &[(&str, RouteAccess)] = &[
     ("/api/traces/*", READS),
     ("/api/v2/traces/*", READS),
     ("/api/latency/compare", READS),
+    ("/api/attribute-rules/preview", READS),
     ("/api/incidents", READS),
     ("/api/errors", READS),
     ("/api/statements", READS),

@@ -26,7 +26,7 @@ use self::progress::PlannerProgress;
 use crate::control::HOUR;
 use crate::plan::{self, MergePolicy};
 use crate::rewrite::stored_bytes;
-use crate::{CompactorContext, JobClient};
+use crate::{CompactorContext, JobClient, redaction_criteria};
 
 /// Minimum delay before a tenant is planned again, unless the cycle is shorter. Limits the rate of
 /// requests to the object store.
@@ -72,6 +72,8 @@ pub(crate) struct CompactionPlanner<S> {
     verify_queue: VecDeque<VerifyTarget>,
     /// Whether the last check found this machine's clock to agree with the store and the control log.
     is_clock_confirmed: bool,
+    /// When the criteria of redactions are next checked for objects that no job needs.
+    criteria_cleanup_due: Instant,
     /// Whether the current round of planning has found work for its tenant, now or in a later round.
     has_found_work: AtomicBool,
     pub(crate) progress: PlannerProgress,
@@ -115,6 +117,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             tenants: BTreeMap::new(),
             verify_queue: VecDeque::new(),
             is_clock_confirmed: false,
+            criteria_cleanup_due: Instant::now(),
             has_found_work: AtomicBool::new(false),
             progress: PlannerProgress::default(),
         }
@@ -166,6 +169,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 Ok(found) => self.schedule_tenants(found, now),
                 Err(error) => tracing::warn!(%error, "cannot list the tenants in the object store"),
             }
+            self.clean_up_redaction_criteria(now).await;
             // Count from the end of the listing, so that a slow listing leaves time for planning.
             *listed = Instant::now() + self.parts.settings.busy_interval;
             return;
@@ -211,6 +215,22 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             if is_idle {
                 self.progress.record_idle_round(&tenant, now);
             }
+        }
+    }
+
+    async fn clean_up_redaction_criteria(&mut self, now: Instant) {
+        if now < self.criteria_cleanup_due {
+            return;
+        }
+        self.criteria_cleanup_due = now + self.parts.settings.idle_interval;
+
+        let (jobs, log_time) = {
+            let view = self.parts.view.load();
+            (redaction_criteria::job_states(view.jobs()), view.decided_at)
+        };
+        let store = self.parts.catalogue.store();
+        if let Err(error) = redaction_criteria::delete_unused(store, &jobs, log_time).await {
+            tracing::warn!(%error, "cannot delete the queries and rules of finished redactions; retrying later");
         }
     }
 

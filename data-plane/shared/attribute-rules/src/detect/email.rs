@@ -3,6 +3,7 @@
 //! Most at signs in spans belong to something else: versions, object hashes, image names, Git
 //! remotes and the users of URLs.
 
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 
 use super::{
@@ -31,7 +32,8 @@ pub(crate) fn find<'a>(source: &'a Unescaped<'_>) -> impl Iterator<Item = Range<
 /// Returns the address whose at sign is at offset `at`, if there is one.
 fn address_around(source: &Unescaped<'_>, at: usize) -> Option<Range<usize>> {
     let text = &*source.text;
-    let end = at + 1 + domain_len(source, at + 1)?;
+    let domain = address_literal_len(&text[at + 1..]).or_else(|| domain_len(source, at + 1));
+    let end = at + 1 + domain?;
     if let Some(quoted) = quoted_local_part(&text[..at]) {
         return Some(quoted);
     }
@@ -40,6 +42,9 @@ fn address_around(source: &Unescaped<'_>, at: usize) -> Option<Range<usize>> {
     let local_part = &text[start..at];
     let is_other = is_url_user(&text[..start], &text[end..])
         || is_oracle_login(&text[..start])
+        || is_ssh_login(&text[..start])
+        || is_kerberos_service(&text[..start], local_part, &text[at + 1..end])
+        || is_java_object(local_part, &text[at + 1..end])
         || is_remote_path(local_part, &text[end..])
         || is_technical_name(local_part, &text[at + 1..end]);
     (!is_other).then_some(start..end)
@@ -67,6 +72,8 @@ fn local_part_start(source: &Unescaped<'_>, at: usize, end: usize) -> Option<usi
         start -= character.len_utf8();
     }
 
+    start = start_before_ampersand(&text[..start]).unwrap_or(start);
+
     // A form writes spaces as plus signs. A single one may still be part of the address.
     let is_space = |it: &usize| text[*it] == b'+' && source.spelling(*it) == b"+";
     let mut spaces = (start..at).rev().filter(is_space);
@@ -86,6 +93,31 @@ fn local_part_start(source: &Unescaped<'_>, at: usize, end: usize) -> Option<usi
     let local_part = str::from_utf8(&text[start..at]).ok()?;
     let first = local_part.find(|character| is_letter(character) || character == '_')?;
     Some(start + first)
+}
+
+/// Returns the start of the word, if `before` ends like the start of `tom&kim@example.com`. After any
+/// other character, the ampersand separates the parameters of a URL.
+fn start_before_ampersand(before: &[u8]) -> Option<usize> {
+    let before = before.strip_suffix(b"&")?;
+    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-".contains(byte);
+    let word = suffix_while(last_bytes(before, MAX_QUOTED_BYTES), is_word);
+    let start = before.len() - word.len();
+    let starts_word = before[..start]
+        .last()
+        .is_none_or(|byte| b" <\"'".contains(byte));
+    (starts_word && !word.is_empty()).then_some(start)
+}
+
+/// Returns the length of a domain such as `[192.0.2.1]` or `[IPv6:2001:db8::1]`, if `text` starts
+/// with one.
+fn address_literal_len(text: &[u8]) -> Option<usize> {
+    let content = first_bytes(text.strip_prefix(b"[")?, MAX_QUOTED_BYTES);
+    let content = &content[..content.iter().position(|byte| *byte == b']')?];
+    let is_address = match strip_leading_word(content, "IPv6:") {
+        Some(address) => str::from_utf8(address).ok()?.parse::<Ipv6Addr>().is_ok(),
+        None => str::from_utf8(content).ok()?.parse::<Ipv4Addr>().is_ok(),
+    };
+    is_address.then_some(content.len() + 2)
 }
 
 /// Returns the range between the quotes, if `before` ends with a local part such as `"jo doe"`.
@@ -131,13 +163,23 @@ fn domain_len(source: &Unescaped<'_>, start: usize) -> Option<usize> {
     end
 }
 
-/// Whether `text` starts like the version in `grpc@v1.64.0`, or the scale in `logo@2x.png`.
+/// Whether `text` starts like the version in `grpc@v1.64.0` or `main@2027-01-04.build`, or the scale
+/// in `logo@2x.png`.
 fn is_version_or_scale(text: &[u8]) -> bool {
     let text = text.strip_prefix(b"v").unwrap_or(text);
     let number = prefix_while(text, u8::is_ascii_digit);
     match &text[number.len()..] {
         _ if number.is_empty() => false,
         [b'.', b'0'..=b'9', ..] => true,
+        [
+            b'-',
+            b'0'..=b'1',
+            b'0'..=b'9',
+            b'-',
+            b'0'..=b'3',
+            b'0'..=b'9',
+            ..,
+        ] => number.len() == 4,
         [b'.', b'x', rest @ ..] => !rest.first().is_some_and(u8::is_ascii_alphabetic),
         [b'x', b'.' | b'-', ..] => number.len() == 1,
         _ => false,
@@ -193,6 +235,40 @@ fn is_oracle_login(before: &[u8]) -> bool {
     let scheme = &before[..before.len() - user.len()];
     let mut drivers = ["oracle:thin:", "oracle:oci:"].into_iter();
     drivers.any(|driver| strip_trailing_word(scheme, driver).is_some())
+}
+
+/// Whether `before` ends with a command whose argument is a user and a host.
+fn is_ssh_login(before: &[u8]) -> bool {
+    let Some(before) = before.strip_suffix(b" ") else {
+        return false;
+    };
+    let command = suffix_while(last_bytes(before, 5), u8::is_ascii_alphanumeric);
+    matches!(command, b"ssh" | b"sftp")
+}
+
+/// Whether the candidate is the host and realm of a principal such as `HTTP/web.corp.com@CORP.COM`.
+fn is_kerberos_service(before: &[u8], host: &[u8], realm: &[u8]) -> bool {
+    let subdomain = host
+        .len()
+        .checked_sub(realm.len())
+        .map(|at| host.split_at(at));
+    before.ends_with(b"/")
+        && !realm.iter().any(u8::is_ascii_lowercase)
+        && subdomain.is_some_and(|(name, domain)| {
+            name.ends_with(b".") && domain.eq_ignore_ascii_case(realm)
+        })
+}
+
+/// Whether the candidate is a Java object with its hash code, as in `com.shop.Cart@4e50df2e.items`.
+fn is_java_object(local_part: &[u8], domain: &[u8]) -> bool {
+    let class = suffix_while(local_part, |byte| *byte != b'.');
+    let hash = prefix_while(domain, |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    let is_hash = (7..=8).contains(&hash.len()) && hash.iter().any(u8::is_ascii_digit);
+    let Some(field) = domain[hash.len()..].strip_prefix(b".") else {
+        return false;
+    };
+    let is_field = field.len() > 2 && !is_one_of(field, COMMON_TOP_LEVEL_DOMAINS);
+    is_hash && is_field && class.first().is_some_and(u8::is_ascii_uppercase)
 }
 
 /// Whether the candidate is a name that a protocol or a language writes with an at sign.

@@ -2,7 +2,9 @@
 #![cfg(test)]
 
 mod actions;
+mod json_text;
 mod ready_made;
+mod stored;
 mod wire;
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;

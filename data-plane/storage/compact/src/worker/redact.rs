@@ -1,19 +1,27 @@
-//! The redaction job: removes selected traces from all stored data of a tenant.
+//! The redaction job: removes selected traces from all stored data of a tenant, or applies attribute
+//! rules to that data.
+
+mod criteria;
+mod rules;
 
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use takt_attribute_rules::Rewriter;
 use takt_block::{BlockMeta, NativeMeta};
 use takt_follower::ControlChannel;
 use takt_lane::quarantine::QuarantineFile;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
+use takt_query_log::Erasure;
 use takt_store::{BlockDisposal, Catalogue, RowGroupSpans, TenantBlocks};
 use takt_trace::{SpanColumns, reorder};
 use takt_wire::takt::control::log::v1 as log;
 use uuid::Uuid;
 
+use self::criteria::Criteria;
+use self::rules::RuleRedaction;
 use super::{CompactionWorker, JobError, ProgressCounter};
 use crate::SpanFilterFn;
 use crate::rewrite::RewriteError;
@@ -22,6 +30,19 @@ use crate::split_traces::SplitTraceBatches;
 
 /// Maximum number of passes in which a redaction finds and rewrites blocks. Concurrent merges can make several necessary.
 const MAX_ROUNDS: usize = 10;
+
+/// Maximum number of new blocks that the control plane accepts in a job's result.
+const MAX_REPORTED_BLOCKS: usize = 256;
+
+/// The data that a redaction has removed from blocks.
+#[derive(Clone, Copy)]
+pub(super) struct Erased<'a> {
+    /// The job's TraceQL query. Empty if it has none.
+    pub(super) query: &'a str,
+    /// The deleted traces. Empty for a job that applies rules.
+    pub(super) traces: &'a BTreeSet<TraceId>,
+    pub(super) rewriter: Option<&'a Arc<Rewriter>>,
+}
 
 /// A block that contains traces to redact.
 struct BlockWithTraces {
@@ -58,7 +79,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     ///
     /// The control plane reserves the block for the job, so only an earlier merge or retention can have replaced it. After the first attempt,
     /// the block may be missing because the job itself has rewritten it.
-    pub(super) async fn ensure_block_not_replaced(
+    async fn ensure_block_not_replaced(
         &self,
         tenant: &TenantId,
         job: &log::RedactionJob,
@@ -86,21 +107,40 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Err(JobError::Permanent(replaced_block_message(block)))
     }
 
-    /// Runs a redaction job: flushes recent spans to blocks, rewrites the blocks that contain the selected traces, and deletes the
-    /// replaced blocks without a grace period. A dry run only counts the traces.
-    pub(super) async fn redact(
+    /// Runs one attempt of a redaction job.
+    pub(super) async fn run_redaction(
         &self,
         tenant: &TenantId,
         job: &log::RedactionJob,
+        attempt: u32,
         progress: &ProgressCounter,
     ) -> Result<log::JobResult, JobError> {
-        let window = match (job.start, job.end) {
-            (0, 0) => TimeRange::ALL,
-            (start, end) => TimeRange {
-                start: UnixNano(start),
-                end: UnixNano(end),
-            },
-        };
+        let criteria = Criteria::load(self.parts.catalogue.store(), tenant, job).await?;
+        if let Some(result) = criteria.earlier_result() {
+            return Ok(result.clone());
+        }
+
+        let checked = Box::pin(self.ensure_block_not_replaced(tenant, job, attempt)).await;
+        // Run even if the block is gone: a job that an operator retries may still have to delete the replaced copy.
+        let result = Box::pin(self.redact(tenant, job, &criteria, progress)).await;
+        let mut result = checked.and(result)?;
+
+        result.blocks.truncate(MAX_REPORTED_BLOCKS);
+        criteria.replace_with_result(&result).await?;
+        Ok(result)
+    }
+
+    /// Flushes recent spans to blocks, rewrites the blocks that contain the data to remove, and deletes
+    /// the replaced blocks without a grace period. A dry run only counts the traces.
+    async fn redact(
+        &self,
+        tenant: &TenantId,
+        job: &log::RedactionJob,
+        criteria: &Criteria<'_>,
+        progress: &ProgressCounter,
+    ) -> Result<log::JobResult, JobError> {
+        let rewriter = criteria.rewriter(&self.parts.view)?;
+        let selector = criteria.selector(time_window(job))?;
         let began = self.parts.clock.now();
         let stores = self.store_redactions(tenant, job);
         let mut copies = self.flush_recent_spans(tenant).await?;
@@ -109,50 +149,96 @@ impl<S: ControlChannel> CompactionWorker<S> {
             copies.0.clear();
         }
         stores[0].ensure_tenant_exists().await?;
-        let ids = job
-            .trace_ids
-            .iter()
-            .filter_map(|id| id.as_slice().try_into().ok());
-        let requested: Arc<BTreeSet<TraceId>> = Arc::new(ids.map(TraceId).collect());
-        let mut found = BTreeSet::new();
-        for store in &stores {
-            found.extend(if job.query.is_empty() {
-                store.find_existing_traces(&requested).await?
-            } else {
-                let selector = TraceSelector::new(&[job.query.as_str()], window);
-                let selector = Arc::new(selector.map_err(JobError::Permanent)?);
-                Box::pin(store.search_traces(&selector, window, progress)).await?
-            });
-        }
-        let mut result = log::JobResult {
-            traces: found.len() as u64,
-            ..log::JobResult::default()
-        };
-        let traces = if job.query.is_empty() {
-            requested
-        } else {
+
+        let mut result = log::JobResult::default();
+        let mut traces = criteria.trace_ids();
+        if let Some(selector) = selector {
+            for store in &stores {
+                let search = store.search_traces(&selector, time_window(job), progress);
+                traces.extend(Box::pin(search).await?);
+            }
+            result.traces = traces.len() as u64;
             // A query can match the readable parts of a trace but not the whole trace, so all blocks must be readable.
             for store in &stores {
                 store.ensure_no_unreadable_blocks(&result, "found").await?;
             }
             copies.ensure_none()?;
-            Arc::new(found)
-        };
-        let mut ended = Ok(());
-        // Redact dropped traces first. A process that restores a trace concurrently then checks that its dropped spans still exist.
-        for store in stores.iter().rev() {
-            ended = ended.and(if job.dry_run {
-                store.ensure_no_unreadable_blocks(&result, "found").await
-            } else {
-                store
-                    .remove_traces(&traces, began, progress, &mut result)
-                    .await
-            });
+            criteria.save_trace_ids(&traces).await?;
         }
-        ended?;
+        let traces = Arc::new(traces);
+
+        let no_traces = BTreeSet::new();
+        let mut erased = Erased {
+            query: criteria.query(),
+            traces: &no_traces,
+            rewriter: rewriter.as_ref(),
+        };
+        if let Some(rewriter) = &rewriter {
+            let selected = (!criteria.query().is_empty()).then(|| Arc::clone(&traces));
+            let rules = RuleRedaction::new(job, rewriter, selected, began);
+            result = Box::pin(rules.run(&stores, progress)).await?;
+        } else {
+            if criteria.query().is_empty() {
+                result.traces = count_existing_traces(&stores, &traces).await?;
+            }
+            let deletion = delete_traces(&stores, job, &traces, began, progress, &mut result);
+            Box::pin(deletion).await?;
+            erased.traces = &traces;
+        }
+
+        if !job.dry_run {
+            Box::pin(self.redact_other_objects(tenant, erased)).await?;
+        }
         copies.ensure_none()?;
         Ok(result)
     }
+
+    /// Removes the redacted data from the tenant's objects that are not blocks or indexes.
+    async fn redact_other_objects(
+        &self,
+        tenant: &TenantId,
+        erased: Erased<'_>,
+    ) -> Result<(), JobError> {
+        let rules = erased.rewriter.cloned();
+        let erasure = Erasure::new(erased.query, erased.traces.clone(), rules);
+        let names = Box::pin(self.parts.erase_volume_names(tenant, &erasure));
+        names.await.map_err(JobError::Retryable)?;
+        if let Some(log) = &self.parts.query_log {
+            Box::pin(log.erase(tenant, erasure)).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn count_existing_traces<S: ControlChannel>(
+    stores: &[StoreRedaction<'_, S>],
+    traces: &Arc<BTreeSet<TraceId>>,
+) -> Result<u64, JobError> {
+    let mut found = BTreeSet::new();
+    for store in stores {
+        found.extend(store.find_existing_traces(traces).await?);
+    }
+    Ok(found.len() as u64)
+}
+
+async fn delete_traces<S: ControlChannel>(
+    stores: &[StoreRedaction<'_, S>],
+    job: &log::RedactionJob,
+    traces: &Arc<BTreeSet<TraceId>>,
+    began: UnixNano,
+    progress: &ProgressCounter,
+    result: &mut log::JobResult,
+) -> Result<(), JobError> {
+    let mut ended = Ok(());
+    // Redact dropped traces first. A process that restores a trace concurrently then checks that its dropped spans still exist.
+    for store in stores.iter().rev() {
+        ended = ended.and(if job.dry_run {
+            store.ensure_no_unreadable_blocks(result, "found").await
+        } else {
+            store.remove_traces(traces, began, progress, result).await
+        });
+    }
+    ended
 }
 
 impl<S: ControlChannel> StoreRedaction<'_, S> {
@@ -218,7 +304,6 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         progress: &ProgressCounter,
         result: &mut log::JobResult,
     ) -> Result<(), JobError> {
-        let (worker, tenant) = (&self.worker, self.tenant);
         for _ in 0..MAX_ROUNDS {
             let holders = self.blocks_containing(traces).await?;
             if holders.is_empty() {
@@ -231,13 +316,8 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
             for holder in holders {
                 let gone = Arc::clone(traces);
                 let filter: SpanFilterFn = Arc::new(move |spans| without_traces(&spans, &gone));
-                let disposal = match holder.is_expired {
-                    true => BlockDisposal::ReplaceExpired,
-                    false => BlockDisposal::Delete,
-                };
-                let options = worker.rewrite_options(tenant, holder.meta.takt.expires, disposal);
-                match worker
-                    .rewrite_blocks(tenant, &[holder.meta], options, Some(filter), result)
+                match self
+                    .replace_block(holder.meta, holder.is_expired, filter, result)
                     .await
                 {
                     Err(RewriteError::Gone(block)) if self.only == Some(block) => {
@@ -256,6 +336,26 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         ))
     }
 
+    /// Replaces a block by the spans that `filter` returns. An expired block stays expired.
+    async fn replace_block(
+        &self,
+        meta: Arc<BlockMeta>,
+        is_expired: bool,
+        filter: SpanFilterFn,
+        result: &mut log::JobResult,
+    ) -> Result<(), RewriteError> {
+        let disposal = match is_expired {
+            true => BlockDisposal::ReplaceExpired,
+            false => BlockDisposal::Delete,
+        };
+        let options = self
+            .worker
+            .rewrite_options(self.tenant, meta.takt.expires, disposal);
+        self.worker
+            .rewrite_blocks(self.tenant, &[meta], options, Some(filter), result)
+            .await
+    }
+
     /// Deletes replaced blocks and stale partitions. Fails if unreadable blocks, or unfinished uploads older than `began`, remain.
     async fn delete_remaining_copies(
         &self,
@@ -270,7 +370,7 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
             .clean_up(self.tenant, Duration::ZERO)
             .await?;
         result.objects_deleted += tidied.deleted;
-        self.ensure_no_unreadable_blocks(result, "removed").await?;
+        self.ensure_no_unreadable_blocks(result, "redacted").await?;
         let mut unfinished = tidied.unfinished_partitions.iter();
         if let Some((partition, _)) = unfinished.find(|(_, begun)| *begun <= began) {
             return Err(JobError::Retryable(format!(
@@ -467,6 +567,17 @@ fn target_block(job: &log::RedactionJob) -> Option<BlockId> {
     (!block.is_nil()).then_some(BlockId(block))
 }
 
+/// Returns the time range that the traces of a redaction must overlap.
+fn time_window(job: &log::RedactionJob) -> TimeRange {
+    match (job.start, job.end) {
+        (0, 0) => TimeRange::ALL,
+        (start, end) => TimeRange {
+            start: UnixNano(start),
+            end: UnixNano(end),
+        },
+    }
+}
+
 fn replaced_block_message(block: BlockId) -> String {
     format!(
         "block `{block}` was replaced or deleted, so other blocks may contain its traces; submit the redaction again for all blocks"
@@ -496,7 +607,7 @@ mod tests {
         };
         let worker = CompactionWorker::new(fixture.parts.clone(), control());
         let progress = ProgressCounter::default();
-        let error = Box::pin(worker.redact(&fixture.tenant, &job, &progress))
+        let error = Box::pin(worker.run_redaction(&fixture.tenant, &job, 1, &progress))
             .await
             .unwrap_err();
         assert!(matches!(error, JobError::Permanent(it) if it.starts_with("1 traces were found")));

@@ -1,0 +1,182 @@
+//! Shows what attribute rules would change in stored spans (ADR 139).
+//!
+//! The preview searches and looks up traces as the caller would, so it shows only what the caller may
+//! read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde::Serialize;
+use takt_attribute_rules::{Change, Rewriter};
+use takt_model::attribute_rules::AttributeRules;
+use takt_model::{Secret, TenantId, TraceId};
+use takt_query::request::{TraceLookupRequest, TraceSearchRequest};
+use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext, find_trace, search};
+
+const CONCURRENT_LOOKUPS: usize = 4;
+/// Maximum number of keys in a preview. There can be very many if rules change the keys themselves.
+const MAX_KEYS: usize = 1000;
+/// Maximum size of a trace after the rules, as a multiple of its size before.
+const MAX_GROWTH: usize = 32;
+/// Memory to reserve for a trace's rewritten copy and its changes, as a multiple of its size.
+const MEMORY_FACTOR: usize = 4;
+
+/// The number of characters that an example shows before the first change, and in total.
+const CONTEXT_CHARS: usize = 15;
+const EXAMPLE_CHARS: usize = 60;
+const MAX_KEY_CHARS: usize = 200;
+
+#[derive(Debug, Clone)]
+pub struct RulePreviewRequest {
+    pub rules: AttributeRules,
+    /// Selects the traces to check.
+    pub search: TraceSearchRequest,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct RulePreview {
+    /// The number of traces that were checked.
+    traces: usize,
+    /// The number of values that would change.
+    values: u64,
+    keys: BTreeMap<String, KeyChanges>,
+}
+
+/// The number of changed values of one key, and an excerpt of the first of them.
+#[derive(Debug, Serialize)]
+struct KeyChanges {
+    values: u64,
+    trace: String,
+    before: String,
+    /// `None` if the attribute is dropped.
+    after: Option<String>,
+}
+
+/// Applies rules to the traces that a search finds, and returns the changes by key.
+///
+/// # Errors
+/// Fails if the search or a lookup fails.
+pub async fn preview_rules(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &RulePreviewRequest,
+) -> Result<QueryResponse<RulePreview>, QueryError> {
+    // With the real secret, any reader could learn the hash of a value.
+    let secret = Secret::from("preview");
+    let rewriter = Rewriter::new(
+        &request.rules,
+        Some(&secret),
+        &TenantId::for_single_tenant_mode(),
+    );
+    let rewriter = rewriter.map_err(|why| InvalidRequest::parameter("rules", why.to_string()))?;
+    let rewriter = Arc::new(rewriter);
+
+    let found = search(context, tenants, &request.search).await?;
+    let mut response = QueryResponse::new(RulePreview::default(), found.partial_reasons);
+    response.add_warnings(found.warnings);
+
+    let mut previews = Vec::new();
+    for trace in &found.message.traces {
+        let id = TraceId::parse(&trace.trace_id);
+        let lookup = TraceLookupRequest {
+            id: id.map_err(|error| QueryError::Internal(error.to_string()))?,
+            window: request.search.window,
+        };
+        previews.push(preview_trace(
+            context,
+            tenants,
+            Arc::clone(&rewriter),
+            lookup,
+        ));
+    }
+
+    let mut previews = stream::iter(previews).buffered(CONCURRENT_LOOKUPS);
+    while let Some(trace) = previews.try_next().await? {
+        response.add_partial_reasons(trace.partial_reasons);
+        response.message.merge(trace.message);
+    }
+    Ok(response)
+}
+
+async fn preview_trace(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    rewriter: Arc<Rewriter>,
+    lookup: TraceLookupRequest,
+) -> Result<QueryResponse<RulePreview>, QueryError> {
+    let trace = Box::pin(find_trace(context, tenants, &lookup)).await?.trace;
+    let running = context.begin_query(tenants);
+    let mut lease = running.handle().new_memory_lease();
+    lease
+        .resize_waiting(trace.proto.len().saturating_mul(MEMORY_FACTOR))
+        .await?;
+
+    let preview = move |_: &_| {
+        let _lease = lease;
+        let max_bytes = trace.proto.len().saturating_mul(MAX_GROWTH);
+        let changes = rewriter.preview_request(&trace.proto, max_bytes);
+        let changes = changes.map_err(|why| InvalidRequest::parameter("rules", why.to_string()))?;
+        let preview = RulePreview::of_trace(lookup.id, &changes);
+        Ok(QueryResponse::new(preview, trace.partial_reasons))
+    };
+    context.workers().run(running.handle(), preview).await
+}
+
+impl RulePreview {
+    fn of_trace(id: TraceId, changes: &[Change]) -> Self {
+        let mut preview = Self {
+            traces: 1,
+            ..Self::default()
+        };
+        for change in changes {
+            let key = excerpt(&change.key, 0, MAX_KEY_CHARS);
+            preview.add(key, KeyChanges::of_value(id, change));
+        }
+        preview.values = changes.len() as u64;
+        preview
+    }
+
+    fn merge(&mut self, other: Self) {
+        self.traces += other.traces;
+        self.values += other.values;
+        for (key, changes) in other.keys {
+            self.add(key, changes);
+        }
+    }
+
+    fn add(&mut self, key: String, changes: KeyChanges) {
+        if let Some(known) = self.keys.get_mut(&key) {
+            known.values += changes.values;
+        } else if self.keys.len() < MAX_KEYS {
+            self.keys.insert(key, changes);
+        }
+    }
+}
+
+impl KeyChanges {
+    /// Describes one change by the parts of both texts around their first difference.
+    fn of_value(trace: TraceId, Change { before, after, .. }: &Change) -> Self {
+        let pairs = before
+            .chars()
+            .zip(after.as_deref().unwrap_or_default().chars());
+        let common = pairs.take_while(|(old, new)| old == new).count();
+        let skipped = common.saturating_sub(CONTEXT_CHARS);
+        Self {
+            values: 1,
+            trace: trace.to_string(),
+            before: excerpt(before, skipped, EXAMPLE_CHARS),
+            after: after
+                .as_ref()
+                .map(|after| excerpt(after, skipped, EXAMPLE_CHARS)),
+        }
+    }
+}
+
+fn excerpt(text: &str, skipped: usize, max_chars: usize) -> String {
+    let mut characters = text.chars().skip(skipped);
+    let part: String = characters.by_ref().take(max_chars).collect();
+    let start = if skipped > 0 { "…" } else { "" };
+    let end = characters.next().map_or("", |_| "…");
+    format!("{start}{part}{end}")
+}

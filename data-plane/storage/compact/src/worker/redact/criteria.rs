@@ -1,0 +1,169 @@
+//! Reads and updates the query and rules (the *criteria*) of a redaction, which are in the store.
+//!
+//! A job's errors go into the control log, so they must not quote the criteria.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use prost::Message as _;
+use takt_attribute_rules::Rewriter;
+use takt_follower::{ControlChannel, ViewHandle};
+use takt_model::attribute_rules::AttributeRules;
+use takt_model::{CriteriaReference, TenantId, TimeRange, TraceId};
+use takt_store::Store;
+use takt_wire::takt::control::log::v1 as log;
+use takt_wire::takt::control::v1::{LeasedJob, RedactionCriteria};
+
+use crate::redaction_criteria::criteria_reference;
+use crate::select::TraceSelector;
+use crate::worker::{CompactionWorker, JobError};
+
+pub(super) struct Criteria<'a> {
+    store: &'a Store,
+    tenant: &'a TenantId,
+    /// `None` if the job itself has the criteria: trace IDs, or a query from an earlier release.
+    reference: Option<CriteriaReference>,
+    is_dry_run: bool,
+    content: RedactionCriteria,
+}
+
+impl<'a> Criteria<'a> {
+    pub(super) async fn load(
+        store: &'a Store,
+        tenant: &'a TenantId,
+        job: &log::RedactionJob,
+    ) -> Result<Self, JobError> {
+        let reference = CriteriaReference::parse(&job.query);
+        let content = match reference {
+            Some(reference) => read_object(store, tenant, reference).await?,
+            None => RedactionCriteria {
+                query: job.query.clone(),
+                trace_ids: job.trace_ids.clone(),
+                ..RedactionCriteria::default()
+            },
+        };
+        Ok(Self {
+            store,
+            tenant,
+            reference,
+            is_dry_run: job.dry_run,
+            content,
+        })
+    }
+
+    /// Returns the result of an attempt that finished, but could not tell the control plane.
+    pub(super) fn earlier_result(&self) -> Option<&log::JobResult> {
+        self.content.result.as_ref()
+    }
+
+    pub(super) fn query(&self) -> &str {
+        &self.content.query
+    }
+
+    /// Returns the traces that the request names, or that earlier attempts have selected.
+    pub(super) fn trace_ids(&self) -> BTreeSet<TraceId> {
+        let ids = self.content.trace_ids.iter();
+        let ids = ids.filter_map(|id| id.as_slice().try_into().ok());
+        ids.map(TraceId).collect()
+    }
+
+    /// Compiles the query, if there is one.
+    pub(super) fn selector(
+        &self,
+        window: TimeRange,
+    ) -> Result<Option<Arc<TraceSelector>>, JobError> {
+        if self.query().is_empty() {
+            return Ok(None);
+        }
+        let selector = TraceSelector::new(&[self.query()], window).map_err(|_quotes_query| {
+            let message = "the query is not a valid TraceQL search; try it with `takt query`";
+            JobError::Permanent(message.to_owned())
+        })?;
+        Ok(Some(Arc::new(selector)))
+    }
+
+    /// Returns the rewriter for the job's rules, or `None` if the job deletes traces.
+    pub(super) fn rewriter(&self, view: &ViewHandle) -> Result<Option<Arc<Rewriter>>, JobError> {
+        if !self.reference.is_some_and(|it| it.has_rules) {
+            return Ok(None);
+        }
+        let rules = self.content.rules.parse();
+        let rules = rules.unwrap_or_else(|_| AttributeRules::unsupported());
+        let secret = view.load().limits(self.tenant).hash_secret.clone();
+
+        let rewriter = Rewriter::new(&rules, secret.as_ref(), self.tenant)
+            .map_err(|why| JobError::Retryable(format!("cannot apply the job's rules: {why}")))?;
+        Ok(Some(Arc::new(rewriter)))
+    }
+
+    /// Saves the selected traces for later attempts. After some of its blocks were rewritten, a trace
+    /// may no longer match the query.
+    pub(super) async fn save_trace_ids(&self, traces: &BTreeSet<TraceId>) -> Result<(), JobError> {
+        if self.is_dry_run || traces.len() == self.content.trace_ids.len() {
+            return Ok(());
+        }
+        self.save(RedactionCriteria {
+            trace_ids: traces.iter().map(|id| id.0.to_vec()).collect(),
+            ..self.content.clone()
+        })
+        .await
+    }
+
+    /// Erases the criteria, so that they are gone when the job is reported as done.
+    pub(super) async fn replace_with_result(
+        &self,
+        result: &log::JobResult,
+    ) -> Result<(), JobError> {
+        self.save(RedactionCriteria {
+            result: Some(result.clone()),
+            ..RedactionCriteria::default()
+        })
+        .await
+    }
+
+    async fn save(&self, content: RedactionCriteria) -> Result<(), JobError> {
+        if let Some(CriteriaReference { id, .. }) = self.reference {
+            let encoded = content.encode_to_vec().into();
+            self.store
+                .put_redaction_criteria(self.tenant, id, encoded)
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+async fn read_object(
+    store: &Store,
+    tenant: &TenantId,
+    reference: CriteriaReference,
+) -> Result<RedactionCriteria, JobError> {
+    let object = store.read_redaction_criteria(tenant, reference.id).await?;
+    let content = object.and_then(|bytes| RedactionCriteria::decode(bytes).ok());
+
+    // A truncated object can still be decoded.
+    let is_complete = |content: &RedactionCriteria| match reference.has_rules {
+        _ if content.result.is_some() => true,
+        true => !content.rules.is_empty(),
+        false => !content.query.is_empty(),
+    };
+    content.filter(is_complete).ok_or_else(|| {
+        JobError::Permanent(format!(
+            "the object `@redactions/{tenant}/{}` with the job's query and rules is missing or \
+             damaged; submit the redaction again",
+            reference.id
+        ))
+    })
+}
+
+impl<S: ControlChannel> CompactionWorker<S> {
+    /// Deletes what remains of a completed job's criteria, if it had any.
+    pub(in crate::worker) async fn delete_criteria(&self, job: &LeasedJob) {
+        let store = self.parts.catalogue.store();
+        if let Some(reference) = criteria_reference(job.payload.as_ref())
+            && let Ok(tenant) = TenantId::new(&job.tenant)
+            && let Err(error) = store.delete_redaction_criteria(&tenant, reference.id).await
+        {
+            tracing::warn!(job = job.job, %error, "cannot delete the object of a completed redaction; the compaction planner will delete it");
+        }
+    }
+}
