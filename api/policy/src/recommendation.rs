@@ -7,13 +7,16 @@ use std::fmt;
 
 use takt_stored::policy_rule::Rule;
 use takt_stored::{
-    AnomalyDetector, AnomalyRule, DiversityRule, DropRule, Fingerprint, LatencyRule, NotRule,
-    OttlConditionRule, OttlErrorMode, PolicyRule, PolicySpec, PolicyStage, ProbabilisticRule,
-    SpanStatus, StatusCodeRule,
+    AlwaysSampleRule, AnomalyDetector, AnomalyRule, DiversityRule, DropRule, Fingerprint,
+    LatencyRule, NotRule, OttlConditionRule, OttlErrorMode, PolicyRule, PolicySpec, PolicyStage,
+    ProbabilisticRule, SpanStatus, StatusCodeRule,
 };
 
 /// The latency thresholds, in milliseconds, that a recommendation can use for slow traces.
 pub const SLOW_MILLIS: [u64; 9] = [100, 200, 500, 1000, 2000, 5000, 10_000, 30_000, 60_000];
+
+/// The name of the policy that [`keep_the_rest`] returns.
+pub const KEEP_THE_REST: &str = "keep-the-rest";
 
 const SECOND: u64 = 1_000_000_000;
 const PERCENT: u32 = 10_000_000;
@@ -27,8 +30,8 @@ const HEALTH_CHECK: &str = r#"IsRootSpan() and IsMatch(name, "(/(health|healthz|
 pub enum Recommendation {
     /// A starter set that keeps errors, slow traces, examples of each call pattern, and 10% of the rest.
     ///
-    /// A tenant without policies is offered only this set. Once a tenant has a policy, traces that no policy keeps are
-    /// dropped, so starting with a narrower recommendation would lose most traces.
+    /// Once a tenant has a policy, traces that no policy keeps are dropped. A tenant without policies would therefore
+    /// lose most traces if it started with a single policy that keeps some.
     Start(u64),
     Errors,
     Debug,
@@ -97,13 +100,28 @@ impl Recommendation {
     }
 
     /// Whether the recommendation can be offered to a tenant. `is_sampled` says whether the tenant already samples its
-    /// traces. `Start` is only for a tenant that does not, and the others are only for a tenant that does.
+    /// traces.
     #[must_use]
     pub fn is_applicable(self, is_sampled: bool) -> bool {
-        matches!(self, Self::Start(_)) != is_sampled
+        match self {
+            Self::Start(_) => !is_sampled,
+            Self::HealthChecks => true,
+            _ => is_sampled,
+        }
     }
 
-    /// Returns the policies that the recommendation adds.
+    /// Returns the policies to add to a tenant's set. A tenant that only drops health checks also needs a policy that
+    /// keeps its other traces.
+    #[must_use]
+    pub fn policies_to_add(self, is_sampled: bool) -> Vec<PolicySpec> {
+        let mut policies = self.policies();
+        if self == Self::HealthChecks && !is_sampled {
+            policies.push(keep_the_rest());
+        }
+        policies
+    }
+
+    /// Returns the policies that make up the recommendation.
     #[must_use]
     pub fn policies(self) -> Vec<PolicySpec> {
         let specs = self.rules().into_iter().map(|(name, rule)| PolicySpec {
@@ -145,7 +163,7 @@ impl Recommendation {
             Self::Patterns => keep_call_patterns_rule(1),
             Self::DailyPatterns => keep_call_patterns_rule(24),
             Self::Anomalies => keep_anomalies_rule(),
-            Self::HealthChecks => drop_health_checks_rule(),
+            Self::HealthChecks => drop_unless_failed(any_span_rule(HEALTH_CHECK)),
         };
         vec![(self.kind(), rule)]
     }
@@ -159,6 +177,28 @@ impl fmt::Display for Recommendation {
             Self::DailyPatterns => f.write_str("-daily"),
             _ => Ok(()),
         }
+    }
+}
+
+/// The bytes that each of several policy sets keeps in a backtest, as fractions of all bytes.
+#[derive(Debug, Clone, PartialEq)]
+pub struct KeptBytes {
+    pub by_set: Vec<f64>,
+    /// The bytes that both a set and the first set keep.
+    pub by_set_and_first: Vec<f64>,
+    /// The reasons why traces may be missing or incomplete.
+    pub missing: Vec<String>,
+}
+
+/// Returns a policy that keeps every trace that no other policy drops.
+#[must_use]
+pub fn keep_the_rest() -> PolicySpec {
+    PolicySpec {
+        name: KEEP_THE_REST.to_owned(),
+        description: "Keeps the traces that no other policy drops. Delete it to keep only those that other policies select.".to_owned(),
+        stage: PolicyStage::Tail.into(),
+        rule: Some(wrap_rule(Rule::AlwaysSample(AlwaysSampleRule {}))),
+        ..PolicySpec::default()
     }
 }
 
@@ -205,13 +245,13 @@ fn any_span_rule(condition: &str) -> Rule {
     })
 }
 
-fn drop_health_checks_rule() -> Rule {
+/// Returns a rule that drops the traces that `selection` matches, except those with an error.
+#[must_use]
+pub fn drop_unless_failed(selection: Rule) -> Rule {
     let went_well = Rule::Not(Box::new(NotRule {
         policy: Some(Box::new(wrap_rule(keep_errors_rule()))),
     }));
     Rule::Drop(DropRule {
-        policies: [any_span_rule(HEALTH_CHECK), went_well]
-            .map(wrap_rule)
-            .into(),
+        policies: [selection, went_well].map(wrap_rule).into(),
     })
 }

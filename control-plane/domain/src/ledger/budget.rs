@@ -191,7 +191,8 @@ fn received_bytes(book: &TenantLedger, period: BillingPeriod) -> u64 {
 
 /// Returns the cost of a period's usage, including minimum charges but before credits and tax. Returns `None` if no
 /// bill can be computed.
-fn cost_before_credits(
+#[must_use]
+pub fn cost_before_credits(
     ledger: &Ledger,
     tenant: &TenantId,
     period: BillingPeriod,

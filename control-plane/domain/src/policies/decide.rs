@@ -123,10 +123,11 @@ fn policies_with_recommendation(
     set: &PolicySet,
     recommendation: Recommendation,
 ) -> Result<Vec<DesiredPolicy>, PolicyError> {
-    if !recommendation.is_applicable(set.specs().any(affects_tail_sampling)) {
+    let is_sampled = set.specs().any(affects_tail_sampling);
+    if !recommendation.is_applicable(is_sampled) {
         return Err(PolicyError::Stale(recommendation.to_string()));
     }
-    let added = recommendation.policies();
+    let added = recommendation.policies_to_add(is_sampled);
     if let Some((by, taken)) = added.iter().find_map(|spec| set.find_by_name(&spec.name)) {
         let name = taken.spec.name.clone();
         return Err(PolicyError::NameTaken { name, by });

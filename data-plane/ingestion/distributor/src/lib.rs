@@ -27,6 +27,7 @@ use takt_placement::{LONG_REQUEST_BYTES, PartialSuccess, Placement, RequestRoute
 use takt_recent::{RejectedSpanLog, RejectionCounts};
 use takt_trace::filter::{original_size, record_original_size};
 use takt_trace::scan::{RequestScan, ScannedSpan, memory_budget, scan};
+use takt_volume::VolumeRecorder;
 use tokio::time::Instant;
 
 use crate::metrics::DistributorMetrics;
@@ -97,6 +98,7 @@ pub struct Distributor {
     metrics: DistributorMetrics,
     rejections: RejectedSpanLog,
     traffic: TrafficLog,
+    volume: VolumeRecorder,
     is_read_only: bool,
 }
 
@@ -110,6 +112,7 @@ impl Distributor {
         Self {
             metrics: DistributorMetrics::register(registry, placement.discarded_spans_metric()),
             traffic: TrafficLog::new(clock.now()),
+            volume: VolumeRecorder::default(),
             placement,
             view,
             first_view: FirstViewGate::default(),
@@ -167,6 +170,12 @@ impl Distributor {
     #[must_use]
     pub fn traffic(&self) -> &TrafficLog {
         &self.traffic
+    }
+
+    /// Returns the samples of the accepted bytes.
+    #[must_use]
+    pub fn volume(&self) -> &VolumeRecorder {
+        &self.volume
     }
 
     /// Counts the spans and bytes that were rejected from a request that was otherwise accepted.
@@ -391,7 +400,7 @@ impl Distributor {
         };
         let routed = match scan.spans == scan.rejected {
             true => Ok(PartialSuccess::default()),
-            false => self.placement.route(&route, body).await,
+            false => self.placement.route(&route, body.clone()).await,
         };
         let partial = routed.map_err(|error| match error {
             RouteError::TooManyTraces => too_many_traces_error(tenant, view),
@@ -423,6 +432,7 @@ impl Distributor {
         let now = self.clock.now();
         self.traffic
             .record(tenant, is_known, now, accepted.accepted_spans, kept);
+        self.volume.record(tenant, is_known, now, &body);
         for (key, count) in &truncated.keys {
             self.metrics
                 .count_truncated_attributes(&counters, key, *count);

@@ -9,6 +9,7 @@
 
 mod admin;
 mod backtest;
+mod compare;
 mod counts;
 mod decision;
 mod explain;
@@ -22,6 +23,7 @@ use takt_query::{InvalidRequest, QueryError, RequestContext};
 
 pub use admin::{decision_counts, trace_decision};
 pub use backtest::DEFAULT_BACKTEST_SPANS;
+pub use compare::compare_policy_sets;
 pub use counts::{DecisionHistory, decision_history};
 pub use decision::{SamplingDecisionReport, find_decision};
 pub use explain::{

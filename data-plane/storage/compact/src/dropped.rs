@@ -1,5 +1,5 @@
 //! Retention for the traces that sampling dropped. Their blocks are indexed but never merged, and last `sampling.dropped_retention`.
-//! The same task deletes the samplers' expired counts of decisions.
+//! The same task deletes the samplers' expired counts of decisions, and compacts the volume profiles.
 //!
 //! The periodic verification skips the blocks and partitions of dropped traces.
 
@@ -100,6 +100,7 @@ impl DroppedTraceStore {
             if let Err(error) = Box::pin(parts.delete_expired_counts()).await {
                 tracing::warn!(%error, "cannot delete expired counts of sampling decisions; retrying");
             }
+            Box::pin(parts.compact_volume_profiles()).await;
         }
     }
 

@@ -1,0 +1,200 @@
+//! API handlers that explain a tenant's volume and propose remedies (ADR 140). The samples and the
+//! traces are in the data plane, so a [`VolumeReader`] fetches them.
+
+mod attribute_remedies;
+mod sampling_remedies;
+mod savings;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue};
+use takt_domain::policies::Spec;
+use takt_http::Peer;
+use takt_kit::{ApiError, ErrorCode, ReadCaller};
+use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_policy::recommendation::KeptBytes;
+use takt_wire::takt::admin::v1 as wire;
+use tonic::Status;
+
+use crate::auth::Principal;
+use crate::call::{AdminCallContext, HandlerRegistry};
+use crate::errors::{invalid_field, traces_unavailable_error};
+use crate::policies::require_tenant;
+use crate::request::parse_tenant;
+use sampling_remedies::TraceSelection;
+
+const DEFAULT_PERIOD: Duration = Duration::from_hours(31 * 24);
+const MAX_UTC_OFFSET_MINUTES: u32 = 18 * 60;
+/// The header with a second token, for a caller whose own token may not read traces.
+const TRACE_TOKEN: &str = "takt-trace-token";
+
+/// The data plane's part of `VolumeService`.
+#[tonic::async_trait]
+pub trait VolumeReader: Debug + Send + Sync {
+    /// Returns whether the query API would show all of a tenant's spans to a request.
+    async fn may_read_all_spans(
+        &self,
+        tenant: &TenantId,
+        headers: HeaderMap,
+        peer: Option<&Peer>,
+    ) -> bool;
+
+    /// Explains a tenant's volume.
+    async fn report(
+        &self,
+        tenant: &TenantId,
+        query: VolumeQuery,
+    ) -> Result<wire::GetVolumeResponse, Status>;
+
+    /// Measures the current volume of a tenant and of one attribute key, from the samples in `range`.
+    /// Returns `None` if there are no spans.
+    async fn measure(
+        &self,
+        tenant: &TenantId,
+        range: TimeRange,
+        attribute: &str,
+    ) -> Result<Option<CurrentVolume>, Status>;
+
+    /// Evaluates sets of sampling policies on the traces in `range`.
+    async fn backtest(
+        &self,
+        caller: ReadCaller,
+        tenant: &TenantId,
+        range: TimeRange,
+        sets: Vec<Vec<Spec>>,
+    ) -> Result<KeptBytes, Status>;
+}
+
+/// The parameters of a report.
+#[derive(Debug, Clone, Copy)]
+pub struct VolumeQuery {
+    pub range: TimeRange,
+    pub utc_offset_minutes: Option<i32>,
+    pub with_names: bool,
+}
+
+/// The rates at which a tenant currently sends spans.
+#[derive(Debug, Clone)]
+pub struct CurrentVolume {
+    /// The time in which the rates were measured.
+    pub range: TimeRange,
+    pub bytes_per_second: f64,
+    pub spans_per_second: f64,
+    pub attribute_bytes_per_second: f64,
+    /// The part of the attribute that truncating its values to `truncated_bytes` removes.
+    pub tail_bytes_per_second: f64,
+    pub truncated_bytes: usize,
+    /// Reasons why the rates may be too low.
+    pub missing: Vec<String>,
+}
+
+pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
+    methods.add_unary(get_volume);
+    methods.add_unary(list_remedies);
+    methods.add_unary(sampling_remedies::apply);
+}
+
+async fn get_volume(
+    call: AdminCallContext,
+    request: wire::GetVolumeRequest,
+) -> Result<wire::GetVolumeResponse, Status> {
+    let tenant = parse_tenant(&request.tenant)?;
+    let end = request.end.map_or_else(|| call.now(), UnixNano);
+    let start = request.start.map(UnixNano);
+    let start = start.unwrap_or_else(|| end.minus(DEFAULT_PERIOD));
+    if start > end {
+        let message = "`start` must not be after `end`";
+        return Err(invalid_field("start", "TIME_RANGE_INVALID", message));
+    }
+    let utc_offset_minutes = request.utc_offset_minutes;
+    if utc_offset_minutes.is_some_and(|offset| offset.unsigned_abs() > MAX_UTC_OFFSET_MINUTES) {
+        let message = "`utc_offset_minutes` must be between -1080 and 1080";
+        let field = "utc_offset_minutes";
+        return Err(invalid_field(field, "TIME_RANGE_INVALID", message));
+    }
+    require_tenant(&*call.read_state().await?, &tenant)?;
+
+    let query = VolumeQuery {
+        range: TimeRange { start, end },
+        utc_offset_minutes,
+        with_names: may_read_all_spans(&call, &tenant).await?,
+    };
+    volume_reader(&call)?.report(&tenant, query).await
+}
+
+async fn list_remedies(
+    call: AdminCallContext,
+    request: wire::ListRemediesRequest,
+) -> Result<wire::ListRemediesResponse, Status> {
+    let tenant = parse_tenant(&request.tenant)?;
+    let selection = TraceSelection::new(&request.service, &request.span_name);
+    if selection.is_some() != request.attribute.is_empty() {
+        let message = "set either `attribute`, or `service` and `span_name` or one of them";
+        return Err(invalid_field("attribute", "REMEDY_INVALID", message));
+    }
+    let state = call.read_state().await?;
+    require_tenant(&state, &tenant)?;
+    // A saving shows whether a name occurs in the spans.
+    if !may_read_all_spans(&call, &tenant).await? {
+        let message = format!(
+            "remedies need a token that may read all traces of tenant `{tenant}`; \
+             use one with the scope `traces:read`, or send one in `{TRACE_TOKEN}`"
+        );
+        return Err(ApiError::new(ErrorCode::Denied, "NOT_ALLOWED", message).to_grpc_status());
+    }
+
+    let range = TimeRange {
+        start: call.now().minus(DEFAULT_PERIOD),
+        end: call.now(),
+    };
+    let reader = volume_reader(&call)?;
+    let Some(volume) = reader.measure(&tenant, range, &request.attribute).await? else {
+        return Ok(wire::ListRemediesResponse::default());
+    };
+
+    let mut estimator = savings::SavingEstimator::new(&call, &state, &tenant, volume);
+    let remedies = match selection {
+        Some(selection) => sampling_remedies::list(&mut estimator, &selection).await?,
+        None => attribute_remedies::list(&mut estimator, &request.attribute).await?,
+    };
+    Ok(wire::ListRemediesResponse {
+        remedies,
+        missing: estimator.volume.missing,
+    })
+}
+
+fn volume_reader(call: &AdminCallContext) -> Result<&Arc<dyn VolumeReader>, Status> {
+    let reader = call.shared.volume.as_ref();
+    reader.ok_or_else(traces_unavailable_error)
+}
+
+async fn may_read_all_spans(call: &AdminCallContext, tenant: &TenantId) -> Result<bool, Status> {
+    let mut headers = call.headers.clone();
+    let caller = call.caller.as_ref();
+    // The admin token reads no traces, and must not reach an external authentication service.
+    if caller.is_some_and(|caller| caller.principal == Principal::Admin) {
+        headers.remove(AUTHORIZATION);
+    }
+    if let Some(token) = headers.remove(TRACE_TOKEN)
+        && let Ok(value) = HeaderValue::from_bytes(&[b"Bearer ", token.as_bytes()].concat())
+    {
+        headers.insert(AUTHORIZATION, value);
+    }
+
+    let reader = volume_reader(call)?;
+    let peer = call.peer.as_ref();
+    Ok(reader.may_read_all_spans(tenant, headers, peer).await)
+}
+
+/// Puts a name from a span in backquotes.
+fn quote_name(name: &str) -> String {
+    format!("`{}`", name.replace('`', "'"))
+}
+
+/// Returns a TraceQL string literal.
+fn traceql_string(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}

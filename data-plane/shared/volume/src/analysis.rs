@@ -1,0 +1,306 @@
+//! Computes the admin API's report from a tenant's profiles.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use chrono::FixedOffset;
+use takt_model::{TimeRange, UnixNano};
+use takt_wire::takt::admin::v1 as wire;
+use takt_wire::takt::admin::v1::VolumeCauseKind;
+
+use crate::cause::{Cause, find_causes};
+use crate::change::{Direction, Series};
+use crate::profile::{
+    NO_NAME, NameCode, Profile, Row, TICKS_PER_DAY, TICKS_PER_HOUR, TICKS_PER_MINUTE, seconds_of,
+    tick_of,
+};
+use crate::summary::{ReaderClock, describe_change};
+
+/// Number of rows in each table of a report.
+const MAX_TABLE_ROWS: usize = 50;
+/// The fraction of the bytes at each end of the time range that does not count as traffic. A few
+/// spans with wrong clocks would otherwise extend it by days.
+const STRAY_FRACTION: f64 = 0.0002;
+/// Number of ticks that are left out at each end of the traffic, because senders batch their spans.
+const INCOMPLETE_TICKS: u32 = 2;
+
+/// A tenant's volume in a time range, with its largest change.
+#[derive(Debug)]
+pub struct VolumeAnalysis {
+    profile: Profile,
+    change: Option<ExplainedChange>,
+    /// The ticks that have the current volume: at most a day, and none before the change or its end.
+    recent: Range<u32>,
+}
+
+#[derive(Debug)]
+struct ExplainedChange {
+    direction: Direction,
+    since: u32,
+    until: Option<u32>,
+    ratio: f64,
+    causes: Vec<Cause>,
+}
+
+/// The current volume of a tenant.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct RecentVolume {
+    /// The time in which the volume was measured.
+    pub range: TimeRange,
+    pub bytes_per_second: f64,
+    pub spans_per_second: f64,
+}
+
+/// The current volume of one attribute key.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct AttributeVolume {
+    pub bytes_per_second: f64,
+    /// The part of the volume that truncating to [`TRUNCATED_BYTES`](crate::TRUNCATED_BYTES) removes.
+    pub tail_bytes_per_second: f64,
+}
+
+impl VolumeAnalysis {
+    /// Analyzes the part of `profile` that is in `range`.
+    #[must_use]
+    pub fn new(mut profile: Profile, range: TimeRange) -> Self {
+        let ticks = tick_of(range.start.as_secs())..=tick_of(range.end.as_secs());
+        profile.rows.retain(|row| ticks.contains(&row.origin.tick));
+
+        let traffic = ticks_with_traffic(&profile);
+        let change = find_change(&profile, traffic.clone());
+        let settled_at = change.as_ref().map(|it| it.until.unwrap_or(it.since));
+        let day_start = traffic.end.saturating_sub(TICKS_PER_DAY);
+        Self {
+            recent: settled_at.unwrap_or(traffic.start).max(day_start)..traffic.end,
+            profile,
+            change,
+        }
+    }
+
+    /// Returns the report, with times in the zone that is `utc_offset_minutes` ahead of UTC. Without
+    /// `with_names`, it contains nothing that comes from the content of spans.
+    #[must_use]
+    pub fn report(
+        &self,
+        now: UnixNano,
+        utc_offset_minutes: Option<i32>,
+        with_names: bool,
+    ) -> wire::GetVolumeResponse {
+        let zone = utc_offset_minutes.and_then(|it| FixedOffset::east_opt(it.checked_mul(60)?));
+        let change = self.change.as_ref();
+        let change = change.map(|change| self.change_to_wire(change, with_names));
+        let summary = match &change {
+            Some(change) => describe_change(change, ReaderClock { now, zone }, with_names),
+            None if self.profile.rows.is_empty() => "No spans arrived in this period.".to_owned(),
+            None => "Volume is steady.".to_owned(),
+        };
+
+        wire::GetVolumeResponse {
+            summary,
+            change,
+            hours: self.hours(),
+            breakdown: self.breakdown().filter(|_| with_names),
+            names_hidden: !with_names,
+            missing: Vec::new(),
+        }
+    }
+
+    /// Returns the current volume, or `None` if there are no spans.
+    #[must_use]
+    pub fn recent_volume(&self) -> Option<RecentVolume> {
+        (!self.recent.is_empty()).then(|| RecentVolume {
+            range: TimeRange {
+                start: time_of(self.recent.start),
+                end: time_of(self.recent.end),
+            },
+            bytes_per_second: self.recent_rate(|row| row.bytes),
+            spans_per_second: self.recent_rate(|row| row.spans),
+        })
+    }
+
+    #[must_use]
+    pub fn attribute_volume(&self, key: &str) -> AttributeVolume {
+        let code = self.profile.names.find(key.as_bytes());
+        let rate = |is_counted: fn(&Row) -> bool| {
+            self.recent_rate(
+                |row| match Some(row.origin.key) == code && is_counted(row) {
+                    true => row.bytes,
+                    false => 0.0,
+                },
+            )
+        };
+        AttributeVolume {
+            bytes_per_second: rate(|_| true),
+            tail_bytes_per_second: rate(|row| row.origin.is_tail),
+        }
+    }
+
+    fn recent_rate(&self, amount: impl Fn(&Row) -> f32) -> f64 {
+        let rows = self.profile.rows_in(self.recent.clone());
+        let total: f64 = rows.map(|row| f64::from(amount(row))).sum();
+        total / seconds_of(self.recent.end - self.recent.start).max(1) as f64
+    }
+
+    fn hours(&self) -> Vec<wire::HourlyVolume> {
+        let hours = sum_rows(self.profile.rows.iter(), |row| {
+            Some(row.origin.tick / TICKS_PER_HOUR)
+        });
+        let to_wire = |(hour, totals): (u32, Totals)| wire::HourlyVolume {
+            start: time_of(hour * TICKS_PER_HOUR).0,
+            bytes: round(totals.bytes),
+            spans: round(totals.spans),
+        };
+        hours.into_iter().map(to_wire).collect()
+    }
+
+    fn breakdown(&self) -> Option<wire::VolumeBreakdown> {
+        let recent = self.recent_volume()?;
+        let rows = || self.profile.rows_in(self.recent.clone());
+        let total: f64 = rows().map(|row| f64::from(row.bytes)).sum();
+        let named = |code: NameCode| (code != NO_NAME).then_some(code);
+
+        // The key of a table's row is its service, span name and attribute key.
+        let table = |key: &dyn Fn(&Row) -> Option<[NameCode; 3]>| {
+            let mut sums = Vec::from_iter(sum_rows(rows(), key));
+            sums.sort_by(|a, b| b.1.bytes.total_cmp(&a.1.bytes));
+            sums.truncate(MAX_TABLE_ROWS);
+
+            let name = |code| self.profile.name(code).to_owned();
+            let to_wire =
+                |([service, span, key], totals): ([NameCode; 3], Totals)| wire::VolumeRow {
+                    service: name(service),
+                    span_name: name(span),
+                    attribute: name(key),
+                    bytes: round(totals.bytes),
+                    share: totals.bytes / total,
+                };
+            sums.into_iter().map(to_wire).collect()
+        };
+        Some(wire::VolumeBreakdown {
+            start: recent.range.start.0,
+            end: recent.range.end.0,
+            bytes: round(total),
+            services: table(&|row| Some([row.origin.service, NO_NAME, NO_NAME])),
+            spans: table(&|row| Some([row.origin.service, named(row.origin.span)?, NO_NAME])),
+            attributes: table(&|row| Some([NO_NAME, NO_NAME, named(row.origin.key)?])),
+        })
+    }
+
+    fn change_to_wire(&self, change: &ExplainedChange, with_names: bool) -> wire::VolumeChange {
+        let name = |code: NameCode, is_shown: bool| match with_names && is_shown {
+            true => self.profile.name(code).to_owned(),
+            false => String::new(),
+        };
+        let to_wire = |cause: &Cause| wire::VolumeCause {
+            kind: cause.kind.into(),
+            is_new: cause.is_new,
+            service: name(cause.service, true),
+            // After a decrease, this would be the old version.
+            version: name(cause.version, change.direction == Direction::Up),
+            span_name: name(cause.name, cause.kind == VolumeCauseKind::Span),
+            attribute: name(cause.name, cause.kind == VolumeCauseKind::Attribute),
+            share_of_change: cause.share_of_change,
+            share_of_bytes: cause.share_of_bytes,
+        };
+        wire::VolumeChange {
+            since: time_of(change.since).0,
+            until: change.until.map(|tick| time_of(tick).0),
+            ratio: change.ratio,
+            causes: change.causes.iter().map(to_wire).collect(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Totals {
+    bytes: f64,
+    spans: f64,
+}
+
+fn sum_rows<'a, K: Ord>(
+    rows: impl Iterator<Item = &'a Row>,
+    key: impl Fn(&Row) -> Option<K>,
+) -> BTreeMap<K, Totals> {
+    let mut sums = BTreeMap::<K, Totals>::new();
+    for row in rows {
+        if let Some(key) = key(row) {
+            let totals = sums.entry(key).or_default();
+            totals.bytes += f64::from(row.bytes);
+            totals.spans += f64::from(row.spans);
+        }
+    }
+    sums
+}
+
+/// Returns the ticks from the start of the tenant's traffic to its end.
+fn ticks_with_traffic(profile: &Profile) -> Range<u32> {
+    let ticks = sum_rows(profile.rows.iter(), |row| Some(row.origin.tick));
+    let stray_bytes = STRAY_FRACTION * ticks.values().map(|it| it.bytes).sum::<f64>();
+    let edge = |ticks: &mut dyn Iterator<Item = (&u32, &Totals)>| {
+        let mut bytes = 0.0;
+        for (tick, totals) in ticks {
+            bytes += totals.bytes;
+            if bytes > stray_bytes {
+                return Some(*tick);
+            }
+        }
+        None
+    };
+    let Some((first, last)) = edge(&mut ticks.iter()).zip(edge(&mut ticks.iter().rev())) else {
+        return 0..0;
+    };
+
+    match last - first >= 2 * TICKS_PER_MINUTE {
+        true => first + INCOMPLETE_TICKS..last + 1 - INCOMPLETE_TICKS,
+        false => first..last + 1,
+    }
+}
+
+fn find_change(profile: &Profile, traffic: Range<u32>) -> Option<ExplainedChange> {
+    let step = match traffic.end - traffic.start > TICKS_PER_HOUR {
+        true => TICKS_PER_MINUTE,
+        false => 1,
+    };
+    let first = traffic.start.next_multiple_of(step);
+    let count = traffic.end.saturating_sub(first) / step;
+    let mut values = vec![0.0; count as usize];
+    for row in profile.rows_in(first..first + count * step) {
+        values[((row.origin.tick - first) / step) as usize] += f64::from(row.bytes);
+    }
+    let change = Series::new(&values, (TICKS_PER_DAY / step) as usize).largest_change()?;
+
+    let tick_at = |position: usize| first + u32::try_from(position).unwrap_or(count) * step;
+    let ticks = |window: &Range<usize>| tick_at(window.start)..tick_at(window.end);
+    let before = ticks(&change.comparison.before);
+    let after = ticks(&change.comparison.after);
+    let rate = |window: &Range<u32>| {
+        let rows = profile.rows_in(window.clone());
+        rows.map(|row| f64::from(row.bytes)).sum::<f64>() / window.len() as f64
+    };
+    let ratio = rate(&after) / rate(&before);
+
+    // Traffic that resumes after a pause has no baseline.
+    ratio.is_finite().then(|| ExplainedChange {
+        direction: change.direction,
+        since: tick_at(change.period.start),
+        until: (change.period.end < values.len()).then(|| tick_at(change.period.end)),
+        ratio,
+        causes: match change.direction {
+            Direction::Up => find_causes(profile, before, after),
+            Direction::Down => find_causes(profile, after, before),
+        },
+    })
+}
+
+fn time_of(tick: u32) -> UnixNano {
+    UnixNano::from_secs(seconds_of(tick))
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "estimates of sizes are not negative"
+)]
+fn round(estimate: f64) -> u64 {
+    estimate.round() as u64
+}

@@ -1,0 +1,41 @@
+mod causes;
+mod changes;
+mod samples;
+mod storage;
+
+use takt_model::{TenantId, TimeRange, UnixNano};
+
+use crate::{Profile, VolumeAnalysis, VolumeRecorder};
+
+/// Monday, 4 January 2027, 00:00 UTC.
+const MONDAY: u64 = 1_799_020_800;
+const HOUR: u64 = 3600;
+
+fn shop() -> TenantId {
+    TenantId::new("shop").unwrap()
+}
+
+fn analyze(recorder: &VolumeRecorder) -> VolumeAnalysis {
+    VolumeAnalysis::new(Profile::combine(recorder.unsaved(&shop())), TimeRange::ALL)
+}
+
+fn at(seconds: u64) -> UnixNano {
+    UnixNano::from_secs(seconds)
+}
+
+/// Returns a function that draws numbers from 0 to 1.
+fn random_numbers(seed: u64) -> impl FnMut() -> f64 {
+    let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+    move || {
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        (state >> 11) as f64 / (1_u64 << 53) as f64
+    }
+}
+
+#[track_caller]
+fn assert_near(actual: f64, expected: f64, tolerance: f64) {
+    let error = (actual / expected - 1.0).abs();
+    assert!(error <= tolerance, "{actual} is not near {expected}");
+}

@@ -1,0 +1,94 @@
+use std::f64::consts::TAU;
+
+use super::random_numbers;
+use crate::change::{Change, Direction, Series};
+
+const DAY: usize = 1440;
+const HOUR: usize = 60;
+
+/// Finds the change in minutes of noisy traffic that is low at night and on weekends. `factor`
+/// scales each minute, and `weekday` is the first day of the series, counted from Monday.
+fn find(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Option<Change> {
+    let mut random = random_numbers((minutes + weekday) as u64);
+    let value = |minute: usize| {
+        let daily = 1.0 - 0.6 * (TAU * minute as f64 / DAY as f64).cos();
+        let is_weekend = (minute / DAY + weekday) % 7 >= 5;
+        let weekly = if is_weekend { 0.3 } else { 1.0 };
+        let burst = if random() < 0.002 { 20.0 } else { 1.0 };
+        1000.0 * daily * weekly * burst * (0.7 + 0.6 * random()) * factor(minute)
+    };
+    let values: Vec<f64> = (0..minutes).map(value).collect();
+    Series::new(&values, DAY).largest_change()
+}
+
+fn from(start: usize, factor: f64) -> impl Fn(usize) -> f64 {
+    move |minute| if minute >= start { factor } else { 1.0 }
+}
+
+#[track_caller]
+fn assert_about(actual: usize, expected: usize) {
+    assert!(actual.abs_diff(expected) <= 20, "{actual} for {expected}");
+}
+
+#[test]
+fn daily_and_weekly_cycles_are_no_change() {
+    for weekday in 0..7 {
+        for minutes in [10 * DAY + 9 * HOUR, 31 * DAY] {
+            assert_eq!(find(minutes, weekday, |_| 1.0), None, "{weekday} {minutes}");
+        }
+    }
+    assert_eq!(find(30 * HOUR, 0, |_| 1.0), None);
+}
+
+#[test]
+fn a_nightly_job_is_no_change() {
+    let nightly = |minute| if minute % DAY < HOUR { 30.0 } else { 1.0 };
+    assert_eq!(find(15 * DAY + HOUR, 0, nightly), None);
+}
+
+#[test]
+fn a_lasting_increase_is_found_with_its_start() {
+    let cases = [
+        (31 * DAY, 22 * DAY + 14 * HOUR, 3.0),
+        // This series ends on a Sunday, when even the tripled volume is below a weekday's.
+        (28 * DAY, 22 * DAY + 14 * HOUR, 3.0),
+        (31 * DAY, 15 * DAY + 10 * HOUR, 1.5),
+        (3 * DAY + 15 * HOUR, 3 * DAY + 14 * HOUR, 9.0),
+        (3 * DAY, DAY + 14 * HOUR, 2.0),
+    ];
+    for (minutes, start, factor) in cases {
+        let change = find(minutes, 0, from(start, factor)).expect("a change");
+        assert_eq!(change.direction, Direction::Up);
+        assert_about(change.period.start, start);
+        assert_eq!(change.period.end, minutes, "{start}");
+    }
+}
+
+#[test]
+fn an_increase_that_has_ended_has_both_times() {
+    let start = 9 * DAY + 10 * HOUR;
+    for end in [start + 3 * HOUR, start + 2 * DAY] {
+        let factor = |minute| match (start..end).contains(&minute) {
+            true => 9.0,
+            false => 1.0,
+        };
+        let change = find(20 * DAY, 0, factor).expect("a change");
+        assert_about(change.period.start, start);
+        assert_about(change.period.end, end);
+    }
+}
+
+#[test]
+fn a_decrease_is_found_if_there_is_no_increase() {
+    let start = 2 * DAY + 12 * HOUR;
+    let change = find(4 * DAY, 0, from(start, 0.4)).expect("a change");
+    assert_eq!(change.direction, Direction::Down);
+    assert_about(change.period.start, start);
+}
+
+#[test]
+fn short_and_empty_series_have_no_change() {
+    for values in [&[][..], &[5.0], &[0.0; 100], &[1.0, 100.0, 100.0]] {
+        assert_eq!(Series::new(values, DAY).largest_change(), None);
+    }
+}

@@ -1,0 +1,273 @@
+//! Saves this process's samples of the tenants' volume, and lets the admin API read those of all
+//! processes (ADR 140).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::routing::post;
+use axum::{Json, Router};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use http::HeaderMap;
+use serde::de::DeserializeOwned;
+use takt_compact::VolumeSaver;
+use takt_distributor::Distributor;
+use takt_follower::{Role, TenantState, ViewHandle};
+use takt_gateway::Gateway;
+use takt_http::Peer;
+use takt_kit::{ApiError, ErrorCode, ReadCaller, blocking};
+use takt_model::{TenantId, TimeRange};
+use takt_peers::Peers;
+use takt_policy::recommendation::KeptBytes;
+use takt_query::Executor;
+use takt_server::{CurrentVolume, VolumeQuery, VolumeReader};
+use takt_volume::{Profile, ProfileStore, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder};
+use takt_wire::takt::admin::v1 as wire;
+use takt_wire::takt::control::log::v1::PolicySpec;
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+use super::peer_http::{self, PathNotServed};
+use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
+
+const UNSAVED_PATH: &str = "/takt/v1/volume/unsaved";
+const SAVE_PATH: &str = "/takt/v1/volume/save";
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of analyses that run at once. One of two months needs about 150 MB.
+const CONCURRENT_ANALYSES: usize = 1;
+
+#[derive(Debug)]
+struct VolumeSource {
+    recorder: VolumeRecorder,
+    store: ProfileStore,
+    /// `None` for a single process.
+    peers: Option<Peers>,
+    view: ViewHandle,
+    gateway: Gateway,
+    executor: Executor,
+    permits: Semaphore,
+}
+
+impl ServerBuilder<'_> {
+    /// Starts to save the distributor's samples, and connects this process's admin API, if it has
+    /// one. Also returns the routes through which other processes reach the samples.
+    pub(super) fn share_volume(
+        &self,
+        control: &mut ControlPlaneHandles,
+        storage: &SpanStorage,
+        distributor: &Distributor,
+        gateway: &Gateway,
+        executor: &Executor,
+    ) -> (Arc<dyn VolumeSaver>, Router) {
+        let recorder = distributor.volume();
+        let store = ProfileStore::new(storage.catalogue.store());
+        let view = storage.view.clone();
+        let is_deleted = move |tenant: &TenantId| {
+            let state = view.load().tenants.get(tenant).map(|it| it.state);
+            state == Some(TenantState::Deleted)
+        };
+        // This stage stops after the receivers, and after the spans are safe.
+        let tasks = &self.stages.api;
+        let interval = self.settings.report_every;
+        let saver = recorder.clone();
+        let saver = saver.save_periodically(store.clone(), interval, is_deleted, tasks.clone());
+        tasks.spawn("volume", saver);
+
+        let source = Arc::new(VolumeSource {
+            recorder: recorder.clone(),
+            store,
+            peers: storage.peers(),
+            view: storage.view.clone(),
+            gateway: gateway.clone(),
+            executor: executor.clone(),
+            permits: Semaphore::new(CONCURRENT_ANALYSES),
+        });
+        if let Some(admin) = &mut control.admin {
+            admin.services = admin.services.clone().with_volume_reader(source.clone());
+        }
+        let routes = Router::new()
+            .route(UNSAVED_PATH, post(serve_unsaved))
+            .route(SAVE_PATH, post(serve_save))
+            .with_state(Arc::clone(&source));
+        (source, routes)
+    }
+}
+
+/// Returns the stored form of each of a tenant's unsaved profiles, in Base64.
+async fn serve_unsaved(
+    State(source): State<Arc<VolumeSource>>,
+    Json(tenant): Json<TenantId>,
+) -> Json<Vec<String>> {
+    let encode = |profile: Profile| BASE64_STANDARD.encode(profile.encode());
+    let unsaved = move || {
+        source
+            .recorder
+            .unsaved(&tenant)
+            .into_iter()
+            .map(encode)
+            .collect()
+    };
+    Json(blocking(unsaved).await)
+}
+
+/// Saves a tenant's profiles, and returns whether that succeeded.
+async fn serve_save(
+    State(source): State<Arc<VolumeSource>>,
+    Json(tenant): Json<TenantId>,
+) -> Json<bool> {
+    Json(source.save_here(&tenant).await)
+}
+
+impl VolumeSource {
+    /// Analyzes a tenant's samples in `range`, and passes the result to `report`. Also returns the
+    /// reasons why samples may be missing.
+    async fn analyze<T: Send + 'static>(
+        &self,
+        tenant: &TenantId,
+        range: TimeRange,
+        report: impl FnOnce(&VolumeAnalysis) -> T + Send + 'static,
+    ) -> Result<(T, Vec<String>), Status> {
+        let _permit = self.permits.acquire().await;
+
+        // Read the store last, so that a batch that is saved meanwhile is in one of the two places.
+        let (mut profiles, mut missing) = self.collect_unsaved(tenant).await;
+        let (saved, unreadable) = self.store.load(tenant, range).await.map_err(|error| {
+            let message = format!("cannot read the volume of tenant `{tenant}`: {error}");
+            ApiError::new(ErrorCode::Unavailable, "STORE_UNAVAILABLE", message).to_grpc_status()
+        })?;
+        profiles.extend(saved);
+        missing.extend(unreadable.iter().map(ToString::to_string));
+
+        let analyze = move || report(&VolumeAnalysis::new(Profile::combine(profiles), range));
+        Ok((blocking(analyze).await, missing))
+    }
+
+    async fn collect_unsaved(&self, tenant: &TenantId) -> (Vec<Profile>, Vec<String>) {
+        let recorder = self.recorder.clone();
+        let own_tenant = tenant.clone();
+        let mut profiles = blocking(move || recorder.unsaved(&own_tenant)).await;
+
+        let (responses, mut is_complete) = self
+            .call_others::<Vec<String>>(UNSAVED_PATH, tenant, READ_TIMEOUT)
+            .await;
+        for text in responses.into_iter().flatten() {
+            let bytes = BASE64_STANDARD.decode(text).unwrap_or_default();
+            match Profile::decode(&bytes) {
+                Ok(profile) => profiles.push(profile),
+                Err(_) => is_complete = false,
+            }
+        }
+        let reason = "at least one process did not respond, so its latest spans are not counted";
+        (
+            profiles,
+            Vec::from_iter((!is_complete).then(|| reason.to_owned())),
+        )
+    }
+
+    /// Sends a request about a tenant to the other processes. Returns their responses, and whether
+    /// all distributors are among them. A process of an earlier release has no samples.
+    async fn call_others<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        tenant: &TenantId,
+        within: Duration,
+    ) -> (Vec<T>, bool) {
+        let Some(peers) = &self.peers else {
+            return (Vec::new(), true);
+        };
+
+        let mut responses = Vec::new();
+        let mut reached = Vec::new();
+        for (peer, response) in peer_http::post_to_all(peers, path, tenant, within).await {
+            match response {
+                Ok(response) => responses.push(response),
+                Err(error) if error.is::<PathNotServed>() => {}
+                Err(_) => continue,
+            }
+            reached.push(peer.address);
+        }
+
+        let view = self.view.load();
+        let is_complete = view.nodes.iter().all(|member| {
+            !member.has_role(Role::Distributor)
+                || member.node == peers.identity().node
+                || reached.contains(&member.address.as_str().into())
+        });
+        (responses, is_complete)
+    }
+
+    async fn save_here(&self, tenant: &TenantId) -> bool {
+        let saved = self.recorder.save(&self.store, tenant).await;
+        if let Err(error) = &saved {
+            tracing::warn!(%tenant, %error, "cannot save the samples of a tenant's volume for a redaction");
+        }
+        saved.is_ok()
+    }
+}
+
+#[tonic::async_trait]
+impl VolumeSaver for VolumeSource {
+    async fn save_everywhere(&self, tenant: &TenantId) -> bool {
+        let (saved, is_complete) = self.call_others(SAVE_PATH, tenant, SAVE_TIMEOUT).await;
+        self.save_here(tenant).await && is_complete && !saved.contains(&false)
+    }
+}
+
+#[tonic::async_trait]
+impl VolumeReader for VolumeSource {
+    async fn may_read_all_spans(
+        &self,
+        tenant: &TenantId,
+        headers: HeaderMap,
+        peer: Option<&Peer>,
+    ) -> bool {
+        self.gateway.may_read_all_spans(tenant, headers, peer).await
+    }
+
+    async fn report(
+        &self,
+        tenant: &TenantId,
+        query: VolumeQuery,
+    ) -> Result<wire::GetVolumeResponse, Status> {
+        let now = self.executor.now();
+        let report = move |analysis: &VolumeAnalysis| {
+            analysis.report(now, query.utc_offset_minutes, query.with_names)
+        };
+        let (report, missing) = self.analyze(tenant, query.range, report).await?;
+        Ok(wire::GetVolumeResponse { missing, ..report })
+    }
+
+    async fn measure(
+        &self,
+        tenant: &TenantId,
+        range: TimeRange,
+        attribute: &str,
+    ) -> Result<Option<CurrentVolume>, Status> {
+        let key = attribute.to_owned();
+        let measure = move |analysis: &VolumeAnalysis| {
+            (analysis.recent_volume(), analysis.attribute_volume(&key))
+        };
+        let ((recent, attribute), missing) = self.analyze(tenant, range, measure).await?;
+        Ok(recent.map(|recent| CurrentVolume {
+            range: recent.range,
+            bytes_per_second: recent.bytes_per_second,
+            spans_per_second: recent.spans_per_second,
+            attribute_bytes_per_second: attribute.bytes_per_second,
+            tail_bytes_per_second: attribute.tail_bytes_per_second,
+            truncated_bytes: TRUNCATED_BYTES,
+            missing,
+        }))
+    }
+
+    async fn backtest(
+        &self,
+        caller: ReadCaller,
+        tenant: &TenantId,
+        range: TimeRange,
+        sets: Vec<Vec<PolicySpec>>,
+    ) -> Result<KeptBytes, Status> {
+        takt_sampling_ops::compare_policy_sets(&self.executor, caller, tenant, range, sets).await
+    }
+}
