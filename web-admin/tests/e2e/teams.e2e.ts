@@ -5,7 +5,6 @@ import { JobService } from "takt-admin/gen/takt/admin/v1/jobs_pb";
 import { LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
-import { UsageService } from "takt-admin/gen/takt/control/v1/usage_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
 import { createToken, createTrouble, settleSettings, signIn, WITH_AUTHENTICATION } from "./platformTeam";

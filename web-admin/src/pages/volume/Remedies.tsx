@@ -1,0 +1,156 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { type ReactNode, useState } from "react";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { type Remedy, type RemedySaving, VolumeService } from "takt-admin/gen/takt/admin/v1/volume_pb";
+import { type RemedyTarget, useRemedies } from "../../api/volume";
+import { type AttributeRule, RULES_LIMIT } from "../../format/attributeRule";
+import { formatMoney } from "../../format/money";
+import { formatBytes, formatPercent } from "../../format/quantity";
+import { ActionButton } from "../../ui/ActionButton";
+import { ChangeForm } from "../../ui/ChangeForm";
+import { Button } from "../../ui/controls";
+import { Dialog } from "../../ui/Dialog";
+import { ErrorMessage } from "../../ui/ErrorMessage";
+import page from "../../ui/Page.module.css";
+import { TextWithCode } from "../../ui/TextWithCode";
+import { firstUsableName } from "../access/choosePolicy";
+import { readRules } from "../attribute-rules/rules";
+import css from "./Volume.module.css";
+
+type TargetProps = { tenant: string; target: RemedyTarget };
+type FormProps = { title: string; remedy: Remedy; children: ReactNode; onClose: () => void } & TargetProps;
+
+const targetName = ({ attribute, spanName, service }: RemedyTarget) => attribute || spanName || service;
+
+/** A button that opens the remedies for a service, span name or attribute. */
+export function ReduceButton({ tenant, target, main = false }: TargetProps & { main?: boolean }) {
+  const name = targetName(target);
+  if (!name || target.attribute === "service.name") return null;
+  return (
+    <ActionButton
+      main={main}
+      aria-label={main ? undefined : `Reduce ${name}`}
+      permission={target.attribute ? "team-limits" : "sampling:write"}
+      form={(close) => <RemedyDialog tenant={tenant} target={target} onClose={close} />}
+    >
+      {main ? "Show remedies" : "Reduce"}
+    </ActionButton>
+  );
+}
+
+function RemedyDialog({ tenant, target, onClose }: TargetProps & { onClose: () => void }) {
+  const { data, error } = useRemedies(tenant, target);
+  const [chosen, setChosen] = useState<Remedy>();
+  const title = `Reduce ${targetName(target)}`;
+  const remedy = chosen ?? data?.remedies.find(({ applied }) => !applied);
+
+  const choices = data && (
+    <fieldset className={css.remedies}>
+      <legend>Estimated savings in 30 days, at the current volume</legend>
+      {data.remedies.map((one) => (
+        <RemedyChoice key={one.description} remedy={one} isChosen={one === remedy} onChoose={() => setChosen(one)} />
+      ))}
+      {data.missing.map((reason) => (
+        <small key={reason}>The estimate may be inaccurate: {reason}.</small>
+      ))}
+    </fieldset>
+  );
+  if (!remedy) {
+    return (
+      <NoticeDialog title={title} error={error} onClose={onClose}>
+        {choices ?? <p role="status">Estimating the savings…</p>}
+      </NoticeDialog>
+    );
+  }
+
+  const Form = remedy.attributeRule ? AttributeRemedyForm : SamplingRemedyForm;
+  return (
+    <Form title={title} tenant={tenant} target={target} remedy={remedy} onClose={onClose}>
+      {choices}
+    </Form>
+  );
+}
+
+type NoticeProps = { title: string; error: unknown; children: ReactNode; onClose: () => void };
+
+const NoticeDialog = ({ title, error, children, onClose }: NoticeProps) => (
+  <Dialog label={title} onClose={onClose}>
+    <h2>{title}</h2>
+    {error ? <ErrorMessage error={error} /> : children}
+    <footer>
+      <Button onClick={onClose}>Close</Button>
+    </footer>
+  </Dialog>
+);
+
+function RemedyChoice({ remedy, isChosen, onChoose }: { remedy: Remedy; isChosen: boolean; onChoose: () => void }) {
+  return (
+    <label className={css.remedy}>
+      <input type="radio" name="remedy" checked={isChosen} disabled={remedy.applied} onChange={onChoose} />
+      <span>
+        <TextWithCode>{remedy.description}</TextWithCode>
+        {remedy.applied ? <small>Already applied</small> : remedy.saving && <Saving saving={remedy.saving} />}
+      </span>
+    </label>
+  );
+}
+
+function Saving({ saving }: { saving: RemedySaving }) {
+  const { amount, currency, receivedBytes, keptBytes, share, zeroReason } = saving;
+  const bytes =
+    receivedBytes > 0n ? `${formatBytes(Number(receivedBytes))} received` : `${formatBytes(Number(keptBytes))} kept`;
+  return (
+    <>
+      <b>
+        {amount > 0n ? `Saves about ${formatMoney(amount, currency)}` : "Saves no money"}
+        <span className={page.faint}>
+          {" "}
+          · {bytes} · {formatPercent(share)} of the kept bytes
+        </span>
+      </b>
+      {zeroReason && <small>{zeroReason}</small>}
+    </>
+  );
+}
+
+const SamplingRemedyForm = ({ title, tenant, target, remedy, children, onClose }: FormProps) => (
+  <ChangeForm
+    title={title}
+    method={VolumeService.method.applySamplingRemedy}
+    request={{ tenant, service: target.service, spanName: target.spanName, action: remedy.samplingAction }}
+    action="Apply remedy"
+    onClose={onClose}
+  >
+    <p className={page.faint}>Sampling affects whole traces, including their spans from other services.</p>
+    {children}
+  </ChangeForm>
+);
+
+function AttributeRemedyForm({ title, tenant, remedy, children, onClose }: FormProps) {
+  const scope = { scope: { case: "tenant", value: tenant } } as const;
+  const { data, error } = useQuery(OverridesService.method.getOverrides, { scope });
+  const rules = data && readRules(data);
+  if (!data || !Array.isArray(rules)) {
+    return (
+      <NoticeDialog title={title} error={error ?? rules} onClose={onClose}>
+        {children}
+      </NoticeDialog>
+    );
+  }
+
+  const proposed = JSON.parse(remedy.attributeRule) as AttributeRule;
+  const name = firstUsableName(proposed.name, (candidate) => rules.every((rule) => rule.name !== candidate));
+  return (
+    <ChangeForm
+      title={title}
+      method={OverridesService.method.changeOverrides}
+      request={{ scope, set: { [RULES_LIMIT]: JSON.stringify([...rules, { ...proposed, name }]) } }}
+      ifMatch={data.overrides?.version}
+      action="Apply remedy"
+      onClose={onClose}
+    >
+      <p className={page.faint}>The rule applies to new spans of all services. Takt never stores what it removes.</p>
+      {children}
+    </ChangeForm>
+  );
+}
