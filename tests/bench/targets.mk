@@ -6,7 +6,7 @@ BENCH_BINARY := $(or $(BINARY),$(RELEASE_DIR)/takt)
 INSTALL_CLICKHOUSE := $(TOOLS)/bench-python/bin/python -m pip install --quiet --no-compile \
 	--disable-pip-version-check --requirement tests/bench/growth/requirements-clickhouse.txt
 
-.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-growth bench-company \
+.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-growth bench-company bench-volume bench-rules \
 	bench-sampling bench-generator bench-root-cause compare-imports
 
 bench: ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
@@ -43,6 +43,15 @@ bench-company: $(BENCH_PYTHON) ## Compare queries on the traffic of 300 services
 	$(INSTALL_CLICKHOUSE)
 	$(TOOLS)/bench-python/bin/python tests/bench/growth/company.py --takt $(BENCH_BINARY) \
 		--dir $(CARGO_TARGET_DIR)/bench-company $(BENCH_ARGS)
+
+bench-volume: $(BENCH_PYTHON) ## Check the causes of growth and the predicted savings on the company's traffic (BENCH_ARGS=--help, BINARY)
+	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
+	$(TOOLS)/bench-python/bin/python tests/bench/growth/volume.py --takt $(BENCH_BINARY) $(BENCH_ARGS)
+
+bench-rules: $(BENCH_PYTHON) ## Measure the CPU time that attribute rules add to ingestion (BEFORE, BINARY)
+	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
+	$(TOOLS)/bench-python/bin/python tests/bench/growth/rules_cost.py --takt $(BENCH_BINARY) \
+		$(BEFORE:%=--before %) $(BENCH_ARGS)
 
 bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## Measure sampling decisions, and which faults of the Nezha data set are kept (NEZHA=DIR)
 	$(BUILD_RELEASE) --bin takt --example sampling

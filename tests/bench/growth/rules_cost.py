@@ -1,0 +1,101 @@
+"""Measures the CPU time of ingesting the company's traffic, with and without attribute rules.
+
+Each run starts a new process, sends all requests, and waits until the spans are in blocks. The
+variants take turns. With --before, an earlier binary is the reference. Otherwise, the reference is
+the same binary without rules.
+
+The exit status is 1 if the median without rules is more than 5% above the reference, or the one with
+the three ready-made rules more than 60%.
+"""
+
+import argparse
+import gc
+import sys
+import tempfile
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
+
+from company_otlp import export_requests
+from company_services import Company
+from company_takt import TENANT, send
+from company_traffic import generate_traces
+from dataset import SECOND
+from takt import BenchmarkError, Binary, Settings, executable, interrupt_on_signals, running
+
+PERIOD = 600 * SECOND
+SETTINGS: Settings = {
+    "compaction.enabled": False,
+    "server.max_memory": "4GiB",
+    "overrides.defaults.ingestion.rate_limit_bytes": 10**10,
+    "overrides.defaults.ingestion.burst_size_bytes": 10**10,
+}
+
+
+@dataclass(frozen=True)
+class Variant:
+    name: str
+    binary: Path
+    has_rules: bool
+    max_ratio: float
+
+
+def ingestion_seconds(variant: Variant, requests: list[bytes]) -> float:
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        running(Binary(variant.binary, {}), Path(directory), SETTINGS) as takt,
+    ):
+        if variant.has_rules:
+            takt.ctl("tenant", "create", TENANT)
+            rules = ",".join(
+                f'{{"name":"{kind}","action":"mask","detect":"{kind}"}}' for kind in ("email", "bearer", "card")
+            )
+            takt.ctl("overrides", "change", "--tenant", TENANT, "--set", f"ingestion.attribute_rules=[{rules}]")
+
+        startup_seconds = takt.precise_cpu_seconds()
+        for request in requests:
+            send(takt, request)
+        return takt.stop() - startup_seconds
+
+
+def parse_arguments() -> argparse.Namespace:
+    formatter = argparse.RawDescriptionHelpFormatter
+    parser = argparse.ArgumentParser("bench-rules", description=__doc__, formatter_class=formatter)
+    add = parser.add_argument
+    add("--takt", type=executable, required=True, metavar="BINARY", help="binary to measure")
+    add("--before", type=executable, metavar="BINARY", help="earlier binary to compare with")
+    add("--spans", type=int, default=500_000, metavar="N", help="spans in each run (default: 500000)")
+    add("--runs", type=int, default=5, metavar="N", help="runs of each variant (default: 5)")
+    return parser.parse_args()
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    interrupt_on_signals()
+    # The spans have no reference cycles, so garbage collection would only cost time.
+    gc.disable()
+
+    company = Company(time.time_ns() - PERIOD, PERIOD)
+    requests = list(export_requests(company.pods, generate_traces(company, arguments.spans)))
+    variants = [Variant("before", arguments.before, has_rules=False, max_ratio=1)] if arguments.before else []
+    variants.append(Variant("without rules", arguments.takt, has_rules=False, max_ratio=1.05))
+    variants.append(Variant("ready-made rules", arguments.takt, has_rules=True, max_ratio=1.6))
+
+    try:
+        runs = [[ingestion_seconds(variant, requests) for variant in variants] for _ in range(arguments.runs)]
+    except BenchmarkError as error:
+        sys.exit(str(error))
+
+    reference = median(run[0] for run in runs)
+    holds = True
+    for variant, seconds in zip(variants, zip(*runs, strict=True), strict=True):
+        ratio = median(seconds) / reference
+        holds &= ratio <= variant.max_ratio
+        spread = f"{min(seconds):.2f} to {max(seconds):.2f}"
+        print(f"{variant.name}: {median(seconds):.2f} CPU-seconds ({spread}), {ratio - 1:+.1%}")
+    sys.exit(0 if holds else 1)
+
+
+if __name__ == "__main__":
+    main()
