@@ -148,7 +148,7 @@ async fn every_route_that_reads_traces_is_logged_with_or_without_permission() {
 }
 
 #[tokio::test]
-async fn the_log_has_the_bytes_and_outcomes_of_all_apis_and_survives_a_restart() {
+async fn the_log_has_the_callers_and_bytes_of_reads_and_survives_a_restart() {
     let dir = directory();
     let mut server = start(&dir, &format!("{CLOSED}{AT_ONCE}")).await;
     for tenant in ["shop", "bank"] {
@@ -217,10 +217,22 @@ async fn the_log_has_the_bytes_and_outcomes_of_all_apis_and_survives_a_restart()
         (v1::QueryApi::Admin, "admin")
     );
 
-    let reader = format!(
-        "Bearer {}",
-        grant(&server, "grafana", &["traces:read"], "shop").await
-    );
+    let before = auditor.log().await;
+    server.stop().await.unwrap();
+    server.run().await.unwrap();
+    let auditor = Auditor::with_token(&server, "shop", auditor.token);
+    assert_eq!(auditor.log().await, before);
+}
+
+#[tokio::test]
+async fn streaming_queries_are_logged_with_their_outcomes() {
+    let dir = directory();
+    let server = start(&dir, CLOSED).await;
+    server.admin().create_tenant("shop").await.unwrap();
+    let auditor = Auditor::new(&server, "shop").await;
+    let token = grant(&server, "grafana", &["traces:read"], "shop").await;
+
+    let reader = format!("Bearer {token}");
     let without_scope = format!("Bearer {}", auditor.token);
     for (query, bearer, outcome) in [
         ("{ }", &reader, v1::QueryOutcome::Succeeded),
@@ -246,12 +258,6 @@ async fn the_log_has_the_bytes_and_outcomes_of_all_apis_and_survives_a_restart()
         table.contains("Search { nonsense (invalid TraceQL"),
         "{table}"
     );
-
-    let before = auditor.log().await;
-    server.stop().await.unwrap();
-    server.run().await.unwrap();
-    let auditor = Auditor::with_token(&server, "shop", auditor.token);
-    assert_eq!(auditor.log().await, before);
 }
 
 #[tokio::test]

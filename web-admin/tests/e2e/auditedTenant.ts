@@ -30,7 +30,7 @@ routing: { cells: { silent: { otlp_endpoint: ${endpoint}, query_endpoint: ${endp
   await get("v2/search/tag/resource.service.name/values");
   await search('{ name = "GET /orders" && duration > 1ms }');
   await get("v2/traces/4bf92f3577b34da6a3ce929d0e0e4736");
-  await search("{ status = eror }");
+  await search("{ status = broken }");
   await search('{ span.user.email = "ada@example.com" }');
   await search("{ }", collector);
 

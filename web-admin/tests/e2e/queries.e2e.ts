@@ -25,7 +25,7 @@ test("an auditor cancels a query, and finds it in the log", async ({ page, start
     /checkout.*Cancelled by token:auditor.*Cancelled/,
     /token:shop-collector.*Rejected/,
     /span.user.email = "\[masked\]".*Succeeded/,
-    /status = eror.*Invalid/,
+    /status = broken.*Invalid/,
     /traceId=4bf92f35/,
     /GET \/orders/,
     /tag=resource.service.name/,

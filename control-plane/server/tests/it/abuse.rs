@@ -141,6 +141,12 @@ async fn what_is_not_a_request_is_refused_as_such() {
         .filter(|method| !node.streams(**method))
     {
         let path = method.path();
+        // Auditors have rights only in tenants, and garbage names no tenant.
+        if path.contains(".QueryService/") {
+            let answer = node.call(*method, &admin, garbage[0]).await;
+            assert_eq!(answer.code, Code::PermissionDenied, "{path}");
+            continue;
+        }
         for bytes in garbage {
             // Skip bytes that happen to be a valid request for this method.
             if node.decodes(*method, bytes) {
