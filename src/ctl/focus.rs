@@ -139,7 +139,7 @@ const EMPTY: &str = "the server's response contains no invoice";
 
 /// Result of looking up a tenant's invoice for a month.
 enum InvoiceLookup {
-    Invoice(wire::Invoice),
+    Invoice(Box<wire::Invoice>),
     /// The month's invoice was voided and has no replacement, so nothing is billed.
     Voided,
     /// The tenant has no billing terms, or its rate card has no prices yet.
@@ -172,9 +172,9 @@ async fn fetch_invoice(client: &AdminClient, tenant: &str, month: &str) -> Resul
         let response = billing
             .get_invoice(client.request_with_auth_header(request))
             .await?;
-        return Ok(InvoiceLookup::Invoice(
+        return Ok(InvoiceLookup::Invoice(Box::new(
             response.into_inner().invoice.context(EMPTY)?,
-        ));
+        )));
     }
     if was_invoiced {
         return Ok(InvoiceLookup::Voided);
@@ -189,9 +189,9 @@ async fn fetch_invoice(client: &AdminClient, tenant: &str, month: &str) -> Resul
         .preview_invoice(client.request_with_auth_header(request))
         .await
     {
-        Ok(response) => Ok(InvoiceLookup::Invoice(
+        Ok(response) => Ok(InvoiceLookup::Invoice(Box::new(
             response.into_inner().invoice.context(EMPTY)?,
-        )),
+        ))),
         Err(status) if status.code() == Code::FailedPrecondition => {
             let details = status.get_error_details();
             let reason = details.error_info().map(|info| info.reason.as_str());
