@@ -36,7 +36,7 @@ export type ResponseMetadata = {
   nextPage?: string;
 };
 
-/** Request options. A `body` makes the request a POST. It is sent as protobuf if it is bytes, otherwise as JSON. */
+/** Request options. A `body` makes a POST: bytes as protobuf, `URLSearchParams` as a form, and the rest as JSON. */
 type RequestOptions = { accept?: string; body?: unknown; signal?: AbortSignal };
 
 /** Returns the headers with the user's token for the query API, and with the tenant. */
@@ -59,12 +59,13 @@ export async function queryApi<T>(
   const headers: Record<string, string> = { accept, ...authHeaders(tenant) };
   const isMessage = body instanceof Uint8Array;
   if (isMessage) headers["content-type"] = "application/x-protobuf";
+  const isEncoded = isMessage || body instanceof URLSearchParams;
   const response = await fetch(`/api/${path}?${query}`, {
     headers,
     // Prevents the browser's own password prompt when the server rejects the request.
     credentials: "omit",
     ...(signal && { signal }),
-    ...(body !== undefined && { method: "POST", body: isMessage ? (body as BodyInit) : JSON.stringify(body) }),
+    ...(body !== undefined && { method: "POST", body: isEncoded ? (body as BodyInit) : JSON.stringify(body) }),
   }).catch((error: unknown) => {
     throw error instanceof TypeError ? new UnreachableError() : error;
   });

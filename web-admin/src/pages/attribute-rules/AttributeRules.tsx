@@ -1,6 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
 import { OverrideSource, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import {
   type AttributeRule,
   describeAttributeRule,
@@ -17,18 +18,21 @@ import { Section, SectionList } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
 import { TextWithCode } from "../../ui/TextWithCode";
+import { hasPermissionForAnyTenant } from "../permissions";
 import css from "./AttributeRules.module.css";
 import { OwnRuleForm, ReadyMadeRuleForm, RemoveRuleForm, type RuleSet } from "./RuleForms";
 import { effectiveRules, findReadyMade, ownRules, readRules, SENSITIVE_VALUES } from "./rules";
+import { StoredSpansSection } from "./StoredSpans";
 
 const { getOverrides } = OverridesService.method;
-const PERMISSION = "overrides:write";
+const PERMISSION = "team-limits";
 
 /** Shows and edits the rules that drop, truncate, mask or hash a tenant's attribute values. */
 export function TenantAttributeRulesTab() {
   const { tenant } = route.useParams();
   const { data, error } = useQuery(getOverrides, { scope: { scope: { case: "tenant", value: tenant } } });
   const defaults = useQuery(getOverrides, { scope: { scope: { case: "defaults", value: true } } });
+  const { data: who } = useQuery(SessionService.method.whoAmI, {});
   if (error) return <ErrorMessage error={error} />;
   if (!data || !defaults.isFetched) return null;
 
@@ -49,7 +53,8 @@ export function TenantAttributeRulesTab() {
       <div className={css.intro}>
         <h2>Rules change new spans before Takt stores them.</h2>
         <p>
-          Masking cannot be undone, because Takt never stores the original values. Stored spans do not change.
+          Masking cannot be undone, because Takt never stores the original values. Stored spans change only in a
+          redaction.
           {isInherited && " These are the default rules. After a change, this tenant has its own copy of them."}
         </p>
       </div>
@@ -71,6 +76,7 @@ export function TenantAttributeRulesTab() {
           empty="No own rules. Add one to drop a large attribute, or to mask or hash other values."
         />
       </Section>
+      {who && hasPermissionForAnyTenant("job:read", who) && <StoredSpansSection tenant={tenant} rules={rules} />}
       <p className={page.links}>
         <Link to="/tenants/$tenant/history" params={{ tenant }} search={{ about: "limits" }}>
           History and rollback

@@ -14,6 +14,7 @@ import { QuantityField } from "../../ui/QuantityField";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { useInitialValue } from "../../ui/useInitialValue";
 import { firstUsableName } from "../access/choosePolicy";
+import { RulePreview } from "./RulePreview";
 import { fromRuleDraft, hasSeveralKeysInLine, type RuleDraft, toRuleDraft } from "./ruleDraft";
 import { findReadyMade, replaceRule, SENSITIVE_VALUES, toOverridesChange } from "./rules";
 
@@ -60,6 +61,7 @@ function SaveRulesForm({ set, title, action, replaces, rule, children, onClose }
       onClose={onClose}
     >
       {children}
+      {rule !== null && <RulePreview tenant={tenant} rules={rule && [rule]} />}
     </ChangeForm>
   );
 }

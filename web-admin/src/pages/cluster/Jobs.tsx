@@ -55,7 +55,7 @@ export function JobsPage() {
         <SectionList>
           <SimpleTable
             label="Jobs"
-            columns={columns}
+            columns={jobColumns}
             rows={jobs.slice(0, MAX_SHOWN)}
             id={({ job }) => job}
             empty={<b>{state === "failed" ? "No failed jobs." : "No jobs."}</b>}
@@ -76,13 +76,14 @@ const order = [POISONED, LEASED, WAITING, DONE, CANCELLED];
 const compareByUrgency = (a: Job, b: Job) =>
   order.indexOf(a.state) - order.indexOf(b.state) || Number(b.since - a.since);
 
-const columns: readonly Column<Job>[] = [
+export const jobColumns: readonly Column<Job>[] = [
   {
     name: "Job",
     width: "auto",
-    cell: ({ payload, error }) => (
+    cell: ({ kind, payload, result, error }) => (
       <>
         {payload && describeJob(payload)}
+        {kind === "redaction" && result && <small>Result: {pluralize(result.traces, "trace")}</small>}
         {error && (
           <small>
             <TextWithCode>{capitalize(error)}</TextWithCode>
@@ -128,10 +129,14 @@ const columns: readonly Column<Job>[] = [
     cell: (job) => (
       <span className={`${page.acts} ${job.state === POISONED ? "" : page.offer}`}>
         {(job.state === POISONED || job.state === WAITING) && (
-          <ActionButton form={(close) => <RetryJobForm job={job} onClose={close} />}>Retry</ActionButton>
+          <ActionButton permission="job:write" form={(close) => <RetryJobForm job={job} onClose={close} />}>
+            Retry
+          </ActionButton>
         )}
         {job.state !== DONE && job.state !== CANCELLED && (
-          <ActionButton form={(close) => <CancelJobForm job={job} onClose={close} />}>Cancel</ActionButton>
+          <ActionButton permission="job:write" form={(close) => <CancelJobForm job={job} onClose={close} />}>
+            Cancel
+          </ActionButton>
         )}
       </span>
     ),

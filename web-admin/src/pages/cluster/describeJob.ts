@@ -1,4 +1,4 @@
-import type { JobPayload } from "takt-admin/gen/takt/control/log/v1/jobs_pb";
+import type { JobPayload, RedactionJob } from "takt-admin/gen/takt/control/log/v1/jobs_pb";
 import { formatBytes, pluralize } from "../../format/quantity";
 
 /** Describes a job's task in one sentence. */
@@ -11,10 +11,8 @@ export function describeJob({ kind }: JobPayload): string {
       return `Compact ${pluralize(it.blocks.length, "block")}${it.bytes ? ` of ${formatBytes(Number(it.bytes))}` : ""}`;
     case "retention":
       return "Delete data past retention";
-    case "redaction": {
-      const which = it.query ? `traces that match ${it.query}` : pluralize(it.traceIds.length, "trace");
-      return it.dryRun ? `Count ${which}` : `Remove ${which}`;
-    }
+    case "redaction":
+      return describeRedaction(it);
     case "tenantPurge":
       return "Delete all of the tenant's data";
     case "conversion":
@@ -24,4 +22,14 @@ export function describeJob({ kind }: JobPayload): string {
     case "decisionRetention":
       return "Delete sampling decisions past retention";
   }
+}
+
+/** The server replaces the query and rules of a redaction with a reference, because they may contain personal data. */
+function describeRedaction({ query, traceIds, dryRun }: RedactionJob): string {
+  if (query.startsWith("@rules/"))
+    return dryRun ? "Count the traces that attribute rules would change" : "Apply attribute rules to stored spans";
+
+  const condition = query.startsWith("@query/") ? "a query" : query;
+  const which = query ? `traces that match ${condition}` : pluralize(traceIds.length, "trace");
+  return dryRun ? `Count ${which}` : `Remove ${which}`;
 }

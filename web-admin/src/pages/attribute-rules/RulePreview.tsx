@@ -1,0 +1,79 @@
+import { useQuery } from "@tanstack/react-query";
+import { useState } from "react";
+import { queryApi } from "../../api/queryApi";
+import { useServesTenantTraces } from "../../api/traceTenant";
+import type { AttributeRule } from "../../format/attributeRule";
+import { formatCount, pluralize } from "../../format/quantity";
+import { Button } from "../../ui/controls";
+import { QueryError } from "../../ui/QueryError";
+import css from "./AttributeRules.module.css";
+
+/** The response of `/api/attribute-rules/preview`. `after` is null if the attribute is dropped. */
+type Preview = {
+  traces: number;
+  values: number;
+  keys: Record<string, { values: number; before: string; after: string | null }>;
+};
+
+const MAX_SHOWN_KEYS = 10;
+
+type Props = {
+  tenant: string;
+  /** Undefined while the form is incomplete. */
+  rules: readonly AttributeRule[] | undefined;
+  /** A TraceQL search that selects the traces to check. */
+  query?: string;
+};
+
+/** A button that shows what rules would change in the newest traces that the user may read. */
+export function RulePreview({ tenant, rules, query = "" }: Props) {
+  const form = new URLSearchParams({ rules: JSON.stringify(rules ?? []), q: query });
+  // A preview reads traces, so it runs only on request, and disappears when the rules change.
+  const [requested, setRequested] = useState<string>();
+  const isRequested = requested === String(form);
+  const { data, error, isFetching, refetch } = useQuery({
+    queryKey: ["rule preview", tenant, String(form)],
+    queryFn: ({ signal }) => queryApi<Preview>("attribute-rules/preview", {}, tenant, { body: form, signal }),
+    enabled: isRequested,
+    gcTime: 0,
+    refetchOnWindowFocus: false,
+  });
+  if (!useServesTenantTraces(tenant)) return null;
+
+  return (
+    <section className={css.preview} aria-label="Preview">
+      <div>
+        <Button disabled={!rules || isFetching} onClick={() => (isRequested ? refetch() : setRequested(String(form)))}>
+          Preview matches
+        </Button>
+        <span role="status">{isFetching ? "Reading traces…" : data && summarize(data)}</span>
+      </div>
+      <QueryError error={error} />
+      {data?.remarks.map((remark) => (
+        <p key={remark}>{remark}</p>
+      ))}
+      {data && data.values > 0 && <Examples keys={data.keys} />}
+    </section>
+  );
+}
+
+const summarize = ({ traces, values }: Preview) =>
+  traces === 0
+    ? "There are no traces to check."
+    : `${values > 0 ? pluralize(values, "value") : "Nothing"} would change in the newest ${pluralize(traces, "trace")}.`;
+
+function Examples({ keys }: Pick<Preview, "keys">) {
+  const sorted = Object.entries(keys).sort(([, a], [, b]) => b.values - a.values);
+  return (
+    <ul>
+      {sorted.slice(0, MAX_SHOWN_KEYS).map(([key, { values, before, after }]) => (
+        <li key={key}>
+          <b>{key}</b> <small>{pluralize(values, "value")}</small>
+          <del>{before}</del>
+          {after === null ? <small>The attribute is dropped.</small> : <ins>{after}</ins>}
+        </li>
+      ))}
+      {sorted.length > MAX_SHOWN_KEYS && <li>And {formatCount(sorted.length - MAX_SHOWN_KEYS)} more.</li>}
+    </ul>
+  );
+}
