@@ -167,3 +167,73 @@ impl<S: ControlChannel> CompactionWorker<S> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::fixture::{Fixture, control};
+    use crate::worker::ProgressCounter;
+
+    /// Stores `criteria`, and returns a job that refers to them.
+    async fn job_with(
+        fixture: &Fixture,
+        has_rules: bool,
+        criteria: &RedactionCriteria,
+    ) -> log::RedactionJob {
+        let id = Uuid::nil();
+        let store = fixture.parts.catalogue.store();
+        let stored =
+            store.put_redaction_criteria(&fixture.tenant, id, criteria.encode_to_vec().into());
+        stored.await.unwrap();
+        log::RedactionJob {
+            query: CriteriaReference { id, has_rules }.to_string(),
+            ..log::RedactionJob::default()
+        }
+    }
+
+    async fn run(fixture: &Fixture, job: &log::RedactionJob) -> Result<log::JobResult, JobError> {
+        let worker = CompactionWorker::new(fixture.parts.clone(), control());
+        let progress = ProgressCounter::default();
+        Box::pin(worker.run_redaction(&fixture.tenant, job, 1, &progress)).await
+    }
+
+    #[tokio::test]
+    async fn a_later_attempt_uses_the_traces_and_the_result_of_an_earlier_one() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let criteria = RedactionCriteria {
+            query: r#"{ name = "already masked" }"#.to_owned(),
+            rules: r#"[{"name": "names", "action": "mask", "keys": ["span:name"]}]"#.to_owned(),
+            trace_ids: vec![vec![1; 16]],
+            result: None,
+        };
+        let job = job_with(&fixture, true, &criteria).await;
+
+        let result = run(&fixture, &job).await.unwrap();
+        assert_eq!((result.traces, result.blocks.len()), (1, 1));
+
+        let store = fixture.parts.catalogue.store();
+        let left = Criteria::load(store, &fixture.tenant, &job).await.unwrap();
+        assert_eq!((left.query(), &*left.content.rules), ("", ""));
+        assert_eq!(run(&fixture, &job).await.unwrap(), result);
+    }
+
+    #[tokio::test]
+    async fn a_job_whose_rules_are_lost_deletes_nothing() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let truncated = RedactionCriteria {
+            query: "{ true }".to_owned(),
+            ..RedactionCriteria::default()
+        };
+        let job = job_with(&fixture, true, &truncated).await;
+
+        let error = run(&fixture, &job).await.unwrap_err();
+        assert!(matches!(error, JobError::Permanent(_)), "{error}");
+        assert_eq!(fixture.blocks().await.metas[0].block, fixture.block);
+        // An earlier release takes the reference for a query.
+        assert!(TraceSelector::new(&[&job.query], TimeRange::ALL).is_err());
+    }
+}
