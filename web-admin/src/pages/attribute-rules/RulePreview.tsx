@@ -60,7 +60,7 @@ export function RulePreview({ tenant, rules, query = "" }: Props) {
 const summarize = ({ traces, values }: Preview) =>
   traces === 0
     ? "There are no traces to check."
-    : `${values > 0 ? pluralize(values, "value") : "Nothing"} would change in the newest ${pluralize(traces, "trace")}.`;
+    : `${values > 0 ? pluralize(values, "value") : "Nothing"} would change in ${pluralize(traces, "recent trace")}.`;
 
 function Examples({ keys }: Pick<Preview, "keys">) {
   const sorted = Object.entries(keys).sort(([, a], [, b]) => b.values - a.values);
