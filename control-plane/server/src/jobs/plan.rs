@@ -73,7 +73,7 @@ async fn redact_attributes(
 ) -> Result<admin::RedactAttributesResponse, Status> {
     check_redaction(&call, &request.query)?;
     let tenant = parse_tenant(&request.tenant)?;
-    let state = call.read_state().await?;
+    let state = call.forbid_if_match()?.read_state().await?;
     let supported = NewFeature::AttributeRules.check_support(&state);
     supported.map_err(|error| command_rejection_status(&error))?;
     let limits = effective_limits(&state, &call.shared.base_limits, &tenant);
