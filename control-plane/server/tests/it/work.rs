@@ -704,12 +704,14 @@ async fn an_old_distributor_gets_no_first_settings_while_there_are_attribute_rul
         node: "new".into(),
         ..distributor(8)
     };
-    let settings = first_settings(current, None).await.unwrap().unwrap();
+    assert!(first_settings(current, None).await.unwrap().is_some());
 
     // With saved settings it would accept spans in any case, so it may join, and is reported.
-    first_settings(distributor(0), settings.position)
-        .await
-        .unwrap();
+    let saved = control::Position {
+        revision: 1,
+        command: vec![9; 16],
+    };
+    first_settings(distributor(0), Some(saved)).await.unwrap();
     plane.beat(distributor(0)).await;
     eventually("the old node is reported", async || {
         let needs = crate::needs(&plane.routes).await;
