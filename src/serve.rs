@@ -25,6 +25,7 @@ mod peer_http;
 mod queries;
 mod query_log;
 mod receivers;
+mod records;
 mod redaction_criteria;
 mod reload;
 pub(crate) mod retention_preview;
@@ -101,26 +102,18 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let receiver =
         server.build_receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
     let frontend = server.build_executor(&storage, &distributor, cells)?;
-    let (query_log, query_log_routes) = server.start_query_log(&mut control, &storage, &frontend);
-    let (volume, volume_routes) =
-        server.share_volume(&mut control, &storage, &distributor, &gateway, &frontend);
-    let records = maintenance::RedactedRecords {
-        query_log: query_log.clone(),
-        volume,
-    };
-    let planner = server.start_maintenance(&control, &storage, records);
+    let (records, record_routes) =
+        server.start_records(&mut control, &storage, &distributor, &gateway, &frontend);
+    let planner = server.start_maintenance(&control, &storage, records.clone());
     let settled = settled::router(&control, &storage, planner, &server.stages);
     let restorer = server.start_dropped_trace_restorer(&storage, &frontend);
     let sampling = server.build_remote_sampling(&storage);
     let metrics = takt_query_api::Metrics::register(&mut server.registry);
     let singletons = server.start_ruler_and_canary(&control, &storage, &frontend)?;
-    server.serve_node_port(
-        ports.nodes.take(),
-        &control,
-        &storage,
-        (distributor, &frontend),
-        singletons.for_nodes.merge(traffic).merge(volume_routes).merge(query_log_routes),
-    );
+    let node_routes = singletons.for_nodes.merge(traffic).merge(record_routes);
+    let services = (distributor, &frontend);
+    let node_port = ports.nodes.take();
+    server.serve_node_port(node_port, &control, &storage, services, node_routes);
     let (membership, ring) = server
         .join_cluster(&storage.placement, &control.following)
         .await;
@@ -161,7 +154,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let outcome = stages.wait_for_shutdown(&mut signals).await;
     ready.mark_stopping();
     stages.drain(settings.server.drain_budget).await;
-    query_log.flush_at_shutdown().await;
+    records.query_log.flush_at_shutdown().await;
     storage.placement.close().await;
     telemetry.flush().await;
     outcome

@@ -6,17 +6,11 @@ use std::sync::Arc;
 use takt_follower::ReplicaSelector;
 use takt_lane::quarantine::QuarantineDir;
 use takt_query::Executor;
-use takt_query_log_store::QueryLogStore;
 use takt_sampling_ops::DroppedTraceRestorer;
 
+use super::records::TenantRecords;
 use super::{ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, wiring};
 use crate::config::ProcessRole;
-
-/// The records besides spans that a redaction covers.
-pub(super) struct RedactedRecords {
-    pub(super) query_log: QueryLogStore,
-    pub(super) volume: Arc<dyn takt_compact::VolumeSaver>,
-}
 
 impl ServerBuilder<'_> {
     /// Starts compaction and retention, if they are enabled. Returns the progress of the planner, if
@@ -25,7 +19,7 @@ impl ServerBuilder<'_> {
         &mut self,
         control: &ControlPlaneHandles,
         storage: &SpanStorage,
-        records: RedactedRecords,
+        records: TenantRecords,
     ) -> Option<takt_compact::PlannerProgress> {
         match control.replicas.clone() {
             ControlPlaneTransport::Local(router) => {
@@ -42,7 +36,7 @@ impl ServerBuilder<'_> {
     fn start_compaction_and_retention<S: takt_follower::ControlChannel>(
         &mut self,
         storage: &SpanStorage,
-        records: RedactedRecords,
+        records: TenantRecords,
         replicas: ReplicaSelector<S>,
     ) -> Option<takt_compact::PlannerProgress> {
         let tasks = &self.stages.pipeline.build;

@@ -20,8 +20,8 @@ use takt_kit::{ApiError, ErrorCode, ReadCaller, blocking};
 use takt_model::{TenantId, TimeRange};
 use takt_peers::Peers;
 use takt_policy::recommendation::KeptBytes;
-use takt_query::Executor;
-use takt_server::{CurrentVolume, VolumeQuery, VolumeReader};
+use takt_query::{Executor, ReadApi, ReadRequest, RequestContext, TrackedRead};
+use takt_server::{AttributeRates, CurrentVolume, VolumeQuery, VolumeReader};
 use takt_volume::{Profile, ProfileStore, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
@@ -47,7 +47,7 @@ struct VolumeSource {
     view: ViewHandle,
     gateway: Gateway,
     executor: Executor,
-    permits: Semaphore,
+    permits: Arc<Semaphore>,
 }
 
 impl ServerBuilder<'_> {
@@ -82,7 +82,7 @@ impl ServerBuilder<'_> {
             view: storage.view.clone(),
             gateway: gateway.clone(),
             executor: executor.clone(),
-            permits: Semaphore::new(CONCURRENT_ANALYSES),
+            permits: Arc::new(Semaphore::new(CONCURRENT_ANALYSES)),
         });
         if let Some(admin) = &mut control.admin {
             admin.services = admin.services.clone().with_volume_reader(source.clone());
@@ -129,7 +129,7 @@ impl VolumeSource {
         range: TimeRange,
         report: impl FnOnce(&VolumeAnalysis) -> T + Send + 'static,
     ) -> Result<(T, Vec<String>), Status> {
-        let _permit = self.permits.acquire().await;
+        let permit = Arc::clone(&self.permits).acquire_owned().await;
 
         // Read the store last, so that a batch that is saved meanwhile is in one of the two places.
         let (mut profiles, mut missing) = self.collect_unsaved(tenant).await;
@@ -140,8 +140,31 @@ impl VolumeSource {
         profiles.extend(saved);
         missing.extend(unreadable.iter().map(ToString::to_string));
 
-        let analyze = move || report(&VolumeAnalysis::new(Profile::combine(profiles), range));
+        let analyze = move || {
+            // This thread continues if the caller disconnects.
+            let _permit = permit;
+            report(&VolumeAnalysis::new(Profile::combine(profiles), range))
+        };
         Ok((blocking(analyze).await, missing))
+    }
+
+    /// Runs an analysis that shows names from spans, and records it in the query log.
+    async fn log_read<T>(
+        &self,
+        caller: ReadCaller,
+        tenant: &TenantId,
+        method: &str,
+        analysis: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let context = RequestContext::new(&self.executor).with_reader(caller, ReadApi::Admin);
+        let request = ReadRequest::new(&format!("VolumeService/{method}"));
+        let read = TrackedRead::begin(&context, vec![tenant.clone()], request);
+
+        let result = read.run(async { Ok(analysis.await) }).await;
+        if let Ok(Err(status)) = &result {
+            read.fail(status.message());
+        }
+        read.finish(result).map_err(|error| error.to_grpc())?
     }
 
     async fn collect_unsaved(&self, tenant: &TenantId) -> (Vec<Profile>, Vec<String>) {
@@ -228,6 +251,7 @@ impl VolumeReader for VolumeSource {
 
     async fn report(
         &self,
+        caller: ReadCaller,
         tenant: &TenantId,
         query: VolumeQuery,
     ) -> Result<wire::GetVolumeResponse, Status> {
@@ -235,27 +259,37 @@ impl VolumeReader for VolumeSource {
         let report = move |analysis: &VolumeAnalysis| {
             analysis.report(now, query.utc_offset_minutes, query.with_names)
         };
-        let (report, missing) = self.analyze(tenant, query.range, report).await?;
+        let analysis = self.analyze(tenant, query.range, report);
+        let (report, missing) = match query.with_names {
+            true => self.log_read(caller, tenant, "GetVolume", analysis).await?,
+            false => analysis.await?,
+        };
         Ok(wire::GetVolumeResponse { missing, ..report })
     }
 
     async fn measure(
         &self,
+        caller: ReadCaller,
         tenant: &TenantId,
         range: TimeRange,
-        attribute: &str,
+        attributes: Vec<String>,
     ) -> Result<Option<CurrentVolume>, Status> {
-        let key = attribute.to_owned();
         let measure = move |analysis: &VolumeAnalysis| {
-            (analysis.recent_volume(), analysis.attribute_volume(&key))
+            let volumes = attributes.iter().map(|key| analysis.attribute_volume(key));
+            let rates = volumes.map(|volume| AttributeRates {
+                bytes_per_second: volume.bytes_per_second,
+                tail_bytes_per_second: volume.tail_bytes_per_second,
+            });
+            (analysis.recent_volume(), rates.collect())
         };
-        let ((recent, attribute), missing) = self.analyze(tenant, range, measure).await?;
+        let analysis = self.analyze(tenant, range, measure);
+        let analysis = self.log_read(caller, tenant, "ListRemedies", analysis);
+        let ((recent, attributes), missing) = analysis.await?;
         Ok(recent.map(|recent| CurrentVolume {
             range: recent.range,
             bytes_per_second: recent.bytes_per_second,
             spans_per_second: recent.spans_per_second,
-            attribute_bytes_per_second: attribute.bytes_per_second,
-            tail_bytes_per_second: attribute.tail_bytes_per_second,
+            attributes,
             truncated_bytes: TRUNCATED_BYTES,
             missing,
         }))

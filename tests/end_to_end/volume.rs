@@ -114,6 +114,28 @@ async fn a_single_process_explains_its_volume_also_after_a_restart() {
     let text = ctl(&server, &["volume", "get", "shop"]);
     assert!(text.starts_with(&before.summary), "{text}");
     assert!(text.contains("web: GET /healthz"), "{text}");
+
+    // Only a rule that removes as much makes a remedy unnecessary.
+    let set = [
+        "attribute-rules",
+        "set",
+        "shop",
+        "--name",
+        "body",
+        "--keys",
+        BODY,
+    ];
+    for (action, applied) in [
+        ("--action truncate --max-bytes 4KiB", false),
+        ("--action drop", true),
+    ] {
+        ctl(
+            &server,
+            &[&set[..], &Vec::from_iter(action.split(' '))].concat(),
+        );
+        let remedies = remedies(&server, "", BODY).await;
+        assert!(remedies.iter().all(|remedy| remedy.applied == applied));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -195,6 +217,31 @@ async fn dropping_health_checks_alone_keeps_the_other_traces() {
     );
 }
 
+/// An encoded request whose first field is the tenant `shop`.
+const SHOP: &[u8] = b"\x0a\x04shop";
+
+/// Calls a method as the console does, and returns the encoded response as text.
+async fn call_with(
+    server: &Server,
+    token: &str,
+    trace_token: Option<&String>,
+    method: &str,
+    message: &[u8],
+) -> String {
+    let url = server.client().base_url().to_owned();
+    let length = u32::try_from(message.len()).unwrap().to_be_bytes();
+    let mut request = plain_http_client()
+        .post(format!("{url}/takt.admin.v1.{method}"))
+        .header("content-type", "application/grpc-web+proto")
+        .bearer_auth(token)
+        .body([&[0][..], &length, message].concat());
+    if let Some(token) = trace_token {
+        request = request.header("takt-trace-token", token);
+    }
+    let body = request.send().await.unwrap().bytes().await.unwrap();
+    String::from_utf8_lossy(&body).into_owned()
+}
+
 #[tokio::test]
 async fn names_need_a_token_that_reads_all_spans_of_the_tenant() {
     let dir = directory();
@@ -224,30 +271,35 @@ async fn names_need_a_token_that_reads_all_spans_of_the_tenant() {
         (&owner, None, true),
     ];
     for (token, trace_token, sees_names) in cases {
-        let call = async |method: &str, message: Vec<u8>| {
-            let url = server.client().base_url().to_owned();
-            let length = u32::try_from(message.len()).unwrap().to_be_bytes();
-            let mut request = plain_http_client()
-                .post(format!("{url}/takt.admin.v1.VolumeService/{method}"))
-                .header("content-type", "application/grpc-web+proto")
-                .bearer_auth(token)
-                .body([&[0][..], &length, &message].concat());
-            if let Some(token) = trace_token {
-                request = request.header("takt-trace-token", token);
-            }
-            let body = request.send().await.unwrap().bytes().await.unwrap();
-            String::from_utf8_lossy(&body).into_owned()
+        let call = async |method: &str, message: &[u8]| {
+            let method = format!("VolumeService/{method}");
+            call_with(&server, token, trace_token, &method, message).await
         };
 
-        let volume = call("GetVolume", b"\x0a\x04shop".to_vec()).await;
+        let volume = call("GetVolume", SHOP).await;
         assert!(volume.contains("Volume has"), "{volume}");
         assert_eq!(volume.contains(BODY), sees_names, "{volume}");
         assert_eq!(volume.contains("checkout"), sees_names, "{volume}");
-        let request = [b"\x0a\x04shop\x22\x11", BODY.as_bytes()].concat();
-        let remedies = call("ListRemedies", request).await;
+        let request = [SHOP, b"\x22\x11", BODY.as_bytes()].concat();
+        let remedies = call("ListRemedies", &request).await;
         assert_eq!(remedies.contains("Drop"), sees_names, "{remedies}");
     }
     assert!(volume(&server).await.names_hidden);
+
+    let auditor = grant("auditor", &["queries:audit"], "shop").await.unwrap();
+    server.settle_for(Work::Settings).await.unwrap();
+    let log = call_with(&server, &auditor, None, "QueryService/ListQueries", SHOP).await;
+    assert_eq!(log.matches("VolumeService/GetVolume").count(), 2, "{log}");
+
+    ctl(
+        &server,
+        &["tenant", "delete", "shop", "--grace-period", "7d"],
+    );
+    let volume = call_with(&server, &owner, None, "VolumeService/GetVolume", SHOP).await;
+    assert!(
+        volume.contains("Volume has") && !volume.contains(BODY),
+        "{volume}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -256,6 +308,13 @@ async fn a_redaction_erases_names_from_the_unsaved_samples_of_all_processes() {
     let servers = fixture.start(["a", "b"]).await;
     let all = servers.each_ref();
     check_explanation(&all, &all).await;
+
+    let personal = span(7, 1)
+        .named("GET /users/ada")
+        .starting_at(SystemClock.now().0 - 300_000_000_000);
+    let personal = personal.with_attribute("page", "x".repeat(2000));
+    export(all[1], None, encode([service("web", [personal])])).await;
+    assert!(format!("{:?}", volume(all[0]).await).contains("ada"));
 
     let query = r#"{ resource.service.name = "web" && name = "GET /healthz" }"#;
     ctl(

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
+use takt_domain::overrides::effective_limits;
 use takt_domain::policies::Spec;
 use takt_http::Peer;
 use takt_kit::{ApiError, ErrorCode, ReadCaller};
@@ -27,6 +28,8 @@ use crate::request::parse_tenant;
 use sampling_remedies::TraceSelection;
 
 const DEFAULT_PERIOD: Duration = Duration::from_hours(31 * 24);
+const MIN_RELIABLE_PERIOD: Duration = Duration::from_mins(15);
+const NOTABLE_FRACTION: f64 = 0.05;
 const MAX_UTC_OFFSET_MINUTES: u32 = 18 * 60;
 /// The header with a second token, for a caller whose own token may not read traces.
 const TRACE_TOKEN: &str = "takt-trace-token";
@@ -45,17 +48,19 @@ pub trait VolumeReader: Debug + Send + Sync {
     /// Explains a tenant's volume.
     async fn report(
         &self,
+        caller: ReadCaller,
         tenant: &TenantId,
         query: VolumeQuery,
     ) -> Result<wire::GetVolumeResponse, Status>;
 
-    /// Measures the current volume of a tenant and of one attribute key, from the samples in `range`.
-    /// Returns `None` if there are no spans.
+    /// Measures the current volume of a tenant and of some attribute keys, from the samples in `range`.
+    /// Returns `None` if no spans have arrived for a day.
     async fn measure(
         &self,
+        caller: ReadCaller,
         tenant: &TenantId,
         range: TimeRange,
-        attribute: &str,
+        attributes: Vec<String>,
     ) -> Result<Option<CurrentVolume>, Status>;
 
     /// Evaluates sets of sampling policies on the traces in `range`.
@@ -83,12 +88,41 @@ pub struct CurrentVolume {
     pub range: TimeRange,
     pub bytes_per_second: f64,
     pub spans_per_second: f64,
-    pub attribute_bytes_per_second: f64,
-    /// The part of the attribute that truncating its values to `truncated_bytes` removes.
-    pub tail_bytes_per_second: f64,
+    /// The volume of each of the requested attribute keys.
+    pub attributes: Vec<AttributeRates>,
+    /// The length at which the tail of a value begins.
     pub truncated_bytes: usize,
     /// Reasons why the rates may be too low.
     pub missing: Vec<String>,
+}
+
+impl CurrentVolume {
+    /// Leaves out the attributes after the first, which rules have begun to drop since they were
+    /// measured. Notes why the result may be inaccurate.
+    fn correct_and_qualify(&mut self) {
+        let dropped = self.attributes[1..].iter();
+        let dropped: f64 = dropped.map(|rates| rates.bytes_per_second).sum();
+        if dropped > NOTABLE_FRACTION * self.bytes_per_second {
+            let reason = "the traces that the savings are based on still have attributes that a rule now drops";
+            self.missing.push(reason.to_owned());
+        }
+        self.bytes_per_second -= dropped;
+
+        let period = self.range.end.since(self.range.start);
+        if period < MIN_RELIABLE_PERIOD {
+            let seconds = period.as_secs();
+            let reason = format!("the savings are extrapolated from only {seconds} seconds");
+            self.missing.push(reason);
+        }
+    }
+}
+
+/// The rates at which a tenant currently sends one attribute.
+#[derive(Debug, Clone, Copy)]
+pub struct AttributeRates {
+    pub bytes_per_second: f64,
+    /// The part that truncating the values removes.
+    pub tail_bytes_per_second: f64,
 }
 
 pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
@@ -122,7 +156,9 @@ async fn get_volume(
         utc_offset_minutes,
         with_names: may_read_all_spans(&call, &tenant).await?,
     };
-    volume_reader(&call)?.report(&tenant, query).await
+    volume_reader(&call)?
+        .report(call.read_caller(), &tenant, query)
+        .await
 }
 
 async fn list_remedies(
@@ -141,7 +177,7 @@ async fn list_remedies(
     if !may_read_all_spans(&call, &tenant).await? {
         let message = format!(
             "remedies need a token that may read all traces of tenant `{tenant}`; \
-             use one with the scope `traces:read`, or send one in `{TRACE_TOKEN}`"
+             use one with both `usage:read` and `traces:read`"
         );
         return Err(ApiError::new(ErrorCode::Denied, "NOT_ALLOWED", message).to_grpc_status());
     }
@@ -151,14 +187,23 @@ async fn list_remedies(
         end: call.now(),
     };
     let reader = volume_reader(&call)?;
-    let Some(volume) = reader.measure(&tenant, range, &request.attribute).await? else {
-        return Ok(wire::ListRemediesResponse::default());
+    let limits = effective_limits(&state, &call.shared.base_limits, &tenant);
+    let rules = limits.attribute_rules.to_vec();
+    let dropped_keys = attribute_remedies::dropped_keys(&rules);
+    let keys = [vec![request.attribute.clone()], dropped_keys].concat();
+    let measured = reader.measure(call.read_caller(), &tenant, range, keys);
+    let Some(mut volume) = measured.await? else {
+        return Ok(wire::ListRemediesResponse {
+            remedies: Vec::new(),
+            missing: vec!["no spans have arrived for a day".to_owned()],
+        });
     };
+    volume.correct_and_qualify();
 
     let mut estimator = savings::SavingEstimator::new(&call, &state, &tenant, volume);
     let remedies = match selection {
         Some(selection) => sampling_remedies::list(&mut estimator, &selection).await?,
-        None => attribute_remedies::list(&mut estimator, &request.attribute).await?,
+        None => attribute_remedies::list(&mut estimator, &request.attribute, &rules).await?,
     };
     Ok(wire::ListRemediesResponse {
         remedies,

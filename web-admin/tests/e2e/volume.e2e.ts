@@ -55,7 +55,7 @@ test("an admin goes from a jump in the bill to an applied remedy in three steps"
     await dialog.getByRole("radio", { name: /^Drop http\.request\.body Saves about EUR (49|5[012])\.\d\d/ }).check();
     expect(await accessibilityViolations(page)).toEqual([]);
     await dialog.getByRole("button", { name: "Apply remedy" }).click();
-    await expect(dialog).toBeHidden();
+    await expect(summary).toContainText("Remedy applied to new spans");
 
     const scope = { scope: { case: "tenant", value: "shop" } } as const;
     const { overrides } = await createClient(OverridesService, admin).getOverrides({ scope });

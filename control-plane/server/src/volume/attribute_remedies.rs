@@ -1,6 +1,7 @@
 //! Proposes attribute rules that truncate or drop one key.
 
-use takt_domain::overrides::effective_limits;
+use std::collections::BTreeSet;
+
 use takt_domain::policies::Spec;
 use takt_model::attribute_rules::{AttributeAction, AttributeRule, AttributeRules};
 use takt_policy::support::affects_tail_sampling;
@@ -21,6 +22,7 @@ const KEY_CHARACTERS_IN_NAME: usize = 48;
 pub(super) async fn list(
     estimator: &mut SavingEstimator<'_>,
     key: &str,
+    existing: &[AttributeRule],
 ) -> Result<Vec<wire::Remedy>, Status> {
     // Every page and most queries need the name of a span's service.
     if key == "service.name" {
@@ -30,19 +32,20 @@ pub(super) async fn list(
     let kept_fraction = kept_fraction_of(estimator, key).await;
 
     let volume = &estimator.volume;
-    let base_limits = &estimator.call.shared.base_limits;
-    let limits = effective_limits(estimator.state, base_limits, estimator.tenant);
-    let existing = limits.attribute_rules.to_vec();
+    let rates = volume.attributes[0];
     let remedy = |description, rule: AttributeRule, received: f64| {
-        let is_same = |other: &AttributeRule| {
-            other.action == rule.action
-                && other.keys == rule.keys
+        let is_covered_by = |other: &AttributeRule| {
+            let removes_as_much = other.action == AttributeAction::Drop
+                || (other.action == rule.action && other.max_bytes <= rule.max_bytes);
+            removes_as_much
                 && other.applies_to_whole_values()
+                && other.keys.iter().any(|it| it == key)
+                && other.except_keys.is_empty()
         };
         let kept = received * kept_fraction;
         wire::Remedy {
             description,
-            applied: existing.iter().any(is_same),
+            applied: existing.iter().any(is_covered_by),
             attribute_rule: serde_json::json!(rule).to_string(),
             saving: Some(estimator.saving(RemovedBytes { received, kept })),
             ..wire::Remedy::default()
@@ -50,15 +53,26 @@ pub(super) async fn list(
     };
 
     let mut remedies = Vec::new();
-    if volume.tail_bytes_per_second > MIN_TAIL_FRACTION * volume.attribute_bytes_per_second {
+    if rates.tail_bytes_per_second > MIN_TAIL_FRACTION * rates.bytes_per_second {
         let max_bytes = volume.truncated_bytes;
         let rule = new_rule(key, AttributeAction::Truncate, Some(max_bytes))?;
         let description = format!("Truncate {} to {max_bytes} bytes", quote_name(key));
-        remedies.push(remedy(description, rule, volume.tail_bytes_per_second));
+        remedies.push(remedy(description, rule, rates.tail_bytes_per_second));
     }
     let description = format!("Drop {}", quote_name(key));
-    remedies.push(remedy(description, drop, volume.attribute_bytes_per_second));
+    remedies.push(remedy(description, drop, rates.bytes_per_second));
     Ok(remedies)
+}
+
+/// Returns the keys that `rules` drop.
+pub(super) fn dropped_keys(rules: &[AttributeRule]) -> Vec<String> {
+    let dropping = rules.iter().filter(|rule| {
+        rule.action == AttributeAction::Drop
+            && rule.applies_to_whole_values()
+            && rule.except_keys.is_empty()
+    });
+    let keys: BTreeSet<&String> = dropping.flat_map(|rule| &rule.keys).collect();
+    keys.into_iter().cloned().collect()
 }
 
 fn new_rule(

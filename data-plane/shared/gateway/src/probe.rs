@@ -16,6 +16,10 @@ impl Gateway {
         mut headers: HeaderMap,
         peer: Option<&Peer>,
     ) -> bool {
+        let view = self.0.view.load();
+        if view.ensure_tenant_may_read(tenant).is_err() {
+            return false;
+        }
         if self.0.settings.auth == AuthMode::Off {
             return true;
         }
@@ -24,7 +28,6 @@ impl Gateway {
         };
         headers.insert("x-scope-orgid", tenant.clone());
 
-        let view = self.0.view.load();
         let now = self.time_for_expiry(&view);
         let Ok(caller) = self.authenticate(&view.access, &headers, peer, now).await else {
             return false;

@@ -14,7 +14,7 @@ use crate::profile::{
     NO_NAME, NameCode, Profile, Row, TICKS_PER_DAY, TICKS_PER_HOUR, TICKS_PER_MINUTE, seconds_of,
     tick_of,
 };
-use crate::summary::{ReaderClock, describe_change};
+use crate::summary::{ReaderClock, describe_change, describe_silence};
 
 /// Number of rows in each table of a report.
 const MAX_TABLE_ROWS: usize = 50;
@@ -24,6 +24,12 @@ const STRAY_FRACTION: f64 = 0.0002;
 /// Number of ticks that are left out at each end of the traffic, because senders batch their spans.
 const INCOMPLETE_TICKS: u32 = 2;
 
+/// Traffic must last this long to be called steady.
+const MIN_STEADY_TICKS: u32 = 2 * TICKS_PER_MINUTE;
+const TICKS_PER_WEEK: u32 = 7 * TICKS_PER_DAY;
+/// Limit on the factor by which a daily or weekly cycle corrects the recent volume.
+const MAX_CYCLE_FACTOR: f64 = 20.0;
+
 /// A tenant's volume in a time range, with its largest change.
 #[derive(Debug)]
 pub struct VolumeAnalysis {
@@ -31,6 +37,10 @@ pub struct VolumeAnalysis {
     change: Option<ExplainedChange>,
     /// The ticks that have the current volume: at most a day, and none before the change or its end.
     recent: Range<u32>,
+    /// The ratio of the long-term volume to that in `recent`, according to the tenant's cycle.
+    cycle_factor: f64,
+    /// Whether the last spans are more than a day before the end of the time range.
+    has_stopped: bool,
 }
 
 #[derive(Debug)]
@@ -42,7 +52,7 @@ struct ExplainedChange {
     causes: Vec<Cause>,
 }
 
-/// The current volume of a tenant.
+/// The current volume of a tenant, as an average over its daily and weekly cycle.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct RecentVolume {
     /// The time in which the volume was measured.
@@ -70,8 +80,16 @@ impl VolumeAnalysis {
         let change = find_change(&profile, traffic.clone());
         let settled_at = change.as_ref().map(|it| it.until.unwrap_or(it.since));
         let day_start = traffic.end.saturating_sub(TICKS_PER_DAY);
+        let recent = settled_at.unwrap_or(traffic.start).max(day_start)..traffic.end;
+
+        // A cycle is measured before the change, unless a whole week has passed since.
+        let is_fresh = settled_at.is_some_and(|tick| traffic.end - tick < TICKS_PER_WEEK);
+        let steady_until = change.as_ref().filter(|_| is_fresh).map(|it| it.since);
+        let steady = traffic.start..steady_until.unwrap_or(traffic.end);
         Self {
-            recent: settled_at.unwrap_or(traffic.start).max(day_start)..traffic.end,
+            cycle_factor: cycle_factor(&profile, steady, &recent),
+            has_stopped: traffic.end + TICKS_PER_DAY < *ticks.end(),
+            recent,
             profile,
             change,
         }
@@ -89,9 +107,14 @@ impl VolumeAnalysis {
         let zone = utc_offset_minutes.and_then(|it| FixedOffset::east_opt(it.checked_mul(60)?));
         let change = self.change.as_ref();
         let change = change.map(|change| self.change_to_wire(change, with_names));
+        let clock = ReaderClock { now, zone };
         let summary = match &change {
-            Some(change) => describe_change(change, ReaderClock { now, zone }, with_names),
-            None if self.profile.rows.is_empty() => "No spans arrived in this period.".to_owned(),
+            _ if self.recent.is_empty() => "No spans arrived in this period.".to_owned(),
+            _ if self.has_stopped => describe_silence(time_of(self.recent.end), clock),
+            Some(change) => describe_change(change, clock, with_names),
+            None if self.recent.end - self.recent.start < MIN_STEADY_TICKS => {
+                "There is too little traffic to find a change.".to_owned()
+            }
             None => "Volume is steady.".to_owned(),
         };
 
@@ -105,10 +128,10 @@ impl VolumeAnalysis {
         }
     }
 
-    /// Returns the current volume, or `None` if there are no spans.
+    /// Returns the current volume, or `None` if no spans have arrived for a day.
     #[must_use]
     pub fn recent_volume(&self) -> Option<RecentVolume> {
-        (!self.recent.is_empty()).then(|| RecentVolume {
+        (!self.recent.is_empty() && !self.has_stopped).then(|| RecentVolume {
             range: TimeRange {
                 start: time_of(self.recent.start),
                 end: time_of(self.recent.end),
@@ -138,7 +161,7 @@ impl VolumeAnalysis {
     fn recent_rate(&self, amount: impl Fn(&Row) -> f32) -> f64 {
         let rows = self.profile.rows_in(self.recent.clone());
         let total: f64 = rows.map(|row| f64::from(amount(row))).sum();
-        total / seconds_of(self.recent.end - self.recent.start).max(1) as f64
+        self.cycle_factor * total / seconds_of(self.recent.end - self.recent.start).max(1) as f64
     }
 
     fn hours(&self) -> Vec<wire::HourlyVolume> {
@@ -154,7 +177,9 @@ impl VolumeAnalysis {
     }
 
     fn breakdown(&self) -> Option<wire::VolumeBreakdown> {
-        let recent = self.recent_volume()?;
+        if self.recent.is_empty() {
+            return None;
+        }
         let rows = || self.profile.rows_in(self.recent.clone());
         let total: f64 = rows().map(|row| f64::from(row.bytes)).sum();
         let named = |code: NameCode| (code != NO_NAME).then_some(code);
@@ -177,8 +202,8 @@ impl VolumeAnalysis {
             sums.into_iter().map(to_wire).collect()
         };
         Some(wire::VolumeBreakdown {
-            start: recent.range.start.0,
-            end: recent.range.end.0,
+            start: time_of(self.recent.start).0,
+            end: time_of(self.recent.end).0,
             bytes: round(total),
             services: table(&|row| Some([row.origin.service, NO_NAME, NO_NAME])),
             spans: table(&|row| Some([row.origin.service, named(row.origin.span)?, NO_NAME])),
@@ -256,6 +281,33 @@ fn ticks_with_traffic(profile: &Profile) -> Range<u32> {
     }
 }
 
+/// Compares the last week or day of the ticks `steady` with its part at the same time as `recent`.
+fn cycle_factor(profile: &Profile, steady: Range<u32>, recent: &Range<u32>) -> f64 {
+    let cycles = [TICKS_PER_WEEK, TICKS_PER_DAY];
+    let Some(cycle) = cycles
+        .into_iter()
+        .find(|it| steady.start + it <= steady.end)
+    else {
+        return 1.0;
+    };
+
+    let length = recent.end - recent.start;
+    let mut whole = 0.0;
+    let mut part = 0.0;
+    for row in profile.rows_in(steady.end - cycle..steady.end) {
+        let phase = (row.origin.tick % cycle + cycle - recent.start % cycle) % cycle;
+        whole += f64::from(row.bytes);
+        if phase < length {
+            part += f64::from(row.bytes);
+        }
+    }
+    if part == 0.0 {
+        return 1.0;
+    }
+    let factor = (whole / f64::from(cycle)) / (part / f64::from(length));
+    factor.clamp(1.0 / MAX_CYCLE_FACTOR, MAX_CYCLE_FACTOR)
+}
+
 fn find_change(profile: &Profile, traffic: Range<u32>) -> Option<ExplainedChange> {
     let step = match traffic.end - traffic.start > TICKS_PER_HOUR {
         true => TICKS_PER_MINUTE,
@@ -279,8 +331,7 @@ fn find_change(profile: &Profile, traffic: Range<u32>) -> Option<ExplainedChange
     };
     let ratio = rate(&after) / rate(&before);
 
-    // Traffic that resumes after a pause has no baseline.
-    ratio.is_finite().then(|| ExplainedChange {
+    Some(ExplainedChange {
         direction: change.direction,
         since: tick_at(change.period.start),
         until: (change.period.end < values.len()).then(|| tick_at(change.period.end)),

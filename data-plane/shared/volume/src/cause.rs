@@ -350,8 +350,7 @@ impl CauseSearch {
             _ => Kind::Other,
         };
         self.causes.push(Cause {
-            // Naming a tenant's only service would add nothing.
-            service: service.filter(|_| services.len() > 1).unwrap_or(NO_NAME),
+            service: service.unwrap_or(NO_NAME),
             ..self.new_cause(kind, bytes.difference())
         });
     }

@@ -5,7 +5,10 @@
 //! shorter series, it is the time before the period.
 //!
 //! The search compares windows of doubling lengths with their baselines, and takes the one with the
-//! most additional bytes. It then fits the start and the end of the period to the series.
+//! most additional bytes. It then fits the start and the end of the period to the series. It repeats
+//! this away from the periods that it has found, and keeps the largest.
+
+mod trend;
 
 use std::ops::Range;
 
@@ -21,6 +24,10 @@ const MIN_LASTING_SIZE: f64 = 0.05;
 const MIN_ENDED_SIZE: f64 = 0.25;
 /// Number of times that the period and its ratio are fitted to each other.
 const FITTING_ROUNDS: usize = 3;
+/// Number of changes among which the largest is chosen.
+const CANDIDATES: usize = 4;
+/// A trend replaces a sudden change if its ratio is this many times as high.
+const TREND_ADVANTAGE: f64 = 1.5;
 const DAYS_PER_WEEK: usize = 7;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,10 +88,44 @@ impl Series {
 
     /// Returns the largest increase or, if there is none, the largest decrease that lasts.
     pub(crate) fn largest_change(&self) -> Option<Change> {
-        self.find_change(Direction::Up).or_else(|| {
-            let decrease = self.find_change(Direction::Down)?;
-            (decrease.period.end == self.len()).then_some(decrease)
+        self.largest_increase().or_else(|| {
+            let decreases = self.find_changes(Direction::Down).into_iter();
+            self.largest(decreases.filter(|change| change.period.end == self.len()))
         })
+    }
+
+    fn largest_increase(&self) -> Option<Change> {
+        let sudden = self.find_changes(Direction::Up);
+        let Some(mut trend) = self.find_trend() else {
+            return self.largest(sudden);
+        };
+
+        let ratio = |change: &Change| self.ratio(&change.comparison, Direction::Up);
+        let explains_trend = |change: &Change| {
+            change.period.end == self.len() && TREND_ADVANTAGE * ratio(change) > ratio(&trend)
+        };
+        if sudden.iter().any(explains_trend) {
+            return self.largest(sudden);
+        }
+
+        // A trend's start is known only to a day, unless a sudden change is its first step.
+        let starts = sudden.iter().map(|change| change.period.start);
+        let first_step = starts.filter(|start| start.abs_diff(trend.period.start) <= self.day);
+        trend.period.start = first_step.min().unwrap_or(trend.period.start);
+        let ended = sudden.into_iter().filter(|it| it.period.end < self.len());
+        self.largest(ended.chain([trend]))
+    }
+
+    fn largest(&self, changes: impl IntoIterator<Item = Change>) -> Option<Change> {
+        let changes = changes.into_iter();
+        changes.max_by(|a, b| self.size_of(a).total_cmp(&self.size_of(b)))
+    }
+
+    /// Estimates the bytes that a change has added or removed in its whole period.
+    fn size_of(&self, change: &Change) -> f64 {
+        let Comparison { before, after } = &change.comparison;
+        let steps = change.period.len().max(after.len());
+        (self.mean(after) - self.mean(before)).abs() * steps as f64
     }
 
     fn len(&self) -> usize {
@@ -120,26 +161,47 @@ impl Series {
         self.mean(window) * self.len().min(self.day) as f64
     }
 
-    fn find_change(&self, direction: Direction) -> Option<Change> {
-        let mut comparison = self.best_comparison(direction)?;
+    fn find_changes(&self, direction: Direction) -> Vec<Change> {
+        let mut changes = Vec::new();
+        let mut searched = Vec::new();
+        for _ in 0..CANDIDATES {
+            let Some(comparison) = self.best_comparison(direction, &searched) else {
+                break;
+            };
+            let start = comparison.after.start;
+            searched.push(start.saturating_sub(self.day)..start + self.day);
+            changes.extend(self.fit_change(comparison, direction));
+        }
+        changes
+    }
+
+    fn fit_change(&self, mut comparison: Comparison, direction: Direction) -> Option<Change> {
         let mut period = comparison.after.clone();
         for _ in 0..FITTING_ROUNDS {
             period = self.fit_period(period.start, &comparison, direction)?;
             let start = period.start.max(self.first_comparable_position());
-            let after = start..period.end.min(start + self.day);
-            comparison = self.compare(after, direction)?;
+            let end = period.end.min(start + self.day);
+            comparison = self.compare(start..end, direction)?;
         }
         self.additional_bytes(&comparison, direction)?;
 
-        let usual_bytes = self.usual_bytes_before(&comparison);
-        let difference = self.mean(&comparison.after) - self.mean(&comparison.before);
-        let size = difference.abs() * period.len() as f64;
-        let has_ended = period.end < self.len();
-        (!has_ended || size >= MIN_ENDED_SIZE * usual_bytes).then_some(Change {
+        // A time of day without earlier traffic has no ratio, but its whole day has.
+        if self.has_earlier_day() && self.mean(&comparison.before) == 0.0 {
+            let end = comparison.after.end;
+            comparison = self.compare((end - self.day).max(self.day)..end, direction)?;
+        }
+
+        let min_size = match period.end < self.len() {
+            true => MIN_ENDED_SIZE * self.usual_bytes_before(&comparison),
+            false => 0.0,
+        };
+        let has_baseline = self.mean(&comparison.before) > 0.0;
+        let change = Change {
             direction,
             period,
             comparison,
-        })
+        };
+        (has_baseline && self.size_of(&change) >= min_size).then_some(change)
     }
 
     fn first_comparable_position(&self) -> usize {
@@ -154,7 +216,12 @@ impl Series {
         self.usual_bytes(&(end.saturating_sub(self.day)..end))
     }
 
-    fn best_comparison(&self, direction: Direction) -> Option<Comparison> {
+    /// Returns the window with the most additional bytes that does not start in a `searched` range.
+    fn best_comparison(
+        &self,
+        direction: Direction,
+        searched: &[Range<usize>],
+    ) -> Option<Comparison> {
         let doubling = std::iter::successors(Some(MIN_STEPS), |length| Some(2 * length));
         let lengths = doubling.take_while(|length| *length < self.day.min(self.len()));
 
@@ -163,7 +230,8 @@ impl Series {
         for length in lengths.chain([self.day]) {
             for start in self.first_comparable_position()..self.len() {
                 let after = start..self.len().min(start + length);
-                if let Some(comparison) = self.compare(after, direction)
+                if !searched.iter().any(|range| range.contains(&start))
+                    && let Some(comparison) = self.compare(after, direction)
                     && let Some(bytes) = self.additional_bytes(&comparison, direction)
                     && bytes > most_bytes
                 {
@@ -175,8 +243,8 @@ impl Series {
         best
     }
 
-    /// Finds the baseline of a window. Of the days of the past week, it is the one that makes the
-    /// change smallest.
+    /// Finds the baseline of a window. It is the day before or the same weekday, whichever makes the
+    /// change smaller. In the first week of the series, any earlier day can stand in for that weekday.
     fn compare(&self, after: Range<usize>, direction: Direction) -> Option<Comparison> {
         if after.len() < MIN_STEPS {
             return None;
@@ -186,7 +254,9 @@ impl Series {
             return Some(Comparison { before, after });
         }
 
-        let earlier_days = (1..=DAYS_PER_WEEK).filter_map(|days| {
+        let is_first_week = after.start < DAYS_PER_WEEK * self.day;
+        let is_like = |days: &usize| is_first_week || [1, DAYS_PER_WEEK].contains(days);
+        let earlier_days = (1..=DAYS_PER_WEEK).filter(is_like).filter_map(|days| {
             let start = after.start.checked_sub(days * self.day)?;
             Some(start..start + after.len())
         });
@@ -203,9 +273,15 @@ impl Series {
         let bytes = difference * after.len() as f64;
         let variance = self.variance_of_mean(after) + self.variance_of_mean(before);
 
+        // A change that began in a quiet night will be large by day.
+        let mut usual_bytes = self.usual_bytes_before(comparison);
+        if after.end == self.len() {
+            usual_bytes = usual_bytes.min(self.usual_bytes(before));
+        }
+
         let is_change = difference > MIN_SIGNIFICANCE * variance.sqrt()
             && self.ratio(comparison, direction) >= MIN_RATIO
-            && bytes >= MIN_LASTING_SIZE * self.usual_bytes_before(comparison)
+            && bytes >= MIN_LASTING_SIZE * usual_bytes
             && !self.repeats_next_week(comparison, direction);
         is_change.then_some(bytes)
     }
@@ -235,7 +311,8 @@ impl Series {
         let mean_before = self.mean(&comparison.before);
         let mean_after = self.mean(&comparison.after);
         let evidence = |position: usize| {
-            let baseline = self.baseline_at(position, start).unwrap_or(mean_before);
+            let baseline = self.baseline_at(position, start, comparison);
+            let baseline = baseline.unwrap_or(mean_before);
             let midpoint = match mean_before > 0.0 {
                 true => baseline * f64::midpoint(1.0, mean_after / mean_before),
                 false => baseline + mean_after / 2.0,
@@ -263,19 +340,24 @@ impl Series {
             }
         }
 
-        // A short dip at the end of the series is not the end of the change.
+        // A short dip is not the end of the change, and neither are a few days whose baseline was
+        // unusually busy.
         let mut period = best?;
-        let evidence_since: f64 = (period.end..self.len()).map(evidence).sum();
-        let usual_bytes = self.usual_bytes_before(comparison);
-        if self.len() - period.end < MIN_STEPS || -evidence_since < MIN_LASTING_SIZE * usual_bytes {
+        let since: Vec<f64> = (period.end..self.len()).map(evidence).collect();
+        let dip = -since.iter().sum::<f64>();
+        let is_short =
+            since.len() < MIN_STEPS || dip < MIN_LASTING_SIZE * self.usual_bytes_before(comparison);
+        let days = since.rchunks(self.day).map(|day| day.iter().sum::<f64>());
+        let changed_days = days.take_while(|evidence| *evidence > 0.0).count();
+        if is_short || 2 * changed_days > since.len().div_ceil(self.day) {
             period.end = self.len();
         }
         Some(period)
     }
 
-    /// Returns the last value before `start` at the same time of the week as `position` or, if there
-    /// is none, at the same time of day.
-    fn baseline_at(&self, position: usize, start: usize) -> Option<f64> {
+    /// Returns the value on the day of the comparison's baseline, for a position near `start`. For a
+    /// later one, returns the last value before `start` at the same time of the week or of the day.
+    fn baseline_at(&self, position: usize, start: usize, comparison: &Comparison) -> Option<f64> {
         if !self.has_earlier_day() {
             return None;
         }
@@ -283,7 +365,11 @@ impl Series {
             let cycles = position.saturating_sub(start) / cycle + 1;
             position.checked_sub(cycles * cycle)
         };
-        let position = earlier(DAYS_PER_WEEK * self.day).or_else(|| earlier(self.day))?;
+        let cycle = match position < start + self.day {
+            true => comparison.after.start - comparison.before.start,
+            false => DAYS_PER_WEEK * self.day,
+        };
+        let position = earlier(cycle).or_else(|| earlier(self.day))?;
         Some(self.value(position))
     }
 }

@@ -21,7 +21,7 @@ const BYTES_PER_STRIDE_BYTE: u64 = 8192;
 
 /// The memory that the unsaved profiles of all tenants share, and the limits for one of them.
 const TOTAL_BYTES: usize = 32 << 20;
-const MIN_PROFILE_BYTES: usize = 8 << 10;
+const MIN_PROFILE_BYTES: usize = 1 << 10;
 const MAX_PROFILE_BYTES: usize = 4 << 20;
 /// Number of tenants above which only those that the control plane knows are added, because any
 /// sender can make up tenant names.

@@ -1,6 +1,6 @@
 //! Saves, reads, merges and deletes the profiles in the object store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -10,7 +10,7 @@ use takt_store::Store;
 use takt_store::volume::ProfileKey;
 
 use crate::format::FormatError;
-use crate::profile::{NameKind, Profile, TICKS_PER_DAY, seconds_of};
+use crate::profile::{NameCode, NameKind, Profile, TICKS_PER_DAY, seconds_of};
 
 /// How long profiles are kept. It covers the current and the previous month.
 pub const RETENTION: Duration = Duration::from_hours(62 * 24);
@@ -172,6 +172,30 @@ impl ProfileStore {
             self.0.delete_volume_profile(tenant, source).await?;
         }
         Ok(())
+    }
+
+    /// Returns the span names that fewer than `min_spans` spans have in all of a tenant's profiles.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub async fn uncommon_span_names(
+        &self,
+        tenant: &TenantId,
+        min_spans: f64,
+    ) -> Result<BTreeSet<String>, ProfileError> {
+        let (profiles, _) = self.load(tenant, TimeRange::ALL).await?;
+        let find = move || {
+            let profile = Profile::combine(profiles);
+            let mut spans = BTreeMap::<NameCode, f64>::new();
+            for row in &profile.rows {
+                *spans.entry(row.origin.span).or_default() += f64::from(row.spans);
+            }
+            let uncommon = spans.into_iter().filter(|(_, spans)| *spans < min_spans);
+            uncommon
+                .map(|(code, _)| profile.name(code).to_owned())
+                .collect()
+        };
+        Ok(blocking(find).await)
     }
 
     /// Removes the names for which `is_erased` is true from a tenant's stored profiles. Deletes the

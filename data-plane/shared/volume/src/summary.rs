@@ -26,15 +26,22 @@ pub(crate) fn describe_change(
     let mut sentence = match change.until {
         None => format!("Volume has {} since {since}", describe_ratio(change.ratio)),
         Some(until) => format!(
-            "Volume was {:.0} % of the usual from {since} to {}",
-            100.0 * change.ratio,
+            "Volume was {:.1} times the usual from {since} to {}",
+            change.ratio,
             format_time(UnixNano(until), clock)
         ),
     };
     if let Some(cause) = change.causes.first() {
         sentence += &describe_cause(cause, change.ratio > 1.0, with_names);
     }
+    if change.causes.len() > 1 {
+        sentence += ", among other causes";
+    }
     sentence + "."
+}
+
+pub(crate) fn describe_silence(since: UnixNano, clock: ReaderClock) -> String {
+    format!("No spans have arrived since {}.", format_time(since, clock))
 }
 
 fn describe_ratio(ratio: f64) -> String {

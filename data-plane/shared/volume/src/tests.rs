@@ -15,8 +15,15 @@ fn shop() -> TenantId {
     TenantId::new("shop").unwrap()
 }
 
-fn analyze(recorder: &VolumeRecorder) -> VolumeAnalysis {
-    VolumeAnalysis::new(Profile::combine(recorder.unsaved(&shop())), TimeRange::ALL)
+fn until(now: u64) -> TimeRange {
+    TimeRange {
+        start: UnixNano::MIN,
+        end: at(now),
+    }
+}
+
+fn analyze(recorder: &VolumeRecorder, now: u64) -> VolumeAnalysis {
+    VolumeAnalysis::new(Profile::combine(recorder.unsaved(&shop())), until(now))
 }
 
 fn at(seconds: u64) -> UnixNano {

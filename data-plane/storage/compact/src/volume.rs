@@ -1,5 +1,6 @@
 //! Merges, expires and redacts the profiles that explain the tenants' volume (ADR 140).
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use takt_attribute_rules::ValueSubject;
@@ -10,6 +11,9 @@ use takt_volume::{NameKind, ProfileError, ProfileStore};
 
 use crate::CompactorContext;
 
+/// A span name that fewer spans have could be about one person.
+const COMMON_SPANS: f64 = 1000.0;
+
 /// Makes the processes of an installation save their samples of a tenant's volume.
 #[tonic::async_trait]
 pub trait VolumeSaver: Debug + Send + Sync {
@@ -18,17 +22,26 @@ pub trait VolumeSaver: Debug + Send + Sync {
 }
 
 impl CompactorContext {
-    /// Removes the names that contain redacted data from a tenant's profiles.
+    /// Removes the names that contain redacted data from a tenant's profiles. If the redaction
+    /// `deletes_traces`, also removes the span names that only those traces may have had.
     pub(crate) async fn erase_volume_names(
         &self,
         tenant: &TenantId,
         erasure: &Erasure,
+        deletes_traces: bool,
     ) -> Result<(), String> {
         if let Some(saver) = &self.volume
             && !saver.save_everywhere(tenant).await
         {
             return Err("a process has not saved its samples of the tenant's volume".to_owned());
         }
+
+        let profiles = ProfileStore::new(self.catalogue.store());
+        let uncommon = match deletes_traces {
+            true => profiles.uncommon_span_names(tenant, COMMON_SPANS).await,
+            false => Ok(BTreeSet::new()),
+        };
+        let uncommon = uncommon.map_err(|error| error.to_string())?;
 
         let is_erased = |kind, name: &str| {
             let subject = match kind {
@@ -37,9 +50,9 @@ impl CompactorContext {
                 NameKind::Span => ValueSubject::Field("span:name"),
                 NameKind::Key => ValueSubject::Text,
             };
-            erasure.affects_name(subject, name)
+            (kind == NameKind::Span && uncommon.contains(name))
+                || erasure.affects_name(subject, name)
         };
-        let profiles = ProfileStore::new(self.catalogue.store());
         let erased = profiles.erase_names(tenant, is_erased).await;
         erased.map_err(|error| error.to_string())
     }

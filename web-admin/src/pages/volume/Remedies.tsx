@@ -8,7 +8,7 @@ import { formatMoney } from "../../format/money";
 import { formatBytes, formatPercent } from "../../format/quantity";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
-import { Button } from "../../ui/controls";
+import { Button, StatusBadge } from "../../ui/controls";
 import { Dialog } from "../../ui/Dialog";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
@@ -18,27 +18,32 @@ import { readRules } from "../attribute-rules/rules";
 import css from "./Volume.module.css";
 
 type TargetProps = { tenant: string; target: RemedyTarget };
-type FormProps = { title: string; remedy: Remedy; children: ReactNode; onClose: () => void } & TargetProps;
+type DialogProps = TargetProps & { onDone: () => void };
+type FormProps = { title: string; remedy: Remedy; children: ReactNode; onClose: () => void } & DialogProps;
 
 const targetName = ({ attribute, spanName, service }: RemedyTarget) => attribute || spanName || service;
 
 /** A button that opens the remedies for a service, span name or attribute. */
 export function ReduceButton({ tenant, target, main = false }: TargetProps & { main?: boolean }) {
+  const [isApplied, setIsApplied] = useState(false);
   const name = targetName(target);
   if (!name || target.attribute === "service.name") return null;
+  if (isApplied) return <StatusBadge tone="good">{main ? "Remedy applied to new spans" : "Applied"}</StatusBadge>;
   return (
     <ActionButton
       main={main}
       aria-label={main ? undefined : `Reduce ${name}`}
       permission={target.attribute ? "team-limits" : "sampling:write"}
-      form={(close) => <RemedyDialog tenant={tenant} target={target} onClose={close} />}
+      form={(close) => (
+        <RemedyDialog tenant={tenant} target={target} onDone={() => setIsApplied(true)} onClose={close} />
+      )}
     >
       {main ? "Show remedies" : "Reduce"}
     </ActionButton>
   );
 }
 
-function RemedyDialog({ tenant, target, onClose }: TargetProps & { onClose: () => void }) {
+function RemedyDialog({ tenant, target, onDone, onClose }: DialogProps & { onClose: () => void }) {
   const { data, error } = useRemedies(tenant, target);
   const [chosen, setChosen] = useState<Remedy>();
   const title = `Reduce ${targetName(target)}`;
@@ -65,7 +70,7 @@ function RemedyDialog({ tenant, target, onClose }: TargetProps & { onClose: () =
 
   const Form = remedy.attributeRule ? AttributeRemedyForm : SamplingRemedyForm;
   return (
-    <Form title={title} tenant={tenant} target={target} remedy={remedy} onClose={onClose}>
+    <Form title={title} tenant={tenant} target={target} remedy={remedy} onDone={onDone} onClose={onClose}>
       {choices}
     </Form>
   );
@@ -113,20 +118,24 @@ function Saving({ saving }: { saving: RemedySaving }) {
   );
 }
 
-const SamplingRemedyForm = ({ title, tenant, target, remedy, children, onClose }: FormProps) => (
+const SamplingRemedyForm = ({ title, tenant, target, remedy, children, onDone, onClose }: FormProps) => (
   <ChangeForm
     title={title}
     method={VolumeService.method.applySamplingRemedy}
     request={{ tenant, service: target.service, spanName: target.spanName, action: remedy.samplingAction }}
     action="Apply remedy"
+    onDone={onDone}
     onClose={onClose}
   >
-    <p className={page.faint}>Sampling affects whole traces, including their spans from other services.</p>
+    <p className={page.faint}>
+      Sampling affects whole traces, including their spans from other services. The name becomes part of a policy, and
+      stays in the history.
+    </p>
     {children}
   </ChangeForm>
 );
 
-function AttributeRemedyForm({ title, tenant, remedy, children, onClose }: FormProps) {
+function AttributeRemedyForm({ title, tenant, remedy, children, onDone, onClose }: FormProps) {
   const scope = { scope: { case: "tenant", value: tenant } } as const;
   const { data, error } = useQuery(OverridesService.method.getOverrides, { scope });
   const rules = data && readRules(data);
@@ -147,6 +156,7 @@ function AttributeRemedyForm({ title, tenant, remedy, children, onClose }: FormP
       request={{ scope, set: { [RULES_LIMIT]: JSON.stringify([...rules, { ...proposed, name }]) } }}
       ifMatch={data.overrides?.version}
       action="Apply remedy"
+      onDone={onDone}
       onClose={onClose}
     >
       <p className={page.faint}>The rule applies to new spans of all services. Takt never stores what it removes.</p>

@@ -1,6 +1,6 @@
 import { useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
-import { type GetVolumeResponse, VolumeCauseKind } from "takt-admin/gen/takt/admin/v1/volume_pb";
+import { type GetVolumeResponse, type VolumeCause, VolumeCauseKind } from "takt-admin/gen/takt/admin/v1/volume_pb";
 import { useVolume } from "../../api/volume";
 import { utcOffsetSeconds } from "../../format/timeZone";
 import { Button } from "../../ui/controls";
@@ -45,22 +45,40 @@ export function VolumeSections({ tenant }: { tenant: string }) {
   );
 }
 
+const kindNames: Partial<Record<VolumeCauseKind, string>> = {
+  [VolumeCauseKind.SERVICE]: "a service",
+  [VolumeCauseKind.SPAN]: "spans",
+  [VolumeCauseKind.ATTRIBUTE]: "an attribute",
+  [VolumeCauseKind.REQUESTS]: "requests",
+};
+
+function describeCause({ kind, service, spanName, attribute, shareOfChange }: VolumeCause): string {
+  const name = attribute || spanName || (kind === VolumeCauseKind.SERVICE ? service : "");
+  const subject = name ? `\`${name.replaceAll("`", "'")}\`` : (kindNames[kind] ?? "other differences");
+  return `${subject} (${Math.round(100 * shareOfChange)} % of the change)`;
+}
+
 function Summary({ tenant, volume }: { tenant: string; volume: GetVolumeResponse }) {
   const { summary, change, missing } = volume;
   const isGrowing = change !== undefined && change.ratio > 1 && change.until === undefined;
-  const cause = isGrowing ? change.causes[0] : undefined;
+  const [cause, ...smallerCauses] = change?.causes ?? [];
   return (
     <section className={css.summary} data-growing={isGrowing} aria-label="Largest change">
       <div>
         <h2>
           <TextWithCode>{summary}</TextWithCode>
         </h2>
+        {smallerCauses.length > 0 && (
+          <p>
+            <TextWithCode>{`Smaller causes: ${smallerCauses.map(describeCause).join(", ")}.`}</TextWithCode>
+          </p>
+        )}
         {change && <p>Estimated from a sample of the received bytes. Invoices use exact counts.</p>}
         {missing.map((reason) => (
           <p key={reason}>These figures may be too low: {reason}.</p>
         ))}
       </div>
-      {cause && (
+      {isGrowing && cause && (
         <ReduceButton main tenant={tenant} target={{ ...cause, service: cause.attribute ? "" : cause.service }} />
       )}
     </section>

@@ -69,7 +69,7 @@ fn record(before: Traffic, after: Traffic) -> VolumeRecorder {
 }
 
 fn report(before: Traffic, after: Traffic) -> GetVolumeResponse {
-    analyze(&record(before, after)).report(at(END), None, true)
+    analyze(&record(before, after), END).report(at(END), None, true)
 }
 
 /// Returns the part of the summary that names the cause, without its share.
@@ -77,6 +77,7 @@ fn reason(before: Traffic, after: Traffic) -> String {
     let summary = report(before, after).summary;
     let (_, reason) = summary.split_once(", because ").expect(&summary);
     let reason = reason.split(" (").next().unwrap();
+    let reason = reason.split(", among").next().unwrap();
     reason.trim_end_matches('.').to_owned()
 }
 
@@ -182,12 +183,49 @@ fn steady_traffic_names_no_cause_even_after_a_deployment() {
 
 #[test]
 fn a_report_without_names_has_nothing_from_spans() {
-    let report = analyze(&record(USUAL, WITH_BODY)).report(at(END), Some(60), false);
+    let report = analyze(&record(USUAL, WITH_BODY), END).report(at(END), Some(60), false);
 
     let expected = " since Tuesday 15:00, because a service added an attribute (";
     assert!(report.summary.contains(expected), "{}", report.summary);
     let text = format!("{report:?}");
     for name in ["checkout", "\"3.2\"", "http.request", "orders"] {
         assert!(!text.contains(name), "{text}");
+    }
+}
+
+#[test]
+fn a_tenant_that_has_stopped_sending_has_no_current_volume() {
+    let now = END + 48 * HOUR;
+    let analysis = analyze(&record(USUAL, USUAL), now);
+
+    let summary = analysis.report(at(now), None, true).summary;
+    assert_eq!(summary, "No spans have arrived since Tuesday 14:29 UTC.");
+    assert_eq!(analysis.recent_volume(), None);
+}
+
+#[test]
+fn the_current_volume_of_an_attribute_is_its_average_over_a_week() {
+    let is_busy = |second: u64| {
+        let hour = (second - MONDAY) / HOUR;
+        hour / 24 % 7 < 5 && (9..18).contains(&(hour % 24))
+    };
+    let is_sent = |second: &u64| is_busy(*second) || second.is_multiple_of(600);
+    let week = (MONDAY..MONDAY + 7 * 24 * HOUR).step_by(120);
+    let requests_per_second = week.filter(is_sent).count() as f64 / (7 * 24 * HOUR) as f64;
+
+    // The attribute is three hours old on a Wednesday, and five days on a Sunday.
+    for (deployed, now) in [(9 * 24 + 11, 9 * 24 + 14), (8 * 24 + 12, 13 * 24 + 23)] {
+        let recorder = VolumeRecorder::default();
+        let now = MONDAY + now * HOUR;
+        for second in (MONDAY..now).step_by(120).filter(is_sent) {
+            let traffic = match second < MONDAY + deployed * HOUR {
+                true => USUAL,
+                false => WITH_BODY,
+            };
+            recorder.record(&shop(), true, at(now), &request(traffic, second));
+        }
+
+        let volume = analyze(&recorder, now).attribute_volume("http.request.body");
+        assert_near(volume.bytes_per_second, 1428.0 * requests_per_second, 0.1);
     }
 }

@@ -1,7 +1,7 @@
 use std::f64::consts::TAU;
 
 use super::random_numbers;
-use crate::change::{Change, Direction, Series};
+use crate::change::{Change, Comparison, Direction, Series};
 
 const DAY: usize = 1440;
 const HOUR: usize = 60;
@@ -76,6 +76,54 @@ fn an_increase_that_has_ended_has_both_times() {
         assert_about(change.period.start, start);
         assert_about(change.period.end, end);
     }
+}
+
+#[test]
+fn growth_in_steps_or_over_many_days_is_found_whole() {
+    let steps = |minute| from(4 * DAY, 3.0)(minute) * from(9 * DAY, 3.0)(minute);
+    let change = find(14 * DAY, 0, steps).expect("a change");
+    assert_eq!(change.period.end, 14 * DAY);
+
+    let gradual = |minute: usize| 1.15_f64.powf(minute as f64 / DAY as f64);
+    let change = find(18 * DAY, 0, gradual).expect("a change");
+    assert!(change.period.start < 9 * DAY, "{change:?}");
+    assert_eq!(change.period.end, 18 * DAY);
+    let Comparison { before, after } = change.comparison;
+    assert_eq!(after.start - before.start, 14 * DAY);
+}
+
+#[test]
+fn a_long_increase_is_larger_than_a_steeper_short_one() {
+    let start = 9 * DAY + 12 * HOUR;
+    let factor = |minute| match minute / DAY {
+        4 => 4.0,
+        _ => from(start, 2.0)(minute),
+    };
+    assert_about(find(18 * DAY, 0, factor).unwrap().period.start, start);
+}
+
+#[test]
+fn a_new_job_at_a_time_without_traffic_is_found() {
+    let value = |minute: usize| match (minute / DAY, minute % DAY / HOUR) {
+        (_, 9..17) => 1.0,
+        (4, 1..5) => 30.0,
+        _ => 0.0,
+    };
+    let values: Vec<f64> = (0..5 * DAY).map(value).collect();
+    let change = Series::new(&values, DAY).largest_change().unwrap();
+    assert_eq!(change.period, 4 * DAY + HOUR..4 * DAY + 5 * HOUR);
+}
+
+#[test]
+fn an_increase_that_began_in_a_quiet_night_is_found_before_the_day() {
+    let start = 3 * DAY + HOUR;
+    let value = |minute: usize| match minute % DAY / HOUR {
+        9..17 => 100.0,
+        _ => from(start, 4.0)(minute),
+    };
+    let values: Vec<f64> = (0..start + 3 * HOUR).map(value).collect();
+    let change = Series::new(&values, DAY).largest_change().unwrap();
+    assert_eq!(change.period, start..values.len());
 }
 
 #[test]

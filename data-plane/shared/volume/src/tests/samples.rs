@@ -65,7 +65,9 @@ fn a_span_with_an_implausible_time_counts_when_it_arrives() {
         recorder.record(&shop(), true, at(MONDAY), &request);
     }
 
-    let hours = analyze(&recorder).report(at(MONDAY), None, true).hours;
+    let hours = analyze(&recorder, MONDAY)
+        .report(at(MONDAY), None, true)
+        .hours;
     let hours: Vec<_> = hours.iter().map(|hour| hour.start).collect();
     assert_eq!(hours, [at(MONDAY - 3 * HOUR).0, at(MONDAY).0]);
 }

@@ -201,7 +201,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
     ) -> Result<(), JobError> {
         let rules = erased.rewriter.cloned();
         let erasure = Erasure::new(erased.query, erased.traces.clone(), rules);
-        let names = Box::pin(self.parts.erase_volume_names(tenant, &erasure));
+        let deletes_traces = erased.rewriter.is_none();
+        let names = Box::pin(self.parts.erase_volume_names(tenant, &erasure, deletes_traces));
         names.await.map_err(JobError::Retryable)?;
         if let Some(log) = &self.parts.query_log {
             Box::pin(log.erase(tenant, erasure)).await?;

@@ -1,0 +1,38 @@
+//! Starts what Takt records about a tenant besides its spans: its queries and its volume.
+
+use std::sync::Arc;
+
+use axum::Router;
+use takt_compact::VolumeSaver;
+use takt_distributor::Distributor;
+use takt_gateway::Gateway;
+use takt_query::Executor;
+use takt_query_log_store::QueryLogStore;
+
+use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
+
+/// The records that a redaction covers too.
+#[derive(Clone)]
+pub(super) struct TenantRecords {
+    pub(super) query_log: QueryLogStore,
+    pub(super) volume: Arc<dyn VolumeSaver>,
+}
+
+impl ServerBuilder<'_> {
+    /// Also returns the routes through which other processes reach this one's records.
+    pub(super) fn start_records(
+        &mut self,
+        control: &mut ControlPlaneHandles,
+        storage: &SpanStorage,
+        distributor: &Distributor,
+        gateway: &Gateway,
+        executor: &Executor,
+    ) -> (TenantRecords, Router) {
+        let (query_log, query_routes) = self.start_query_log(control, storage, executor);
+        let (volume, volume_routes) =
+            self.share_volume(control, storage, distributor, gateway, executor);
+
+        let records = TenantRecords { query_log, volume };
+        (records, query_routes.merge(volume_routes))
+    }
+}
