@@ -167,6 +167,7 @@ test("a printed invoice and the CSV have the details from the rate card and the 
   const dialog = page.getByRole("dialog");
 
   await page.goto(`${takt.console}accounts/alder-bank`);
+  await expect(page.getByRole("region", { name: "Usage" })).toContainText("can be up to an hour behind");
   await page.getByRole("button", { name: "Set terms" }).click();
   await dialog.getByLabel("From").selectOption(month);
   await dialog.getByLabel("Cost centre").fill("4711");
@@ -180,10 +181,14 @@ test("a printed invoice and the CSV have the details from the rate card and the 
   await dialog.getByRole("button", { name: "Finalise invoice" }).click();
   await page.getByRole("button", { name: "Record payment" }).waitFor();
   await page.emulateMedia({ media: "print" });
-  await expect(page.getByRole("article", { name: "Invoice" }).getByRole("definition")).toHaveText([
+  const invoice = page.getByRole("article", { name: "Invoice" });
+  await expect(invoice.getByRole("heading")).toHaveText(/^Invoice No\. \d+$/);
+  await expect(invoice.locator("tfoot tr")).toHaveText([/^Total without tax/, /^Tax19 %/, /^TotalEUR/]);
+  await expect(invoice.getByRole("definition")).toHaveText([
     /^Platform team\sHarbour Street 1/,
     /^Alder Bank\sMarket Square 1/,
     "4711",
+    /^\d\d \w{3} \d{4}$/,
     /^\d\d \w{3} \d{4}$/,
   ]);
   await page.emulateMedia({ media: "screen" });

@@ -9,6 +9,7 @@ import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
 import { NoHistoryNotice } from "../NoHistoryNotice";
+import css from "./MonthlyUsage.module.css";
 
 /** Shows a tenant's usage by month. */
 export function MonthlyUsageSection({ tenant }: { tenant: string }) {
@@ -37,8 +38,12 @@ export function MonthlyUsageSection({ tenant }: { tenant: string }) {
         columns={columns}
         rows={data.usage.toReversed()}
         id={({ period }) => period}
-        empty="No usage recorded yet. Nodes report usage once an hour."
+        empty="No usage recorded yet."
       />
+      <p className={css.note}>
+        Nodes report usage for billing at intervals (<code>metering.report_every</code>). By default, this month's
+        figures can be up to an hour behind.
+      </p>
     </Section>
   );
 }

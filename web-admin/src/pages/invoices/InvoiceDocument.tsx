@@ -19,19 +19,31 @@ type Props = {
 /** An invoice as the customer reads it. */
 export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
   const last = new Map(before?.lines.map((line) => [invoiceLineKey(line), line]));
+  const charges = invoice.lines.filter(({ kind }) => kind !== InvoiceLineKind.TAX);
+  const taxes = invoice.lines.filter(({ kind }) => kind === InvoiceLineKind.TAX);
+  const row = (line: InvoiceLine) => (
+    <InvoiceLineRow
+      key={`${line.kind} ${line.name} ${line.tier} ${line.from}`}
+      line={line}
+      currency={invoice.currency}
+      reason={
+        line.kind === InvoiceLineKind.TAX
+          ? `${formatTaxRate(line.taxPpm)} of ${formatMoney(line.taxBase, invoice.currency)}`
+          : reasons.get(line.name)
+      }
+      before={before && (last.get(invoiceLineKey(line)) ?? null)}
+    />
+  );
   return (
     <article className={css.paper} aria-label="Invoice">
       <header>
-        <div>
-          <h2>{invoice.recipient.split("\n")[0] || name}</h2>
-          <p>
-            {invoice.number ? `Invoice No. ${invoice.number}` : "Draft invoice"} for {formatMonth(invoice.period)}
-            {invoice.standing === InvoiceStanding.VOID && ", voided"}
-          </p>
-        </div>
-        {invoice.finalisedAt > 0n && <p>{formatDate(invoice.finalisedAt)}</p>}
+        <h2>
+          {invoice.number ? `Invoice No. ${invoice.number}` : "Draft invoice"}
+          {invoice.standing === InvoiceStanding.VOID && ", voided"}
+        </h2>
+        <p>For {formatMonth(invoice.period)}</p>
       </header>
-      <InvoiceDetails invoice={invoice} />
+      <InvoiceDetails invoice={invoice} name={name} />
       <table>
         <thead>
           <tr>
@@ -46,30 +58,17 @@ export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
             )}
           </tr>
         </thead>
-        <tbody>
-          {invoice.lines.map((line) => (
-            <InvoiceLineRow
-              key={`${line.kind} ${line.name} ${line.tier}`}
-              line={line}
-              currency={invoice.currency}
-              reason={
-                line.kind === InvoiceLineKind.TAX
-                  ? `${formatTaxRate(line.taxPpm)} of ${formatMoney(line.taxBase, invoice.currency)}`
-                  : reasons.get(line.name)
-              }
-              before={before && (last.get(invoiceLineKey(line)) ?? null)}
-            />
-          ))}
-        </tbody>
+        <tbody>{charges.map(row)}</tbody>
         <tfoot>
-          {invoice.tax !== 0n && (
-            <tr className={css.net}>
+          {taxes.length > 0 && (
+            <tr>
               <td>Total without tax</td>
-              <td colSpan={3}>{formatMoney(invoice.net, invoice.currency)}</td>
+              <td colSpan={3}>{formatAmount(invoice.net, invoice.currency)}</td>
               {before && <td className={css.last}>{formatAmount(before.net, invoice.currency)}</td>}
             </tr>
           )}
-          <tr>
+          {taxes.map(row)}
+          <tr className={css.total}>
             <td>Total</td>
             <td colSpan={3}>{formatMoney(invoice.total, invoice.currency)}</td>
             {before && <td className={css.last}>{formatAmount(before.total, invoice.currency)}</td>}
@@ -81,16 +80,17 @@ export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
   );
 }
 
-/** Lists the parties and the due date, as far as the rate card and the terms set them. */
-function InvoiceDetails({ invoice: { issuer, recipient, costCentre, dueAt, paymentDays } }: { invoice: Invoice }) {
+/** Lists the parties and the dates, as far as the rate card and the terms set them. */
+function InvoiceDetails({ invoice, name }: { invoice: Invoice; name: string }) {
+  const { issuer, recipient, costCentre, finalisedAt, dueAt, paymentDays } = invoice;
   const term = paymentDays === undefined ? "" : `${pluralize(paymentDays, "day")} after the invoice date`;
   const details = [
     ["From", issuer],
-    ["To", recipient],
+    ["To", recipient || name],
     ["Cost centre", costCentre],
+    ["Date", finalisedAt ? formatDate(finalisedAt) : ""],
     ["Due", dueAt ? formatDate(dueAt) : term],
   ].filter(([, text]) => text);
-  if (details.length === 0) return null;
   return (
     <dl className={css.details}>
       {details.map(([label, text]) => (
