@@ -202,3 +202,19 @@ test("attribute rules from the editor change the spans that arrive", async ({ pa
     expect((await createClient(OverridesService, admin).getOverrides({ scope })).overrides?.fields).toEqual({});
   });
 });
+
+test("onboarding creates a token with which the team's lead signs in", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  await signIn(page, takt, "tenants");
+  await page.getByRole("button", { name: "Onboard a team" }).click();
+  await page.getByLabel("Tenant ID").fill("payments");
+  await page.getByLabel("Also create a token for the team's lead").check();
+  await expect(page.getByText("Create token payments-lead for the team's lead.")).toBeVisible();
+  await page.getByRole("button", { name: "Onboard team" }).click();
+
+  const secret = await page.getByRole("region", { name: "Token for the lead" }).getByTitle(/^\S+$/).innerText();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await signIn(page, takt, "tenants/payments", secret);
+  await expect(page.getByText("token:payments-lead").first()).toBeVisible();
+  await expect(page.getByRole("heading", { level: 1 })).toContainText("payments");
+});

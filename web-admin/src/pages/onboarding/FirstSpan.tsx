@@ -15,7 +15,7 @@ import css from "./Onboard.module.css";
 const POLL_MS = 2_000;
 
 /** Shows a new token in exporter settings, and waits for the first span. It needs no access to traces. */
-export function FirstSpan({ token: { tenant, name, secret, mayRead } }: { token: TeamToken }) {
+export function FirstSpan({ token: { tenant, name, secret, mayRead, lead } }: { token: TeamToken }) {
   const isMultiTenant = !useQuery(SessionService.method.whoAmI, {}).data?.onlyTenant;
   const requiresToken = useRequiresToken();
   const { traffic, error } = useTenantTraffic(tenant, POLL_MS);
@@ -46,6 +46,16 @@ export function FirstSpan({ token: { tenant, name, secret, mayRead } }: { token:
         </p>
         <CopyableId>{secret}</CopyableId>
       </section>
+      {lead && (
+        <section aria-label="Token for the lead">
+          <h2>Token {lead.name}</h2>
+          <p>
+            With it, the team's lead signs in to read traces and to manage tokens, the budget and attribute rules. Copy
+            it now too.
+          </p>
+          <CopyableId>{lead.secret}</CopyableId>
+        </section>
+      )}
       <ExporterSnippets tenant={isMultiTenant ? tenant : undefined} token={secret} />
       <p className={page.links}>
         <Link to="/tenants/$tenant" params={{ tenant }}>

@@ -14,7 +14,7 @@ import form from "../access/Form.module.css";
 import { parseLabels } from "../tenants/labels";
 import { onboardTeam, type PendingTokens, readExistingSetup, type TeamToken } from "./apply";
 import css from "./Onboard.module.css";
-import { budgetLimit, findObstacle, planOnboarding } from "./plan";
+import { budgetLimit, findObstacle, type PlannedToken, planOnboarding } from "./plan";
 
 type Props = {
   initialTenant: string;
@@ -34,6 +34,7 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
     card: "",
     budget: "",
     mayRead: false,
+    hasLead: false,
   });
   const put = (part: Partial<typeof draft>) => setDraft({ ...draft, ...part });
 
@@ -53,7 +54,7 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
   const rateCard = cards.find(({ card }) => card === (existing.data?.card ?? draft.card));
   const { unit } = budgetLimit(rateCard);
   const budget = parseOptional(unit, draft.budget);
-  const team = { ...identity, rateCard, budget: budget ?? undefined, mayRead: draft.mayRead };
+  const team = { ...identity, rateCard, budget: budget ?? undefined, mayRead: draft.mayRead, hasLead: draft.hasLead };
 
   const [pending] = useState<PendingTokens>(() => new Map());
   const mutation = useMutation({
@@ -74,7 +75,7 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
     if (isReady) mutation.mutate();
   };
 
-  const pendingName = plan && pending.get(plan.token.policy)?.name;
+  const tokenName = ({ name, policy }: PlannedToken) => pending.get(policy)?.name ?? name;
   return (
     <form className={css.sheet} onSubmit={submit}>
       <div className={css.column}>
@@ -133,6 +134,10 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
           <input type="checkbox" checked={draft.mayRead} onChange={({ target }) => put({ mayRead: target.checked })} />
           <span>The token can also read the team's traces</span>
         </label>
+        <label className={form.scope}>
+          <input type="checkbox" checked={draft.hasLead} onChange={({ target }) => put({ hasLead: target.checked })} />
+          <span>Also create a token for the team's lead</span>
+        </label>
       </div>
       <section className={css.plan} aria-label="Planned changes">
         <h2>Planned changes</h2>
@@ -144,7 +149,8 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
                   {text}
                 </li>
               ))}
-              <li>Create token {pendingName ?? plan.token.name}, and show exporter settings with it.</li>
+              <li>Create token {tokenName(plan.token)}, and show exporter settings with it.</li>
+              {plan.leadToken && <li>Create token {tokenName(plan.leadToken)} for the team's lead.</li>}
             </ol>
           ) : problem ? (
             <p role="alert">

@@ -7,12 +7,21 @@ import { newCommandId } from "../../api/command";
 import { readPages } from "../../api/useAllPages";
 import { lastMonths } from "../../format/period";
 import { toPolicySpec } from "../access/choosePolicy";
-import { type ExistingSetup, findObstacle, type OnboardingChange, planOnboarding, type TeamRequest } from "./plan";
+import {
+  type ExistingSetup,
+  findObstacle,
+  type OnboardingChange,
+  type PlannedToken,
+  planOnboarding,
+  type TeamRequest,
+} from "./plan";
 
-/** A team's new token. */
-export type TeamToken = { tenant: string; name: string; secret: string; mayRead: boolean };
+type NewToken = { name: string; secret: string };
 
-/** Token requests without a response, by policy. Repeating one returns the same token with a new secret. */
+/** A team's new token, and that of its lead if one was requested. */
+export type TeamToken = NewToken & { tenant: string; mayRead: boolean; lead: NewToken | undefined };
+
+/** Token requests whose secret was not shown yet, by policy. Repeating one returns the same token with a new secret. */
 export type PendingTokens = Map<string, { name: string; commandId: string }>;
 
 function ignoreNotFound(error: unknown): undefined {
@@ -55,9 +64,16 @@ export async function onboardTeam(transport: Transport, team: TeamRequest, pendi
   const obstacle = findObstacle(existing);
   if (obstacle) throw new Error(obstacle);
 
-  const { steps, token } = planOnboarding(team, existing);
+  const { steps, token, leadToken } = planOnboarding(team, existing);
   for (const { change } of steps) if (change) await applyChange(transport, team, change);
 
+  const sender = await createToken(transport, token, pending);
+  const lead = leadToken && (await createToken(transport, leadToken, pending));
+  pending.clear();
+  return { ...sender, tenant: team.tenant, mayRead: team.mayRead, lead };
+}
+
+async function createToken(transport: Transport, token: PlannedToken, pending: PendingTokens): Promise<NewToken> {
   const { policy } = token;
   const { name, commandId } = pending.get(policy) ?? { name: token.name, commandId: newCommandId() };
   pending.set(policy, { name, commandId });
@@ -68,9 +84,10 @@ export async function onboardTeam(transport: Transport, team: TeamRequest, pendi
       if (ConnectError.from(error).code === Code.AlreadyExists) pending.delete(policy);
       throw error;
     });
+  if (secret) return { name, secret };
+
   pending.delete(policy);
-  if (!secret) throw new Error(`The secret of token ${name} was lost. Revoke it. A retry creates another token.`);
-  return { tenant: team.tenant, name, secret, mayRead: team.mayRead };
+  throw new Error(`The secret of token ${name} was lost. Revoke it. A retry creates another token.`);
 }
 
 function applyChange(transport: Transport, { tenant, displayName, labels }: TeamRequest, change: OnboardingChange) {

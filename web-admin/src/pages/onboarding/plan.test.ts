@@ -11,6 +11,7 @@ const team: TeamRequest = {
   rateCard: { card: "standard", currency: "EUR" },
   budget: 200_000_000n,
   mayRead: false,
+  hasLead: false,
 };
 const nothing: ExistingSetup = { tenant: undefined, card: undefined, limits: {}, policies: [], tokens: [] };
 
@@ -28,6 +29,15 @@ test("a new team gets a tenant, terms, a budget and a policy for its own spans o
     { kind: "policy", policy: { name: "shop-send", scopes: ["traces:write"], tenant: "shop" } },
   ]);
   expect(changes({ ...team, rateCard: undefined }, nothing)[1]).toMatchObject({ limit: "budget.received_bytes" });
+});
+
+test("a lead gets a policy for the team's tenant and a token, but only on request", () => {
+  const led = { ...team, hasLead: true };
+  expect(changes(led, nothing).at(-1)).toMatchObject({
+    policy: { name: "shop-lead", scopes: ["tenant:lead", "traces:read", "traces:write"], tenant: "shop" },
+  });
+  expect(planOnboarding(led, nothing).leadToken).toEqual({ name: "shop-lead", policy: "shop-lead" });
+  expect(planOnboarding(team, nothing).leadToken).toBeUndefined();
 });
 
 test("existing settings are never overwritten, and an existing token is never replaced", () => {

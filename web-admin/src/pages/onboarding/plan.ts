@@ -15,6 +15,8 @@ export type TeamRequest = {
   /** The monthly budget, in the unit that `budgetLimit` returns. */
   budget: bigint | undefined;
   mayRead: boolean;
+  /** Whether to create a policy and a token for the team's lead too. */
+  hasLead: boolean;
 };
 
 /** The resources that already exist for a team, such as those of an attempt that failed halfway. */
@@ -36,7 +38,9 @@ export type OnboardingChange =
 /** A line of the plan. It has no change if the resource already exists. */
 export type OnboardingStep = { text: string; change?: OnboardingChange };
 
-export type OnboardingPlan = { steps: OnboardingStep[]; token: { name: string; policy: string } };
+export type PlannedToken = { name: string; policy: string };
+
+export type OnboardingPlan = { steps: OnboardingStep[]; token: PlannedToken; leadToken: PlannedToken | undefined };
 
 /** Returns the limit that holds a team's budget: money if the team has a rate card, and bytes otherwise. */
 export const budgetLimit = (rateCard: RateCardChoice | undefined) =>
@@ -72,16 +76,28 @@ export function planOnboarding(team: TeamRequest, existing: ExistingSetup): Onbo
     scopes: mayRead ? ["traces:read", "traces:write"] : ["traces:write"],
     tenant,
   };
-  const { name, exists } = choosePolicy(existing.policies, proposed);
-  const described = `access policy ${name}, which allows ${mayRead ? "sending and reading" : "sending"} this tenant's spans.`;
-  steps.push(
-    exists
-      ? { text: `Use the existing ${described}` }
-      : { text: `Create ${described}`, change: { kind: "policy", policy: { ...proposed, name } } },
+  const sender = planAccess(proposed, `${mayRead ? "sending and reading" : "sending"} this tenant's spans`, existing);
+  steps.push(sender.step);
+  if (!team.hasLead) return { steps, token: sender.token, leadToken: undefined };
+
+  const lead = planAccess(
+    { name: `${prefix}-lead`, displayName: "", scopes: ["tenant:lead", "traces:read", "traces:write"], tenant },
+    "sending and reading this tenant's spans, and managing its tokens, budget and attribute rules",
+    existing,
   );
+  return { steps: [...steps, lead.step], token: sender.token, leadToken: lead.token };
+}
+
+/** Plans a policy, unless an equal one exists, and a new token for it. `allows` describes the policy. */
+function planAccess(proposed: ProposedPolicy, allows: string, existing: ExistingSetup) {
+  const { name, exists } = choosePolicy(existing.policies, proposed);
+  const described = `access policy ${name}, which allows ${allows}.`;
+  const step: OnboardingStep = exists
+    ? { text: `Use the existing ${described}` }
+    : { text: `Create ${described}`, change: { kind: "policy", policy: { ...proposed, name } } };
 
   const token = firstUsableName(name, (candidate) => existing.tokens.every((one) => one.name !== candidate));
-  return { steps, token: { name: token, policy: name } };
+  return { step, token: { name: token, policy: name } };
 }
 
 function planBilling({ rateCard, budget }: TeamRequest, existing: ExistingSetup): OnboardingStep[] {
