@@ -31,6 +31,7 @@ mod reload;
 pub(crate) mod retention_preview;
 mod ring;
 mod roles;
+mod rule_preview;
 mod rules;
 mod settled;
 mod shutdown;

@@ -1,5 +1,7 @@
 //! `takt ctl attribute-rules`: edits the list of rules in the override `ingestion.attribute_rules`.
 
+mod preview;
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, anyhow, bail};
@@ -30,6 +32,9 @@ pub(super) enum AttributeRulesCommand {
         #[command(flatten)]
         owner: Owner,
     },
+    /// Show what rules would change in a tenant's newest traces. The token must be allowed to read
+    /// all of its spans.
+    Preview(preview::PreviewArgs),
     /// Turn on the ready-made rules, which mask e-mail addresses, bearer tokens and card numbers.
     Enable {
         #[command(flatten)]
@@ -155,6 +160,7 @@ struct EffectiveRules {
 impl AttributeRulesCommand {
     pub(super) async fn run(self, client: &AdminClient, output: CtlOutputFormat) -> Result<String> {
         let (rules, note) = match self {
+            Self::Preview(args) => return args.run(client, output).await,
             Self::List { owner } => {
                 let scope = owner.scope();
                 let current = read_rules(client, scope.clone()).await?;
@@ -187,16 +193,25 @@ impl AttributeRulesCommand {
             }
         };
 
-        Ok(match output {
-            CtlOutputFormat::Json => {
-                json_escape_controls(&serde_json::to_string_pretty(&rules)?, "\n") + "\n"
-            }
-            CtlOutputFormat::Yaml => {
-                json_escape_controls(&serde_saphyr::to_string(&rules)?, LAYOUT_CHARACTERS)
-            }
-            CtlOutputFormat::Table => format_rules(&rules) + note.as_str(),
-        })
+        format_output(&rules, output, || format_rules(&rules) + note.as_str())
     }
+}
+
+/// Prints `value` as JSON or YAML, or returns the result of `table`.
+fn format_output(
+    value: &impl serde::Serialize,
+    output: CtlOutputFormat,
+    table: impl FnOnce() -> String,
+) -> Result<String> {
+    Ok(match output {
+        CtlOutputFormat::Json => {
+            json_escape_controls(&serde_json::to_string_pretty(value)?, "\n") + "\n"
+        }
+        CtlOutputFormat::Yaml => {
+            json_escape_controls(&serde_saphyr::to_string(value)?, LAYOUT_CHARACTERS)
+        }
+        CtlOutputFormat::Table => table(),
+    })
 }
 
 fn enable_ready_made(rules: &mut Vec<AttributeRule>, only: &[SensitiveValue], exempt: &[String]) {

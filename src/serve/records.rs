@@ -32,6 +32,8 @@ impl ServerBuilder<'_> {
         let (volume, volume_routes) =
             self.share_volume(control, storage, distributor, gateway, executor);
 
+        super::rule_preview::connect_admin_api(control, executor);
+
         let records = TenantRecords { query_log, volume };
         (records, query_routes.merge(volume_routes))
     }

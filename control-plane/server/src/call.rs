@@ -58,6 +58,8 @@ pub(crate) struct HandlerState {
     /// `None` if no data plane is attached.
     pub(crate) volume: Option<Arc<dyn crate::VolumeReader>>,
     /// `None` if no data plane is attached.
+    pub(crate) rule_preview: Option<Arc<dyn crate::RulePreviewer>>,
+    /// `None` if no data plane is attached.
     pub(crate) queries: Option<Arc<dyn crate::QueryLogReader>>,
     pub(crate) problems: Problems,
     /// Whether `storage.read_only` is set.

@@ -70,6 +70,7 @@ impl ControlServices {
             redaction_criteria: None,
             traffic: None,
             volume: None,
+            rule_preview: None,
             queries: None,
             problems: Problems::default(),
             is_read_only: false,
@@ -154,6 +155,13 @@ impl ControlServices {
     #[must_use]
     pub fn with_volume_reader(mut self, volume: Arc<dyn crate::VolumeReader>) -> Self {
         self.shared.volume = Some(volume);
+        self
+    }
+
+    /// Sets the component that previews attribute rules.
+    #[must_use]
+    pub fn with_rule_previewer(mut self, previewer: Arc<dyn crate::RulePreviewer>) -> Self {
+        self.shared.rule_preview = Some(previewer);
         self
     }
 
@@ -346,7 +354,7 @@ impl ControlServices {
 
     /// Registers the API handlers, except those that use the `AuthGuard` themselves. `authenticated_router` adds those.
     fn build_handlers(&self) -> HandlerRegistry {
-        let all: [fn(&mut HandlerRegistry); 25] = [
+        let all: [fn(&mut HandlerRegistry); 26] = [
             tenants::register_handlers,
             overrides::register_handlers,
             policies::register_handlers,
@@ -356,6 +364,7 @@ impl ControlServices {
             billing::register_handlers,
             costs::register_handlers,
             crate::volume::register_handlers,
+            crate::rule_preview::register_handlers,
             ledger::register_handlers,
             ledger::register_usage_report_handler,
             operations::register_handlers,

@@ -216,7 +216,10 @@ fn volume_reader(call: &AdminCallContext) -> Result<&Arc<dyn VolumeReader>, Stat
     reader.ok_or_else(traces_unavailable_error)
 }
 
-async fn may_read_all_spans(call: &AdminCallContext, tenant: &TenantId) -> Result<bool, Status> {
+pub(crate) async fn may_read_all_spans(
+    call: &AdminCallContext,
+    tenant: &TenantId,
+) -> Result<bool, Status> {
     let mut headers = call.headers.clone();
     let caller = call.caller.as_ref();
     // The admin token reads no traces, and must not reach an external authentication service.

@@ -160,6 +160,7 @@ pub enum AdminMethod {
     OverridesChangeOverrides,
     OverridesGetOverrides,
     OverridesListOverrideFields,
+    OverridesPreviewAttributeRules,
     OverridesReplaceOverrides,
     OverridesRollbackOverrides,
     PolicyApplyRecommendation,
@@ -320,6 +321,7 @@ impl AdminMethod {
         Self::OverridesChangeOverrides,
         Self::OverridesGetOverrides,
         Self::OverridesListOverrideFields,
+        Self::OverridesPreviewAttributeRules,
         Self::OverridesReplaceOverrides,
         Self::OverridesRollbackOverrides,
         Self::PolicyApplyRecommendation,
@@ -481,6 +483,7 @@ impl AdminMethod {
             Self::OverridesChangeOverrides => "/takt.admin.v1.OverridesService/ChangeOverrides",
             Self::OverridesGetOverrides => "/takt.admin.v1.OverridesService/GetOverrides",
             Self::OverridesListOverrideFields => "/takt.admin.v1.OverridesService/ListOverrideFields",
+            Self::OverridesPreviewAttributeRules => "/takt.admin.v1.OverridesService/PreviewAttributeRules",
             Self::OverridesReplaceOverrides => "/takt.admin.v1.OverridesService/ReplaceOverrides",
             Self::OverridesRollbackOverrides => "/takt.admin.v1.OverridesService/RollbackOverrides",
             Self::PolicyApplyRecommendation => "/takt.admin.v1.PolicyService/ApplyRecommendation",
@@ -643,6 +646,7 @@ impl AdminMethod {
             "/takt.admin.v1.OverridesService/ChangeOverrides" => Self::OverridesChangeOverrides,
             "/takt.admin.v1.OverridesService/GetOverrides" => Self::OverridesGetOverrides,
             "/takt.admin.v1.OverridesService/ListOverrideFields" => Self::OverridesListOverrideFields,
+            "/takt.admin.v1.OverridesService/PreviewAttributeRules" => Self::OverridesPreviewAttributeRules,
             "/takt.admin.v1.OverridesService/ReplaceOverrides" => Self::OverridesReplaceOverrides,
             "/takt.admin.v1.OverridesService/RollbackOverrides" => Self::OverridesRollbackOverrides,
             "/takt.admin.v1.PolicyService/ApplyRecommendation" => Self::PolicyApplyRecommendation,
@@ -846,6 +850,7 @@ impl AdminMethod {
             | Self::OperationWaitOperation
             | Self::OverridesGetOverrides
             | Self::OverridesListOverrideFields
+            | Self::OverridesPreviewAttributeRules
             | Self::PolicyGetPolicy
             | Self::PolicyGetPolicySet
             | Self::PolicyLintPolicySet
@@ -998,6 +1003,7 @@ impl AdminMethod {
             | Self::OperationWaitOperation
             | Self::OverridesGetOverrides
             | Self::OverridesListOverrideFields
+            | Self::OverridesPreviewAttributeRules
             | Self::PolicyGetPolicy
             | Self::PolicyGetPolicySet
             | Self::PolicyLintPolicySet
@@ -1798,6 +1804,15 @@ impl MethodRequest for crate::takt::admin::v1::GetOverridesRequest {
 impl MethodRequest for crate::takt::admin::v1::ListOverrideFieldsRequest {
     type Response = crate::takt::admin::v1::ListOverrideFieldsResponse;
     const METHOD: AdminMethod = AdminMethod::OverridesListOverrideFields;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::PreviewAttributeRulesRequest {
+    type Response = crate::takt::admin::v1::PreviewAttributeRulesResponse;
+    const METHOD: AdminMethod = AdminMethod::OverridesPreviewAttributeRules;
 
     fn change(&self) -> Change {
         Change::default()

@@ -8112,7 +8112,7 @@ pub struct ListEntriesRequest {
     #[prost(string, tag = "2")]
     pub page_token: ::prost::alloc::string::String,
     /// Return only changes by this caller, such as token:ci. To also filter by the caller's network address, append the
-    /// address, as in token:ci@10.0.0.1.
+    /// address, as in token:ci@10.0.0.1. The prefix, `token:` here, is optional.
     #[prost(string, tag = "3")]
     pub actor: ::prost::alloc::string::String,
     /// Return only changes at or after this time, in Unix nanoseconds.
@@ -9712,6 +9712,54 @@ pub struct RollbackOverridesResponse {
     #[prost(message, optional, tag = "2")]
     pub overrides: ::core::option::Option<Overrides>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewAttributeRulesRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// A JSON array of rules, as in the override `ingestion.attribute_rules`. If empty, the ready-made rules are used.
+    #[prost(string, tag = "2")]
+    pub rules: ::prost::alloc::string::String,
+    /// TraceQL search that selects the traces to check. If empty, all traces match.
+    #[prost(string, tag = "3")]
+    pub query: ::prost::alloc::string::String,
+    /// Maximum number of traces to check, up to 1000. 0 means the default of 100.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewAttributeRulesResponse {
+    /// Number of traces that were checked.
+    #[prost(uint64, tag = "1")]
+    pub traces: u64,
+    /// Number of values that would change.
+    #[prost(uint64, tag = "2")]
+    pub values: u64,
+    /// The changes of up to 1000 keys, sorted by key.
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<AttributeChanges>,
+    /// Reasons why traces may be missing from the preview.
+    #[prost(string, repeated, tag = "4")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The number of values of one key that rules would change, and an example.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeChanges {
+    /// The attribute's key, or the name of a field such as `span:name`.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// Number of values that would change.
+    #[prost(uint64, tag = "2")]
+    pub values: u64,
+    /// ID of the trace that the example is from, in hexadecimal.
+    #[prost(string, tag = "3")]
+    pub trace: ::prost::alloc::string::String,
+    /// An excerpt of the value.
+    #[prost(string, tag = "4")]
+    pub before: ::prost::alloc::string::String,
+    /// The excerpt after the rules. Unset if the attribute is dropped. A hash differs from the real one.
+    #[prost(string, optional, tag = "5")]
+    pub after: ::core::option::Option<::prost::alloc::string::String>,
+}
 /// The layer that a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -9988,6 +10036,37 @@ pub mod overrides_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Shows what attribute rules would change in a tenant's newest traces. The caller must be allowed to read all of the
+        /// tenant's spans, or send a token that is in the metadata `takt-trace-token`.
+        pub async fn preview_attribute_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewAttributeRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewAttributeRulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.OverridesService/PreviewAttributeRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.OverridesService",
+                        "PreviewAttributeRules",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// One read of a tenant's traces. The tenant's attribute rules and redactions apply to its texts.
@@ -10041,6 +10120,9 @@ pub struct QueryRecord {
     /// Number of reads. It is 1, except for a rule: one entry adds up the durations and bytes of up to an hour.
     #[prost(uint64, tag = "15")]
     pub count: u64,
+    /// Tenant ID.
+    #[prost(string, tag = "16")]
+    pub tenant: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListQueriesRequest {
@@ -10054,7 +10136,7 @@ pub struct ListQueriesRequest {
     /// The `next_page_token` from the previous page.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
-    /// Return only the queries of this caller, such as token:ci.
+    /// Return only the queries of this caller, such as token:ci. The prefix, `token:` here, is optional.
     #[prost(string, tag = "4")]
     pub caller: ::prost::alloc::string::String,
     /// Return only the queries with this outcome.
@@ -10087,7 +10169,8 @@ pub struct ListQueriesResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListRunningQueriesRequest {
-    /// Tenant ID.
+    /// Tenant ID. If empty, lists the queries of every tenant that you may audit. A query that reads several tenants is
+    /// listed once, under the first of them that you may audit.
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
 }
@@ -10335,7 +10418,7 @@ pub mod query_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.QueryService", "ListQueries"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists a tenant's running queries in all processes, oldest first.
+        /// Lists the running queries of one tenant or all tenants, oldest first.
         pub async fn list_running_queries(
             &mut self,
             request: impl tonic::IntoRequest<super::ListRunningQueriesRequest>,

@@ -19,6 +19,8 @@ pub(super) struct MethodAccessRule {
     /// Whether the method returns a list that is filtered by tenant. A caller with access to only some tenants may then
     /// call it, and sees only those tenants.
     pub(super) filters_by_tenant: bool,
+    /// Whether a filtered list that names a tenant needs permission for that very tenant.
+    pub(super) checks_named_tenant: bool,
     pub(super) required_access: RequiredAccess,
 }
 
@@ -232,6 +234,10 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         M::OverridesListOverrideFields => {
             read_permission_rule(PermissionResource::Overrides).filtered_by_tenant()
         }
+        // The handler also checks the right to read spans.
+        M::OverridesPreviewAttributeRules => {
+            read_permission_rule(PermissionResource::Overrides).with_tenant_field("tenant")
+        }
         M::OverridesGetOverrides => read_permission_rule(PermissionResource::Overrides)
             .with_tenant_field("scope.tenant")
             .with_fallback_tenant_field("scope.user_configurable"),
@@ -256,7 +262,10 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
             read_permission_rule(PermissionResource::Sampling).filtered_by_tenant()
         }
 
-        M::QueryListQueries | M::QueryListRunningQueries => {
+        M::QueryListRunningQueries => {
+            read_permission_rule(PermissionResource::Queries).filtered_unless_named_by("tenant")
+        }
+        M::QueryListQueries => {
             read_permission_rule(PermissionResource::Queries).with_tenant_field("tenant")
         }
         M::QueryCancelQuery => {
@@ -346,6 +355,7 @@ pub(super) const fn permission_rule(
         fallback_tenant: None,
         global_field: None,
         filters_by_tenant: false,
+        checks_named_tenant: false,
         required_access: RequiredAccess::Authorised,
     }
 }
@@ -374,6 +384,13 @@ impl MethodAccessRule {
     const fn filtered_by_tenant(mut self) -> Self {
         self.filters_by_tenant = true;
         self
+    }
+
+    /// Requires permission for the tenant in the field at `path`. If the field is empty, permission
+    /// for any tenant is enough, and the handler must filter its response.
+    const fn filtered_unless_named_by(mut self, path: &'static str) -> Self {
+        self.checks_named_tenant = true;
+        self.with_tenant_field(path).filtered_by_tenant()
     }
 }
 

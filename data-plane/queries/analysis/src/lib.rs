@@ -22,7 +22,7 @@ pub use incidents::{
     SymptomChart, SymptomKind, find_incidents,
 };
 pub use latency::{LatencyComparisonRequest, analyze_trace, compare_latency};
-pub use rule_preview::{RulePreview, RulePreviewRequest, preview_rules};
+pub use rule_preview::{KeyChanges, RulePreview, RulePreviewRequest, preview_rules};
 pub use sample::TraceSetQuery;
 pub use services::{ServiceReport, ServicesRequest, service_report};
 pub use statements::{StatementReport, statement_report};

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 use takt_attribute_rules::{Change, Rewriter};
-use takt_model::attribute_rules::AttributeRules;
+use takt_model::attribute_rules::{AttributeRule, AttributeRules, SensitiveValue};
 use takt_model::{Secret, TenantId, TraceId};
-use takt_query::request::{TraceLookupRequest, TraceSearchRequest};
+use takt_query::request::{RequestWindow, SearchCriteria, TraceLookupRequest, TraceSearchRequest};
 use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext, find_trace, search};
 
 const CONCURRENT_LOOKUPS: usize = 4;
@@ -29,28 +29,62 @@ const MAX_KEY_CHARS: usize = 200;
 
 #[derive(Debug, Clone)]
 pub struct RulePreviewRequest {
-    pub rules: AttributeRules,
+    rules: AttributeRules,
     /// Selects the traces to check.
-    pub search: TraceSearchRequest,
+    search: TraceSearchRequest,
+}
+
+impl RulePreviewRequest {
+    pub const DEFAULT_TRACES: u32 = 100;
+    pub const MAX_TRACES: u32 = 1000;
+
+    /// Creates a request to check up to `limit` traces. By default, it applies the ready-made rules
+    /// to any trace.
+    ///
+    /// # Errors
+    /// Fails if `rules` is not a JSON array of valid rules.
+    pub fn new(
+        rules: Option<&str>,
+        query: Option<&str>,
+        window: RequestWindow,
+        limit: u32,
+    ) -> Result<Self, InvalidRequest> {
+        let rules = match rules {
+            Some(text) => text.parse(),
+            None => AttributeRules::new(&SensitiveValue::ALL.map(AttributeRule::ready_made)),
+        };
+        let rules = rules.and_then(|rules| rules.check_field_keys().map(|()| rules));
+
+        Ok(Self {
+            rules: rules.map_err(|why| InvalidRequest::parameter("rules", why))?,
+            search: TraceSearchRequest {
+                criteria: SearchCriteria::TraceQl(query.unwrap_or("{ }").to_owned()),
+                window,
+                limit,
+                spans_per_set: 1,
+                page: None,
+            },
+        })
+    }
 }
 
 #[derive(Debug, Default, Serialize)]
 pub struct RulePreview {
     /// The number of traces that were checked.
-    traces: usize,
+    pub traces: usize,
     /// The number of values that would change.
-    values: u64,
-    keys: BTreeMap<String, KeyChanges>,
+    pub values: u64,
+    pub keys: BTreeMap<String, KeyChanges>,
 }
 
 /// The number of changed values of one key, and an excerpt of the first of them.
 #[derive(Debug, Serialize)]
-struct KeyChanges {
-    values: u64,
-    trace: String,
-    before: String,
+pub struct KeyChanges {
+    pub values: u64,
+    pub trace: String,
+    pub before: String,
     /// `None` if the attribute is dropped.
-    after: Option<String>,
+    pub after: Option<String>,
 }
 
 /// Applies rules to the traces that a search finds, and returns the changes by key.

@@ -52,7 +52,10 @@ pub async fn decision_counts(
 }
 
 /// Runs `work` like a query of the tenant: it is logged, admitted and timed, and can be cancelled.
-pub(crate) async fn run_admin_query<T, F>(
+///
+/// # Errors
+/// Fails if the query is not admitted, or `work` fails.
+pub async fn run_admin_query<T, F>(
     executor: &Executor,
     caller: ReadCaller,
     tenant: &TenantId,

@@ -21,7 +21,7 @@ mod simulate;
 use takt_model::TenantId;
 use takt_query::{InvalidRequest, QueryError, RequestContext};
 
-pub use admin::{decision_counts, trace_decision};
+pub use admin::{decision_counts, run_admin_query, trace_decision};
 pub use backtest::DEFAULT_BACKTEST_SPANS;
 pub use compare::compare_policy_sets;
 pub use counts::{DecisionHistory, decision_history};

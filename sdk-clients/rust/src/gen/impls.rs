@@ -1186,6 +1186,12 @@ impl crate::Method for admin::v1::RollbackOverridesRequest {
 }
 impl crate::Unary for admin::v1::RollbackOverridesRequest {}
 
+impl crate::Method for admin::v1::PreviewAttributeRulesRequest {
+    type Response = admin::v1::PreviewAttributeRulesResponse;
+    const PATH: &'static str = "/takt.admin.v1.OverridesService/PreviewAttributeRules";
+}
+impl crate::Unary for admin::v1::PreviewAttributeRulesRequest {}
+
 impl crate::Method for admin::v1::ListQueriesRequest {
     type Response = admin::v1::ListQueriesResponse;
     const PATH: &'static str = "/takt.admin.v1.QueryService/ListQueries";

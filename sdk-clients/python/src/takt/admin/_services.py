@@ -306,6 +306,9 @@ class OverridesService:
         """Replaces all fields in a layer."""
         self.rollback_overrides = Unary(caller, "/takt.admin.v1.OverridesService/RollbackOverrides", takt.admin.v1.overrides_pb2.RollbackOverridesRequest, takt.admin.v1.overrides_pb2.RollbackOverridesResponse)
         """Restores a layer to its state at an earlier revision."""
+        self.preview_attribute_rules = Unary(caller, "/takt.admin.v1.OverridesService/PreviewAttributeRules", takt.admin.v1.overrides_pb2.PreviewAttributeRulesRequest, takt.admin.v1.overrides_pb2.PreviewAttributeRulesResponse)
+        """Shows what attribute rules would change in a tenant's newest traces. The caller must be allowed to read all of the
+        tenant's spans, or send a token that is in the metadata `takt-trace-token`."""
 
 
 class PolicyService:
@@ -348,7 +351,7 @@ class QueryService:
         self.list_queries = Paged(caller, "/takt.admin.v1.QueryService/ListQueries", takt.admin.v1.queries_pb2.ListQueriesRequest, takt.admin.v1.queries_pb2.ListQueriesResponse, takt.admin.v1.queries_pb2.QueryRecord)
         """Lists the entries of a tenant's query log, newest first."""
         self.list_running_queries = Unary(caller, "/takt.admin.v1.QueryService/ListRunningQueries", takt.admin.v1.queries_pb2.ListRunningQueriesRequest, takt.admin.v1.queries_pb2.ListRunningQueriesResponse)
-        """Lists a tenant's running queries in all processes, oldest first."""
+        """Lists the running queries of one tenant or all tenants, oldest first."""
         self.cancel_query = Unary(caller, "/takt.admin.v1.QueryService/CancelQuery", takt.admin.v1.queries_pb2.CancelQueryRequest, takt.admin.v1.queries_pb2.CancelQueryResponse)
         """Stops a running query. Its caller receives an error, and the query log names the auditor."""
 

@@ -980,6 +980,231 @@ func (x *RollbackOverridesResponse) GetOverrides() *Overrides {
 	return nil
 }
 
+type PreviewAttributeRulesRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// A JSON array of rules, as in the override `ingestion.attribute_rules`. If empty, the ready-made rules are used.
+	Rules string `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`
+	// TraceQL search that selects the traces to check. If empty, all traces match.
+	Query string `protobuf:"bytes,3,opt,name=query,proto3" json:"query,omitempty"`
+	// Maximum number of traces to check, up to 1000. 0 means the default of 100.
+	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewAttributeRulesRequest) Reset() {
+	*x = PreviewAttributeRulesRequest{}
+	mi := &file_takt_admin_v1_overrides_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewAttributeRulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewAttributeRulesRequest) ProtoMessage() {}
+
+func (x *PreviewAttributeRulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_overrides_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewAttributeRulesRequest.ProtoReflect.Descriptor instead.
+func (*PreviewAttributeRulesRequest) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_overrides_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PreviewAttributeRulesRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *PreviewAttributeRulesRequest) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
+}
+
+func (x *PreviewAttributeRulesRequest) GetQuery() string {
+	if x != nil {
+		return x.Query
+	}
+	return ""
+}
+
+func (x *PreviewAttributeRulesRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type PreviewAttributeRulesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of traces that were checked.
+	Traces uint64 `protobuf:"varint,1,opt,name=traces,proto3" json:"traces,omitempty"`
+	// Number of values that would change.
+	Values uint64 `protobuf:"varint,2,opt,name=values,proto3" json:"values,omitempty"`
+	// The changes of up to 1000 keys, sorted by key.
+	Keys []*AttributeChanges `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Reasons why traces may be missing from the preview.
+	Missing       []string `protobuf:"bytes,4,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewAttributeRulesResponse) Reset() {
+	*x = PreviewAttributeRulesResponse{}
+	mi := &file_takt_admin_v1_overrides_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewAttributeRulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewAttributeRulesResponse) ProtoMessage() {}
+
+func (x *PreviewAttributeRulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_overrides_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewAttributeRulesResponse.ProtoReflect.Descriptor instead.
+func (*PreviewAttributeRulesResponse) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_overrides_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PreviewAttributeRulesResponse) GetTraces() uint64 {
+	if x != nil {
+		return x.Traces
+	}
+	return 0
+}
+
+func (x *PreviewAttributeRulesResponse) GetValues() uint64 {
+	if x != nil {
+		return x.Values
+	}
+	return 0
+}
+
+func (x *PreviewAttributeRulesResponse) GetKeys() []*AttributeChanges {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *PreviewAttributeRulesResponse) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+// The number of values of one key that rules would change, and an example.
+type AttributeChanges struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The attribute's key, or the name of a field such as `span:name`.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// Number of values that would change.
+	Values uint64 `protobuf:"varint,2,opt,name=values,proto3" json:"values,omitempty"`
+	// ID of the trace that the example is from, in hexadecimal.
+	Trace string `protobuf:"bytes,3,opt,name=trace,proto3" json:"trace,omitempty"`
+	// An excerpt of the value.
+	Before string `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
+	// The excerpt after the rules. Unset if the attribute is dropped. A hash differs from the real one.
+	After         *string `protobuf:"bytes,5,opt,name=after,proto3,oneof" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttributeChanges) Reset() {
+	*x = AttributeChanges{}
+	mi := &file_takt_admin_v1_overrides_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttributeChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttributeChanges) ProtoMessage() {}
+
+func (x *AttributeChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_overrides_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttributeChanges.ProtoReflect.Descriptor instead.
+func (*AttributeChanges) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_overrides_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *AttributeChanges) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *AttributeChanges) GetValues() uint64 {
+	if x != nil {
+		return x.Values
+	}
+	return 0
+}
+
+func (x *AttributeChanges) GetTrace() string {
+	if x != nil {
+		return x.Trace
+	}
+	return ""
+}
+
+func (x *AttributeChanges) GetBefore() string {
+	if x != nil {
+		return x.Before
+	}
+	return ""
+}
+
+func (x *AttributeChanges) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
+	}
+	return ""
+}
+
 var File_takt_admin_v1_overrides_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_overrides_proto_rawDesc = "" +
@@ -1053,19 +1278,37 @@ const file_takt_admin_v1_overrides_proto_rawDesc = "" +
 	"toRevision\"\x85\x01\n" +
 	"\x19RollbackOverridesResponse\x120\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome\x126\n" +
-	"\toverrides\x18\x02 \x01(\v2\x18.takt.admin.v1.OverridesR\toverrides*\xb0\x01\n" +
+	"\toverrides\x18\x02 \x01(\v2\x18.takt.admin.v1.OverridesR\toverrides\"x\n" +
+	"\x1cPreviewAttributeRulesRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05rules\x18\x02 \x01(\tR\x05rules\x12\x14\n" +
+	"\x05query\x18\x03 \x01(\tR\x05query\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\"\x9e\x01\n" +
+	"\x1dPreviewAttributeRulesResponse\x12\x16\n" +
+	"\x06traces\x18\x01 \x01(\x04R\x06traces\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\x04R\x06values\x123\n" +
+	"\x04keys\x18\x03 \x03(\v2\x1f.takt.admin.v1.AttributeChangesR\x04keys\x12\x18\n" +
+	"\amissing\x18\x04 \x03(\tR\amissing\"\x8f\x01\n" +
+	"\x10AttributeChanges\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\x04R\x06values\x12\x14\n" +
+	"\x05trace\x18\x03 \x01(\tR\x05trace\x12\x16\n" +
+	"\x06before\x18\x04 \x01(\tR\x06before\x12\x19\n" +
+	"\x05after\x18\x05 \x01(\tH\x00R\x05after\x88\x01\x01B\b\n" +
+	"\x06_after*\xb0\x01\n" +
 	"\x0eOverrideSource\x12\x1f\n" +
 	"\x1bOVERRIDE_SOURCE_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18OVERRIDE_SOURCE_BUILT_IN\x10\x01\x12\x1c\n" +
 	"\x18OVERRIDE_SOURCE_DEFAULTS\x10\x02\x12\x1a\n" +
 	"\x16OVERRIDE_SOURCE_TENANT\x10\x03\x12%\n" +
-	"!OVERRIDE_SOURCE_USER_CONFIGURABLE\x10\x042\x85\x04\n" +
+	"!OVERRIDE_SOURCE_USER_CONFIGURABLE\x10\x042\xf9\x04\n" +
 	"\x10OverridesService\x12W\n" +
 	"\fGetOverrides\x12\".takt.admin.v1.GetOverridesRequest\x1a#.takt.admin.v1.GetOverridesResponse\x12i\n" +
 	"\x12ListOverrideFields\x12(.takt.admin.v1.ListOverrideFieldsRequest\x1a).takt.admin.v1.ListOverrideFieldsResponse\x12`\n" +
 	"\x0fChangeOverrides\x12%.takt.admin.v1.ChangeOverridesRequest\x1a&.takt.admin.v1.ChangeOverridesResponse\x12c\n" +
 	"\x10ReplaceOverrides\x12&.takt.admin.v1.ReplaceOverridesRequest\x1a'.takt.admin.v1.ReplaceOverridesResponse\x12f\n" +
-	"\x11RollbackOverrides\x12'.takt.admin.v1.RollbackOverridesRequest\x1a(.takt.admin.v1.RollbackOverridesResponseB\xb0\x01\n" +
+	"\x11RollbackOverrides\x12'.takt.admin.v1.RollbackOverridesRequest\x1a(.takt.admin.v1.RollbackOverridesResponse\x12r\n" +
+	"\x15PreviewAttributeRules\x12+.takt.admin.v1.PreviewAttributeRulesRequest\x1a,.takt.admin.v1.PreviewAttributeRulesResponseB\xb0\x01\n" +
 	"\x11com.takt.admin.v1B\x0eOverridesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1081,68 +1324,74 @@ func file_takt_admin_v1_overrides_proto_rawDescGZIP() []byte {
 }
 
 var file_takt_admin_v1_overrides_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_takt_admin_v1_overrides_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_takt_admin_v1_overrides_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_takt_admin_v1_overrides_proto_goTypes = []any{
-	(OverrideSource)(0),                // 0: takt.admin.v1.OverrideSource
-	(*Scope)(nil),                      // 1: takt.admin.v1.Scope
-	(*Overrides)(nil),                  // 2: takt.admin.v1.Overrides
-	(*Override)(nil),                   // 3: takt.admin.v1.Override
-	(*OverrideField)(nil),              // 4: takt.admin.v1.OverrideField
-	(*GetOverridesRequest)(nil),        // 5: takt.admin.v1.GetOverridesRequest
-	(*GetOverridesResponse)(nil),       // 6: takt.admin.v1.GetOverridesResponse
-	(*ListOverrideFieldsRequest)(nil),  // 7: takt.admin.v1.ListOverrideFieldsRequest
-	(*ListOverrideFieldsResponse)(nil), // 8: takt.admin.v1.ListOverrideFieldsResponse
-	(*ChangeOverridesRequest)(nil),     // 9: takt.admin.v1.ChangeOverridesRequest
-	(*ChangeOverridesResponse)(nil),    // 10: takt.admin.v1.ChangeOverridesResponse
-	(*ReplaceOverridesRequest)(nil),    // 11: takt.admin.v1.ReplaceOverridesRequest
-	(*ReplaceOverridesResponse)(nil),   // 12: takt.admin.v1.ReplaceOverridesResponse
-	(*RollbackOverridesRequest)(nil),   // 13: takt.admin.v1.RollbackOverridesRequest
-	(*RollbackOverridesResponse)(nil),  // 14: takt.admin.v1.RollbackOverridesResponse
-	nil,                                // 15: takt.admin.v1.Overrides.FieldsEntry
-	nil,                                // 16: takt.admin.v1.GetOverridesResponse.IgnoredEntry
-	nil,                                // 17: takt.admin.v1.ChangeOverridesRequest.SetEntry
-	nil,                                // 18: takt.admin.v1.ReplaceOverridesRequest.FieldsEntry
-	(*Change)(nil),                     // 19: takt.admin.v1.Change
-	(*Outcome)(nil),                    // 20: takt.admin.v1.Outcome
+	(OverrideSource)(0),                   // 0: takt.admin.v1.OverrideSource
+	(*Scope)(nil),                         // 1: takt.admin.v1.Scope
+	(*Overrides)(nil),                     // 2: takt.admin.v1.Overrides
+	(*Override)(nil),                      // 3: takt.admin.v1.Override
+	(*OverrideField)(nil),                 // 4: takt.admin.v1.OverrideField
+	(*GetOverridesRequest)(nil),           // 5: takt.admin.v1.GetOverridesRequest
+	(*GetOverridesResponse)(nil),          // 6: takt.admin.v1.GetOverridesResponse
+	(*ListOverrideFieldsRequest)(nil),     // 7: takt.admin.v1.ListOverrideFieldsRequest
+	(*ListOverrideFieldsResponse)(nil),    // 8: takt.admin.v1.ListOverrideFieldsResponse
+	(*ChangeOverridesRequest)(nil),        // 9: takt.admin.v1.ChangeOverridesRequest
+	(*ChangeOverridesResponse)(nil),       // 10: takt.admin.v1.ChangeOverridesResponse
+	(*ReplaceOverridesRequest)(nil),       // 11: takt.admin.v1.ReplaceOverridesRequest
+	(*ReplaceOverridesResponse)(nil),      // 12: takt.admin.v1.ReplaceOverridesResponse
+	(*RollbackOverridesRequest)(nil),      // 13: takt.admin.v1.RollbackOverridesRequest
+	(*RollbackOverridesResponse)(nil),     // 14: takt.admin.v1.RollbackOverridesResponse
+	(*PreviewAttributeRulesRequest)(nil),  // 15: takt.admin.v1.PreviewAttributeRulesRequest
+	(*PreviewAttributeRulesResponse)(nil), // 16: takt.admin.v1.PreviewAttributeRulesResponse
+	(*AttributeChanges)(nil),              // 17: takt.admin.v1.AttributeChanges
+	nil,                                   // 18: takt.admin.v1.Overrides.FieldsEntry
+	nil,                                   // 19: takt.admin.v1.GetOverridesResponse.IgnoredEntry
+	nil,                                   // 20: takt.admin.v1.ChangeOverridesRequest.SetEntry
+	nil,                                   // 21: takt.admin.v1.ReplaceOverridesRequest.FieldsEntry
+	(*Change)(nil),                        // 22: takt.admin.v1.Change
+	(*Outcome)(nil),                       // 23: takt.admin.v1.Outcome
 }
 var file_takt_admin_v1_overrides_proto_depIdxs = []int32{
 	1,  // 0: takt.admin.v1.Overrides.scope:type_name -> takt.admin.v1.Scope
-	15, // 1: takt.admin.v1.Overrides.fields:type_name -> takt.admin.v1.Overrides.FieldsEntry
+	18, // 1: takt.admin.v1.Overrides.fields:type_name -> takt.admin.v1.Overrides.FieldsEntry
 	0,  // 2: takt.admin.v1.Override.source:type_name -> takt.admin.v1.OverrideSource
 	1,  // 3: takt.admin.v1.GetOverridesRequest.scope:type_name -> takt.admin.v1.Scope
 	2,  // 4: takt.admin.v1.GetOverridesResponse.overrides:type_name -> takt.admin.v1.Overrides
 	3,  // 5: takt.admin.v1.GetOverridesResponse.effective:type_name -> takt.admin.v1.Override
-	16, // 6: takt.admin.v1.GetOverridesResponse.ignored:type_name -> takt.admin.v1.GetOverridesResponse.IgnoredEntry
+	19, // 6: takt.admin.v1.GetOverridesResponse.ignored:type_name -> takt.admin.v1.GetOverridesResponse.IgnoredEntry
 	4,  // 7: takt.admin.v1.ListOverrideFieldsResponse.fields:type_name -> takt.admin.v1.OverrideField
-	19, // 8: takt.admin.v1.ChangeOverridesRequest.change:type_name -> takt.admin.v1.Change
+	22, // 8: takt.admin.v1.ChangeOverridesRequest.change:type_name -> takt.admin.v1.Change
 	1,  // 9: takt.admin.v1.ChangeOverridesRequest.scope:type_name -> takt.admin.v1.Scope
-	17, // 10: takt.admin.v1.ChangeOverridesRequest.set:type_name -> takt.admin.v1.ChangeOverridesRequest.SetEntry
-	20, // 11: takt.admin.v1.ChangeOverridesResponse.outcome:type_name -> takt.admin.v1.Outcome
+	20, // 10: takt.admin.v1.ChangeOverridesRequest.set:type_name -> takt.admin.v1.ChangeOverridesRequest.SetEntry
+	23, // 11: takt.admin.v1.ChangeOverridesResponse.outcome:type_name -> takt.admin.v1.Outcome
 	2,  // 12: takt.admin.v1.ChangeOverridesResponse.overrides:type_name -> takt.admin.v1.Overrides
-	19, // 13: takt.admin.v1.ReplaceOverridesRequest.change:type_name -> takt.admin.v1.Change
+	22, // 13: takt.admin.v1.ReplaceOverridesRequest.change:type_name -> takt.admin.v1.Change
 	1,  // 14: takt.admin.v1.ReplaceOverridesRequest.scope:type_name -> takt.admin.v1.Scope
-	18, // 15: takt.admin.v1.ReplaceOverridesRequest.fields:type_name -> takt.admin.v1.ReplaceOverridesRequest.FieldsEntry
-	20, // 16: takt.admin.v1.ReplaceOverridesResponse.outcome:type_name -> takt.admin.v1.Outcome
+	21, // 15: takt.admin.v1.ReplaceOverridesRequest.fields:type_name -> takt.admin.v1.ReplaceOverridesRequest.FieldsEntry
+	23, // 16: takt.admin.v1.ReplaceOverridesResponse.outcome:type_name -> takt.admin.v1.Outcome
 	2,  // 17: takt.admin.v1.ReplaceOverridesResponse.overrides:type_name -> takt.admin.v1.Overrides
-	19, // 18: takt.admin.v1.RollbackOverridesRequest.change:type_name -> takt.admin.v1.Change
+	22, // 18: takt.admin.v1.RollbackOverridesRequest.change:type_name -> takt.admin.v1.Change
 	1,  // 19: takt.admin.v1.RollbackOverridesRequest.scope:type_name -> takt.admin.v1.Scope
-	20, // 20: takt.admin.v1.RollbackOverridesResponse.outcome:type_name -> takt.admin.v1.Outcome
+	23, // 20: takt.admin.v1.RollbackOverridesResponse.outcome:type_name -> takt.admin.v1.Outcome
 	2,  // 21: takt.admin.v1.RollbackOverridesResponse.overrides:type_name -> takt.admin.v1.Overrides
-	5,  // 22: takt.admin.v1.OverridesService.GetOverrides:input_type -> takt.admin.v1.GetOverridesRequest
-	7,  // 23: takt.admin.v1.OverridesService.ListOverrideFields:input_type -> takt.admin.v1.ListOverrideFieldsRequest
-	9,  // 24: takt.admin.v1.OverridesService.ChangeOverrides:input_type -> takt.admin.v1.ChangeOverridesRequest
-	11, // 25: takt.admin.v1.OverridesService.ReplaceOverrides:input_type -> takt.admin.v1.ReplaceOverridesRequest
-	13, // 26: takt.admin.v1.OverridesService.RollbackOverrides:input_type -> takt.admin.v1.RollbackOverridesRequest
-	6,  // 27: takt.admin.v1.OverridesService.GetOverrides:output_type -> takt.admin.v1.GetOverridesResponse
-	8,  // 28: takt.admin.v1.OverridesService.ListOverrideFields:output_type -> takt.admin.v1.ListOverrideFieldsResponse
-	10, // 29: takt.admin.v1.OverridesService.ChangeOverrides:output_type -> takt.admin.v1.ChangeOverridesResponse
-	12, // 30: takt.admin.v1.OverridesService.ReplaceOverrides:output_type -> takt.admin.v1.ReplaceOverridesResponse
-	14, // 31: takt.admin.v1.OverridesService.RollbackOverrides:output_type -> takt.admin.v1.RollbackOverridesResponse
-	27, // [27:32] is the sub-list for method output_type
-	22, // [22:27] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	17, // 22: takt.admin.v1.PreviewAttributeRulesResponse.keys:type_name -> takt.admin.v1.AttributeChanges
+	5,  // 23: takt.admin.v1.OverridesService.GetOverrides:input_type -> takt.admin.v1.GetOverridesRequest
+	7,  // 24: takt.admin.v1.OverridesService.ListOverrideFields:input_type -> takt.admin.v1.ListOverrideFieldsRequest
+	9,  // 25: takt.admin.v1.OverridesService.ChangeOverrides:input_type -> takt.admin.v1.ChangeOverridesRequest
+	11, // 26: takt.admin.v1.OverridesService.ReplaceOverrides:input_type -> takt.admin.v1.ReplaceOverridesRequest
+	13, // 27: takt.admin.v1.OverridesService.RollbackOverrides:input_type -> takt.admin.v1.RollbackOverridesRequest
+	15, // 28: takt.admin.v1.OverridesService.PreviewAttributeRules:input_type -> takt.admin.v1.PreviewAttributeRulesRequest
+	6,  // 29: takt.admin.v1.OverridesService.GetOverrides:output_type -> takt.admin.v1.GetOverridesResponse
+	8,  // 30: takt.admin.v1.OverridesService.ListOverrideFields:output_type -> takt.admin.v1.ListOverrideFieldsResponse
+	10, // 31: takt.admin.v1.OverridesService.ChangeOverrides:output_type -> takt.admin.v1.ChangeOverridesResponse
+	12, // 32: takt.admin.v1.OverridesService.ReplaceOverrides:output_type -> takt.admin.v1.ReplaceOverridesResponse
+	14, // 33: takt.admin.v1.OverridesService.RollbackOverrides:output_type -> takt.admin.v1.RollbackOverridesResponse
+	16, // 34: takt.admin.v1.OverridesService.PreviewAttributeRules:output_type -> takt.admin.v1.PreviewAttributeRulesResponse
+	29, // [29:35] is the sub-list for method output_type
+	23, // [23:29] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_takt_admin_v1_overrides_proto_init() }
@@ -1156,13 +1405,14 @@ func file_takt_admin_v1_overrides_proto_init() {
 		(*Scope_Defaults)(nil),
 		(*Scope_UserConfigurable)(nil),
 	}
+	file_takt_admin_v1_overrides_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_admin_v1_overrides_proto_rawDesc), len(file_takt_admin_v1_overrides_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

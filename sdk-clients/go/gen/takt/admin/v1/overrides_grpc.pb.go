@@ -19,11 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	OverridesService_GetOverrides_FullMethodName       = "/takt.admin.v1.OverridesService/GetOverrides"
-	OverridesService_ListOverrideFields_FullMethodName = "/takt.admin.v1.OverridesService/ListOverrideFields"
-	OverridesService_ChangeOverrides_FullMethodName    = "/takt.admin.v1.OverridesService/ChangeOverrides"
-	OverridesService_ReplaceOverrides_FullMethodName   = "/takt.admin.v1.OverridesService/ReplaceOverrides"
-	OverridesService_RollbackOverrides_FullMethodName  = "/takt.admin.v1.OverridesService/RollbackOverrides"
+	OverridesService_GetOverrides_FullMethodName          = "/takt.admin.v1.OverridesService/GetOverrides"
+	OverridesService_ListOverrideFields_FullMethodName    = "/takt.admin.v1.OverridesService/ListOverrideFields"
+	OverridesService_ChangeOverrides_FullMethodName       = "/takt.admin.v1.OverridesService/ChangeOverrides"
+	OverridesService_ReplaceOverrides_FullMethodName      = "/takt.admin.v1.OverridesService/ReplaceOverrides"
+	OverridesService_RollbackOverrides_FullMethodName     = "/takt.admin.v1.OverridesService/RollbackOverrides"
+	OverridesService_PreviewAttributeRules_FullMethodName = "/takt.admin.v1.OverridesService/PreviewAttributeRules"
 )
 
 // OverridesServiceClient is the client API for OverridesService service.
@@ -45,6 +46,9 @@ type OverridesServiceClient interface {
 	ReplaceOverrides(ctx context.Context, in *ReplaceOverridesRequest, opts ...grpc.CallOption) (*ReplaceOverridesResponse, error)
 	// Restores a layer to its state at an earlier revision.
 	RollbackOverrides(ctx context.Context, in *RollbackOverridesRequest, opts ...grpc.CallOption) (*RollbackOverridesResponse, error)
+	// Shows what attribute rules would change in a tenant's newest traces. The caller must be allowed to read all of the
+	// tenant's spans, or send a token that is in the metadata `takt-trace-token`.
+	PreviewAttributeRules(ctx context.Context, in *PreviewAttributeRulesRequest, opts ...grpc.CallOption) (*PreviewAttributeRulesResponse, error)
 }
 
 type overridesServiceClient struct {
@@ -105,6 +109,16 @@ func (c *overridesServiceClient) RollbackOverrides(ctx context.Context, in *Roll
 	return out, nil
 }
 
+func (c *overridesServiceClient) PreviewAttributeRules(ctx context.Context, in *PreviewAttributeRulesRequest, opts ...grpc.CallOption) (*PreviewAttributeRulesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PreviewAttributeRulesResponse)
+	err := c.cc.Invoke(ctx, OverridesService_PreviewAttributeRules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // OverridesServiceServer is the server API for OverridesService service.
 // All implementations must embed UnimplementedOverridesServiceServer
 // for forward compatibility.
@@ -124,6 +138,9 @@ type OverridesServiceServer interface {
 	ReplaceOverrides(context.Context, *ReplaceOverridesRequest) (*ReplaceOverridesResponse, error)
 	// Restores a layer to its state at an earlier revision.
 	RollbackOverrides(context.Context, *RollbackOverridesRequest) (*RollbackOverridesResponse, error)
+	// Shows what attribute rules would change in a tenant's newest traces. The caller must be allowed to read all of the
+	// tenant's spans, or send a token that is in the metadata `takt-trace-token`.
+	PreviewAttributeRules(context.Context, *PreviewAttributeRulesRequest) (*PreviewAttributeRulesResponse, error)
 	mustEmbedUnimplementedOverridesServiceServer()
 }
 
@@ -148,6 +165,9 @@ func (UnimplementedOverridesServiceServer) ReplaceOverrides(context.Context, *Re
 }
 func (UnimplementedOverridesServiceServer) RollbackOverrides(context.Context, *RollbackOverridesRequest) (*RollbackOverridesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RollbackOverrides not implemented")
+}
+func (UnimplementedOverridesServiceServer) PreviewAttributeRules(context.Context, *PreviewAttributeRulesRequest) (*PreviewAttributeRulesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PreviewAttributeRules not implemented")
 }
 func (UnimplementedOverridesServiceServer) mustEmbedUnimplementedOverridesServiceServer() {}
 func (UnimplementedOverridesServiceServer) testEmbeddedByValue()                          {}
@@ -260,6 +280,24 @@ func _OverridesService_RollbackOverrides_Handler(srv interface{}, ctx context.Co
 	return interceptor(ctx, in, info, handler)
 }
 
+func _OverridesService_PreviewAttributeRules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PreviewAttributeRulesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OverridesServiceServer).PreviewAttributeRules(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: OverridesService_PreviewAttributeRules_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OverridesServiceServer).PreviewAttributeRules(ctx, req.(*PreviewAttributeRulesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // OverridesService_ServiceDesc is the grpc.ServiceDesc for OverridesService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -286,6 +324,10 @@ var OverridesService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RollbackOverrides",
 			Handler:    _OverridesService_RollbackOverrides_Handler,
+		},
+		{
+			MethodName: "PreviewAttributeRules",
+			Handler:    _OverridesService_PreviewAttributeRules_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -240,6 +240,9 @@ from takt.admin.v1.overrides_pb2 import ReplaceOverridesRequest as ReplaceOverri
 from takt.admin.v1.overrides_pb2 import ReplaceOverridesResponse as ReplaceOverridesResponse
 from takt.admin.v1.overrides_pb2 import RollbackOverridesRequest as RollbackOverridesRequest
 from takt.admin.v1.overrides_pb2 import RollbackOverridesResponse as RollbackOverridesResponse
+from takt.admin.v1.overrides_pb2 import PreviewAttributeRulesRequest as PreviewAttributeRulesRequest
+from takt.admin.v1.overrides_pb2 import PreviewAttributeRulesResponse as PreviewAttributeRulesResponse
+from takt.admin.v1.overrides_pb2 import AttributeChanges as AttributeChanges
 from takt.admin.v1.overrides_pb2 import OverrideSource as OverrideSource
 from takt.admin.v1.policies_pb2 import Policy as Policy
 from takt.admin.v1.policies_pb2 import PolicySet as PolicySet

@@ -186,3 +186,41 @@ class RollbackOverridesResponse(_message.Message):
     outcome: _common_pb2.Outcome
     overrides: Overrides
     def __init__(self, outcome: _Optional[_Union[_common_pb2.Outcome, _Mapping]] = ..., overrides: _Optional[_Union[Overrides, _Mapping]] = ...) -> None: ...
+
+class PreviewAttributeRulesRequest(_message.Message):
+    __slots__ = ("tenant", "rules", "query", "limit")
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
+    QUERY_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    tenant: str
+    rules: str
+    query: str
+    limit: int
+    def __init__(self, tenant: _Optional[str] = ..., rules: _Optional[str] = ..., query: _Optional[str] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class PreviewAttributeRulesResponse(_message.Message):
+    __slots__ = ("traces", "values", "keys", "missing")
+    TRACES_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
+    traces: int
+    values: int
+    keys: _containers.RepeatedCompositeFieldContainer[AttributeChanges]
+    missing: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, traces: _Optional[int] = ..., values: _Optional[int] = ..., keys: _Optional[_Iterable[_Union[AttributeChanges, _Mapping]]] = ..., missing: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class AttributeChanges(_message.Message):
+    __slots__ = ("key", "values", "trace", "before", "after")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    TRACE_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    values: int
+    trace: str
+    before: str
+    after: str
+    def __init__(self, key: _Optional[str] = ..., values: _Optional[int] = ..., trace: _Optional[str] = ..., before: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/overrides.proto.
  */
 export const file_takt_admin_v1_overrides: GenFile = /*@__PURE__*/
-  fileDesc("Ch10YWt0L2FkbWluL3YxL292ZXJyaWRlcy5wcm90bxINdGFrdC5hZG1pbi52MSJTCgVTY29wZRIQCgZ0ZW5hbnQYASABKAlIABISCghkZWZhdWx0cxgCIAEoCEgAEhsKEXVzZXJfY29uZmlndXJhYmxlGAMgASgJSABCBwoFc2NvcGUipgEKCU92ZXJyaWRlcxIjCgVzY29wZRgBIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUSNAoGZmllbGRzGAIgAygLMiQudGFrdC5hZG1pbi52MS5PdmVycmlkZXMuRmllbGRzRW50cnkSDwoHdmVyc2lvbhgDIAEoBBotCgtGaWVsZHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImQKCE92ZXJyaWRlEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAkSLQoGc291cmNlGAMgASgOMh0udGFrdC5hZG1pbi52MS5PdmVycmlkZVNvdXJjZRIMCgR1bml0GAQgASgJIrABCg1PdmVycmlkZUZpZWxkEgwKBG5hbWUYASABKAkSDAoEdW5pdBgCIAEoCRILCgNkb2MYAyABKAkSEAoIYnVpbHRfaW4YBCABKAkSEAoIYWN0ZWRfb24YBSABKAgSGQoRdXNlcl9jb25maWd1cmFibGUYBiABKAgSCwoDcGVyGAcgASgJEhkKEXplcm9faXNfdW5ib3VuZGVkGAggASgIEg8KB2Nob2ljZXMYCSADKAkiOgoTR2V0T3ZlcnJpZGVzUmVxdWVzdBIjCgVzY29wZRgBIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUi4gEKFEdldE92ZXJyaWRlc1Jlc3BvbnNlEisKCW92ZXJyaWRlcxgBIAEoCzIYLnRha3QuYWRtaW4udjEuT3ZlcnJpZGVzEioKCWVmZmVjdGl2ZRgCIAMoCzIXLnRha3QuYWRtaW4udjEuT3ZlcnJpZGUSQQoHaWdub3JlZBgDIAMoCzIwLnRha3QuYWRtaW4udjEuR2V0T3ZlcnJpZGVzUmVzcG9uc2UuSWdub3JlZEVudHJ5Gi4KDElnbm9yZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIisKGUxpc3RPdmVycmlkZUZpZWxkc1JlcXVlc3QSDgoGcHJlZml4GAEgASgJIkoKGkxpc3RPdmVycmlkZUZpZWxkc1Jlc3BvbnNlEiwKBmZpZWxkcxgBIAMoCzIcLnRha3QuYWRtaW4udjEuT3ZlcnJpZGVGaWVsZCLcAQoWQ2hhbmdlT3ZlcnJpZGVzUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIjCgVzY29wZRgCIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUSOwoDc2V0GAMgAygLMi4udGFrdC5hZG1pbi52MS5DaGFuZ2VPdmVycmlkZXNSZXF1ZXN0LlNldEVudHJ5Eg0KBWNsZWFyGAQgAygJGioKCFNldEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEibwoXQ2hhbmdlT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyLYAQoXUmVwbGFjZU92ZXJyaWRlc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USIwoFc2NvcGUYAiABKAsyFC50YWt0LmFkbWluLnYxLlNjb3BlEkIKBmZpZWxkcxgDIAMoCzIyLnRha3QuYWRtaW4udjEuUmVwbGFjZU92ZXJyaWRlc1JlcXVlc3QuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJwChhSZXBsYWNlT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyJ7ChhSb2xsYmFja092ZXJyaWRlc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USIwoFc2NvcGUYAiABKAsyFC50YWt0LmFkbWluLnYxLlNjb3BlEhMKC3RvX3JldmlzaW9uGAMgASgEInEKGVJvbGxiYWNrT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyqwAQoOT3ZlcnJpZGVTb3VyY2USHwobT1ZFUlJJREVfU09VUkNFX1VOU1BFQ0lGSUVEEAASHAoYT1ZFUlJJREVfU09VUkNFX0JVSUxUX0lOEAESHAoYT1ZFUlJJREVfU09VUkNFX0RFRkFVTFRTEAISGgoWT1ZFUlJJREVfU09VUkNFX1RFTkFOVBADEiUKIU9WRVJSSURFX1NPVVJDRV9VU0VSX0NPTkZJR1VSQUJMRRAEMoUEChBPdmVycmlkZXNTZXJ2aWNlElcKDEdldE92ZXJyaWRlcxIiLnRha3QuYWRtaW4udjEuR2V0T3ZlcnJpZGVzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuR2V0T3ZlcnJpZGVzUmVzcG9uc2USaQoSTGlzdE92ZXJyaWRlRmllbGRzEigudGFrdC5hZG1pbi52MS5MaXN0T3ZlcnJpZGVGaWVsZHNSZXF1ZXN0GikudGFrdC5hZG1pbi52MS5MaXN0T3ZlcnJpZGVGaWVsZHNSZXNwb25zZRJgCg9DaGFuZ2VPdmVycmlkZXMSJS50YWt0LmFkbWluLnYxLkNoYW5nZU92ZXJyaWRlc1JlcXVlc3QaJi50YWt0LmFkbWluLnYxLkNoYW5nZU92ZXJyaWRlc1Jlc3BvbnNlEmMKEFJlcGxhY2VPdmVycmlkZXMSJi50YWt0LmFkbWluLnYxLlJlcGxhY2VPdmVycmlkZXNSZXF1ZXN0GicudGFrdC5hZG1pbi52MS5SZXBsYWNlT3ZlcnJpZGVzUmVzcG9uc2USZgoRUm9sbGJhY2tPdmVycmlkZXMSJy50YWt0LmFkbWluLnYxLlJvbGxiYWNrT3ZlcnJpZGVzUmVxdWVzdBooLnRha3QuYWRtaW4udjEuUm9sbGJhY2tPdmVycmlkZXNSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_common]);
+  fileDesc("Ch10YWt0L2FkbWluL3YxL292ZXJyaWRlcy5wcm90bxINdGFrdC5hZG1pbi52MSJTCgVTY29wZRIQCgZ0ZW5hbnQYASABKAlIABISCghkZWZhdWx0cxgCIAEoCEgAEhsKEXVzZXJfY29uZmlndXJhYmxlGAMgASgJSABCBwoFc2NvcGUipgEKCU92ZXJyaWRlcxIjCgVzY29wZRgBIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUSNAoGZmllbGRzGAIgAygLMiQudGFrdC5hZG1pbi52MS5PdmVycmlkZXMuRmllbGRzRW50cnkSDwoHdmVyc2lvbhgDIAEoBBotCgtGaWVsZHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImQKCE92ZXJyaWRlEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAkSLQoGc291cmNlGAMgASgOMh0udGFrdC5hZG1pbi52MS5PdmVycmlkZVNvdXJjZRIMCgR1bml0GAQgASgJIrABCg1PdmVycmlkZUZpZWxkEgwKBG5hbWUYASABKAkSDAoEdW5pdBgCIAEoCRILCgNkb2MYAyABKAkSEAoIYnVpbHRfaW4YBCABKAkSEAoIYWN0ZWRfb24YBSABKAgSGQoRdXNlcl9jb25maWd1cmFibGUYBiABKAgSCwoDcGVyGAcgASgJEhkKEXplcm9faXNfdW5ib3VuZGVkGAggASgIEg8KB2Nob2ljZXMYCSADKAkiOgoTR2V0T3ZlcnJpZGVzUmVxdWVzdBIjCgVzY29wZRgBIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUi4gEKFEdldE92ZXJyaWRlc1Jlc3BvbnNlEisKCW92ZXJyaWRlcxgBIAEoCzIYLnRha3QuYWRtaW4udjEuT3ZlcnJpZGVzEioKCWVmZmVjdGl2ZRgCIAMoCzIXLnRha3QuYWRtaW4udjEuT3ZlcnJpZGUSQQoHaWdub3JlZBgDIAMoCzIwLnRha3QuYWRtaW4udjEuR2V0T3ZlcnJpZGVzUmVzcG9uc2UuSWdub3JlZEVudHJ5Gi4KDElnbm9yZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIisKGUxpc3RPdmVycmlkZUZpZWxkc1JlcXVlc3QSDgoGcHJlZml4GAEgASgJIkoKGkxpc3RPdmVycmlkZUZpZWxkc1Jlc3BvbnNlEiwKBmZpZWxkcxgBIAMoCzIcLnRha3QuYWRtaW4udjEuT3ZlcnJpZGVGaWVsZCLcAQoWQ2hhbmdlT3ZlcnJpZGVzUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIjCgVzY29wZRgCIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUSOwoDc2V0GAMgAygLMi4udGFrdC5hZG1pbi52MS5DaGFuZ2VPdmVycmlkZXNSZXF1ZXN0LlNldEVudHJ5Eg0KBWNsZWFyGAQgAygJGioKCFNldEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEibwoXQ2hhbmdlT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyLYAQoXUmVwbGFjZU92ZXJyaWRlc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USIwoFc2NvcGUYAiABKAsyFC50YWt0LmFkbWluLnYxLlNjb3BlEkIKBmZpZWxkcxgDIAMoCzIyLnRha3QuYWRtaW4udjEuUmVwbGFjZU92ZXJyaWRlc1JlcXVlc3QuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJwChhSZXBsYWNlT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyJ7ChhSb2xsYmFja092ZXJyaWRlc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USIwoFc2NvcGUYAiABKAsyFC50YWt0LmFkbWluLnYxLlNjb3BlEhMKC3RvX3JldmlzaW9uGAMgASgEInEKGVJvbGxiYWNrT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyJbChxQcmV2aWV3QXR0cmlidXRlUnVsZXNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRINCgVydWxlcxgCIAEoCRINCgVxdWVyeRgDIAEoCRINCgVsaW1pdBgEIAEoDSJ/Ch1QcmV2aWV3QXR0cmlidXRlUnVsZXNSZXNwb25zZRIOCgZ0cmFjZXMYASABKAQSDgoGdmFsdWVzGAIgASgEEi0KBGtleXMYAyADKAsyHy50YWt0LmFkbWluLnYxLkF0dHJpYnV0ZUNoYW5nZXMSDwoHbWlzc2luZxgEIAMoCSJsChBBdHRyaWJ1dGVDaGFuZ2VzEgsKA2tleRgBIAEoCRIOCgZ2YWx1ZXMYAiABKAQSDQoFdHJhY2UYAyABKAkSDgoGYmVmb3JlGAQgASgJEhIKBWFmdGVyGAUgASgJSACIAQFCCAoGX2FmdGVyKrABCg5PdmVycmlkZVNvdXJjZRIfChtPVkVSUklERV9TT1VSQ0VfVU5TUEVDSUZJRUQQABIcChhPVkVSUklERV9TT1VSQ0VfQlVJTFRfSU4QARIcChhPVkVSUklERV9TT1VSQ0VfREVGQVVMVFMQAhIaChZPVkVSUklERV9TT1VSQ0VfVEVOQU5UEAMSJQohT1ZFUlJJREVfU09VUkNFX1VTRVJfQ09ORklHVVJBQkxFEAQy+QQKEE92ZXJyaWRlc1NlcnZpY2USVwoMR2V0T3ZlcnJpZGVzEiIudGFrdC5hZG1pbi52MS5HZXRPdmVycmlkZXNSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5HZXRPdmVycmlkZXNSZXNwb25zZRJpChJMaXN0T3ZlcnJpZGVGaWVsZHMSKC50YWt0LmFkbWluLnYxLkxpc3RPdmVycmlkZUZpZWxkc1JlcXVlc3QaKS50YWt0LmFkbWluLnYxLkxpc3RPdmVycmlkZUZpZWxkc1Jlc3BvbnNlEmAKD0NoYW5nZU92ZXJyaWRlcxIlLnRha3QuYWRtaW4udjEuQ2hhbmdlT3ZlcnJpZGVzUmVxdWVzdBomLnRha3QuYWRtaW4udjEuQ2hhbmdlT3ZlcnJpZGVzUmVzcG9uc2USYwoQUmVwbGFjZU92ZXJyaWRlcxImLnRha3QuYWRtaW4udjEuUmVwbGFjZU92ZXJyaWRlc1JlcXVlc3QaJy50YWt0LmFkbWluLnYxLlJlcGxhY2VPdmVycmlkZXNSZXNwb25zZRJmChFSb2xsYmFja092ZXJyaWRlcxInLnRha3QuYWRtaW4udjEuUm9sbGJhY2tPdmVycmlkZXNSZXF1ZXN0GigudGFrdC5hZG1pbi52MS5Sb2xsYmFja092ZXJyaWRlc1Jlc3BvbnNlEnIKFVByZXZpZXdBdHRyaWJ1dGVSdWxlcxIrLnRha3QuYWRtaW4udjEuUHJldmlld0F0dHJpYnV0ZVJ1bGVzUmVxdWVzdBosLnRha3QuYWRtaW4udjEuUHJldmlld0F0dHJpYnV0ZVJ1bGVzUmVzcG9uc2ViBnByb3RvMw", [file_takt_admin_v1_common]);
 
 /**
  * Selects one layer of overrides.
@@ -453,6 +453,133 @@ export const RollbackOverridesResponseSchema: GenMessage<RollbackOverridesRespon
   messageDesc(file_takt_admin_v1_overrides, 13);
 
 /**
+ * @generated from message takt.admin.v1.PreviewAttributeRulesRequest
+ */
+export type PreviewAttributeRulesRequest = Message<"takt.admin.v1.PreviewAttributeRulesRequest"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * A JSON array of rules, as in the override `ingestion.attribute_rules`. If empty, the ready-made rules are used.
+   *
+   * @generated from field: string rules = 2;
+   */
+  rules: string;
+
+  /**
+   * TraceQL search that selects the traces to check. If empty, all traces match.
+   *
+   * @generated from field: string query = 3;
+   */
+  query: string;
+
+  /**
+   * Maximum number of traces to check, up to 1000. 0 means the default of 100.
+   *
+   * @generated from field: uint32 limit = 4;
+   */
+  limit: number;
+};
+
+/**
+ * Describes the message takt.admin.v1.PreviewAttributeRulesRequest.
+ * Use `create(PreviewAttributeRulesRequestSchema)` to create a new message.
+ */
+export const PreviewAttributeRulesRequestSchema: GenMessage<PreviewAttributeRulesRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_overrides, 14);
+
+/**
+ * @generated from message takt.admin.v1.PreviewAttributeRulesResponse
+ */
+export type PreviewAttributeRulesResponse = Message<"takt.admin.v1.PreviewAttributeRulesResponse"> & {
+  /**
+   * Number of traces that were checked.
+   *
+   * @generated from field: uint64 traces = 1;
+   */
+  traces: bigint;
+
+  /**
+   * Number of values that would change.
+   *
+   * @generated from field: uint64 values = 2;
+   */
+  values: bigint;
+
+  /**
+   * The changes of up to 1000 keys, sorted by key.
+   *
+   * @generated from field: repeated takt.admin.v1.AttributeChanges keys = 3;
+   */
+  keys: AttributeChanges[];
+
+  /**
+   * Reasons why traces may be missing from the preview.
+   *
+   * @generated from field: repeated string missing = 4;
+   */
+  missing: string[];
+};
+
+/**
+ * Describes the message takt.admin.v1.PreviewAttributeRulesResponse.
+ * Use `create(PreviewAttributeRulesResponseSchema)` to create a new message.
+ */
+export const PreviewAttributeRulesResponseSchema: GenMessage<PreviewAttributeRulesResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_overrides, 15);
+
+/**
+ * The number of values of one key that rules would change, and an example.
+ *
+ * @generated from message takt.admin.v1.AttributeChanges
+ */
+export type AttributeChanges = Message<"takt.admin.v1.AttributeChanges"> & {
+  /**
+   * The attribute's key, or the name of a field such as `span:name`.
+   *
+   * @generated from field: string key = 1;
+   */
+  key: string;
+
+  /**
+   * Number of values that would change.
+   *
+   * @generated from field: uint64 values = 2;
+   */
+  values: bigint;
+
+  /**
+   * ID of the trace that the example is from, in hexadecimal.
+   *
+   * @generated from field: string trace = 3;
+   */
+  trace: string;
+
+  /**
+   * An excerpt of the value.
+   *
+   * @generated from field: string before = 4;
+   */
+  before: string;
+
+  /**
+   * The excerpt after the rules. Unset if the attribute is dropped. A hash differs from the real one.
+   *
+   * @generated from field: optional string after = 5;
+   */
+  after?: string | undefined;
+};
+
+/**
+ * Describes the message takt.admin.v1.AttributeChanges.
+ * Use `create(AttributeChangesSchema)` to create a new message.
+ */
+export const AttributeChangesSchema: GenMessage<AttributeChanges> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_overrides, 16);
+
+/**
  * The layer that a value comes from.
  *
  * @generated from enum takt.admin.v1.OverrideSource
@@ -556,6 +683,17 @@ export const OverridesService: GenService<{
     methodKind: "unary";
     input: typeof RollbackOverridesRequestSchema;
     output: typeof RollbackOverridesResponseSchema;
+  },
+  /**
+   * Shows what attribute rules would change in a tenant's newest traces. The caller must be allowed to read all of the
+   * tenant's spans, or send a token that is in the metadata `takt-trace-token`.
+   *
+   * @generated from rpc takt.admin.v1.OverridesService.PreviewAttributeRules
+   */
+  previewAttributeRules: {
+    methodKind: "unary";
+    input: typeof PreviewAttributeRulesRequestSchema;
+    output: typeof PreviewAttributeRulesResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_takt_admin_v1_overrides, 0);
