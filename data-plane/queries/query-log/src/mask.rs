@@ -7,7 +7,7 @@ mod erasure;
 mod rules;
 
 use takt_attribute_rules::{MASKED_VALUE, ValueSubject};
-use takt_traceql::{Field, FieldKind, Intrinsic, QueryLiteral, find_literals, parse_tag};
+use takt_traceql::{Field, FieldKind, Intrinsic, QueryLiteral, find_literals, parse, parse_tag};
 
 pub use erasure::Erasure;
 pub use rules::apply_attribute_rules;
@@ -42,6 +42,12 @@ trait ValueMask {
     /// Returns the replacement for `value`, or `None` if it may stay.
     fn mask_value(&self, subject: ValueSubject<'_>, value: &str) -> Option<String>;
 
+    /// Returns the replacement for a part of a request's structure, such as fields and operators.
+    /// The name of an attribute can be data too.
+    fn mask_structure(&self, text: &str) -> Option<String> {
+        self.mask_value(ValueSubject::Text, text)
+    }
+
     /// Whether the mask treats the values of `subject` differently from other text.
     fn covers(&self, subject: ValueSubject<'_>) -> bool;
 }
@@ -52,7 +58,8 @@ fn mask_entry(entry: &mut QueryLogEntry, mask: &impl ValueMask) -> bool {
     let mut has_changed = mask_query(&mut request.query, mask);
     for (name, value) in &mut request.parameters {
         has_changed |= mask_parameter(name, value, mask);
-        has_changed |= mask_text(name, mask);
+        let masked_name = mask.mask_structure(name);
+        has_changed |= replace(name, masked_name);
     }
     entry.is_masked |= has_changed;
 
@@ -91,21 +98,49 @@ fn mask_compared_value(
         let replacement = mask.mask_value(*subject, value);
         has_changed |= replace(value, replacement);
 
-        // A regular expression has backslashes inside a value, as in `ada@example\.com`.
-        if value.contains('\\') {
-            let plain = value.replace('\\', "");
-            let replacement = mask.mask_value(*subject, &plain);
+        if value.contains(['\\', '[']) {
+            let replacement = mask.mask_value(*subject, &without_regex_escapes(value));
             has_changed |= replace(value, replacement);
         }
     }
     has_changed
 }
 
+/// Removes the escapes by which a regular expression spells a value, as in `ada@example\.com` and
+/// `ada@example[.]com`.
+fn without_regex_escapes(value: &str) -> String {
+    let characters: Vec<char> = value.chars().filter(|it| *it != '\\').collect();
+    let mut plain = String::new();
+    let mut rest = characters.as_slice();
+    while let ['[', character, ']', tail @ ..] | [character, tail @ ..] = rest {
+        plain.push(*character);
+        rest = tail;
+    }
+    plain
+}
+
 fn mask_query(query: &mut String, mask: &impl ValueMask) -> bool {
     let found = find_literals(query);
     if found.is_complete {
-        return mask_literals(query, found.literals, mask);
+        return mask_literals(query, found.literals, None, mask);
     }
+
+    let mut masked = query.clone();
+    if !mask_unstructured_query(&mut masked, mask) {
+        return false;
+    }
+    // A valid query keeps its structure. Printing it removes its comments.
+    if let Ok(parsed) = parse(query) {
+        masked = parsed.to_string();
+        let found = find_literals(&masked);
+        let unknown_field = (!found.is_complete).then_some(ValueSubject::AnyAttribute);
+        mask_literals(&mut masked, found.literals, unknown_field, mask);
+    }
+    replace(query, Some(masked))
+}
+
+/// Masks a query that can have a value anywhere.
+fn mask_unstructured_query(query: &mut String, mask: &impl ValueMask) -> bool {
     if names_covered_field(query, mask) {
         return replace(query, Some(MASKED_VALUE.to_owned()));
     }
@@ -113,27 +148,35 @@ fn mask_query(query: &mut String, mask: &impl ValueMask) -> bool {
     // A value can extend over several tokens.
     let has_changed = mask_text(query, mask);
     let literals = find_literals(query).literals;
-    mask_literals(query, literals, mask) || has_changed
+    mask_literals(query, literals, Some(ValueSubject::Text), mask) || has_changed
 }
 
-fn mask_literals(query: &mut String, literals: Vec<QueryLiteral>, mask: &impl ValueMask) -> bool {
+/// Masks each literal as a value of its fields, and of `extra_subject`.
+fn mask_literals(
+    query: &mut String,
+    literals: Vec<QueryLiteral>,
+    extra_subject: Option<ValueSubject<'static>>,
+    mask: &impl ValueMask,
+) -> bool {
     let mut masked = String::new();
     let mut copied = 0;
     let copy = |masked: &mut String, text: &str| {
-        // The name of an attribute can be data too.
-        let mut text = text.to_owned();
-        mask_text(&mut text, mask);
-        masked.push_str(&text);
+        let replacement = mask.mask_structure(text);
+        let replacement = replacement.or_else(|| mask.mask_structure(&text.replace('\\', "")));
+        let replacement = replacement.filter(|_| !text.is_empty());
+        masked.push_str(replacement.as_deref().unwrap_or(text));
     };
 
     for mut literal in literals {
+        let mut subjects = Vec::from_iter(literal.fields.iter().map(subject_of));
+        subjects.extend(extra_subject);
+        // A number without a field belongs to the structure, as in `topk(3)`.
+        if subjects.is_empty() {
+            continue;
+        }
+
         copy(&mut masked, &query[copied..literal.range.start]);
         copied = literal.range.end;
-
-        let mut subjects = Vec::from_iter(literal.fields.iter().map(subject_of));
-        if subjects.is_empty() {
-            subjects.push(ValueSubject::Text);
-        }
         match mask_compared_value(&mut literal.value, &subjects, mask) {
             true => masked.push_str(&serde_json::Value::from(literal.value).to_string()),
             false => masked.push_str(&query[literal.range]),

@@ -23,7 +23,7 @@ use takt_model::attribute_rules::AttributeRules;
 use takt_model::{Secret, TenantId};
 
 use crate::hash::TenantHasher;
-pub use crate::query::{MASKED_VALUE, ValueSubject};
+pub use crate::query::{MASKED_VALUE, ValueSubject, unescape_query_value};
 use crate::request::RequestWriter;
 use crate::selection::RuleIndex;
 pub use crate::stored::{RewrittenSpans, StoredSpansError};

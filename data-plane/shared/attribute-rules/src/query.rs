@@ -4,6 +4,7 @@ use takt_model::attribute_rules::AttributeAction;
 
 use crate::Rewriter;
 use crate::selection::Selection;
+use crate::unescape::Unescaped;
 
 /// The replacement for a whole value in a query.
 pub const MASKED_VALUE: &str = "[masked]";
@@ -21,6 +22,12 @@ pub enum ValueSubject<'a> {
     AnyAttribute,
     /// No part, so only the rules without `keys` apply.
     Text,
+}
+
+/// Returns `value` as rules search it, without percent-encoding and other escapes.
+#[must_use]
+pub fn unescape_query_value(value: &str) -> String {
+    String::from_utf8_lossy(&Unescaped::new(value.as_bytes()).text).into_owned()
 }
 
 impl Rewriter {

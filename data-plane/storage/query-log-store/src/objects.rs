@@ -84,7 +84,8 @@ impl QueryLogStore {
     }
 
     pub(crate) async fn list_days(&self) -> Result<Vec<u64>, Error> {
-        let dirs = self.store.list_query_log_dirs().await?;
+        let root = self.store.query_log_dir();
+        let dirs = self.store.list_query_log_dirs(&root).await?;
         let days = dirs.iter().filter_map(|dir| dir.filename()?.parse().ok());
         Ok(days.collect())
     }

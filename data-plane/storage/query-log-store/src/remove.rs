@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use takt_follower::TenantState;
 use takt_model::{TenantId, UnixNano};
-use takt_query_log::Erasure;
+use takt_query_log::{Erasure, QueryLogEntry};
 
 use crate::objects::{
     CONCURRENCY, LogObject, MAX_ATTEMPTS, ObjectContent, day_of, run_concurrently,
 };
 use crate::{Error, QueryLogStore};
 
-/// The objects whose entries are all past the retention.
+/// The objects whose entries are all past the retention, or belong to a purged tenant.
 #[derive(Debug)]
 pub struct ExpiredObjects(Vec<LogObject>);
 
@@ -22,6 +23,30 @@ impl ExpiredObjects {
     }
 }
 
+/// The start and the ID of an entry, which all of its copies share.
+type EntryKey = (UnixNano, u128);
+
+fn key_of(entry: &QueryLogEntry) -> EntryKey {
+    (entry.started_at, entry.id.as_u128())
+}
+
+/// The entries to which a redaction applies.
+#[derive(Clone)]
+enum Selection {
+    Tenant(TenantId),
+    /// The copies of these entries in the logs of all tenants.
+    Copies(Arc<BTreeSet<EntryKey>>),
+}
+
+impl Selection {
+    fn includes(&self, entry: &QueryLogEntry) -> bool {
+        match self {
+            Self::Tenant(tenant) => entry.tenants.contains(tenant),
+            Self::Copies(keys) => keys.contains(&key_of(entry)),
+        }
+    }
+}
+
 impl QueryLogStore {
     /// Masks the data of a redaction in all queries that `tenant` has begun until now.
     ///
@@ -29,12 +54,63 @@ impl QueryLogStore {
     /// When the store or a process is unreachable, or an object is unreadable. A retry is safe.
     pub async fn erase(&self, tenant: &TenantId, erasure: Erasure) -> Result<(), Error> {
         self.collect_tenant_entries(tenant).await?;
-
-        // Another process can copy an object before it is rewritten, so repeat until none is new.
         let erasure = Arc::new(erasure);
-        let mut clean = BTreeSet::new();
+
+        // The other tenants' copies come first, because a retry finds them by the unmasked entry.
+        let shared = self.find_shared_entries(tenant, &erasure).await?;
+        if !shared.is_empty() {
+            let copies = Selection::Copies(Arc::new(shared));
+            self.erase_selection(&copies, &erasure).await?;
+        }
+        self.erase_selection(&Selection::Tenant(tenant.clone()), &erasure)
+            .await
+    }
+
+    /// Finds the tenant's queries that name other tenants too, and that `erasure` changes.
+    async fn find_shared_entries(
+        &self,
+        tenant: &TenantId,
+        erasure: &Arc<Erasure>,
+    ) -> Result<BTreeSet<EntryKey>, Error> {
+        let mut shared = BTreeSet::new();
+        let mut visited = BTreeSet::new();
         for _ in 0..MAX_ATTEMPTS {
             let mut objects = self.list_all_objects_of(tenant).await?;
+            objects.retain(|object| visited.insert(object.clone()));
+            if objects.is_empty() {
+                return Ok(shared);
+            }
+
+            for chunk in objects.chunks(CONCURRENCY) {
+                let mut reads = Vec::new();
+                for object in chunk {
+                    reads.push(self.read_entries(object));
+                }
+                let entries = run_concurrently(reads).await?;
+
+                let erasure = Arc::clone(erasure);
+                let find = move || {
+                    let entries = entries.into_iter().flatten().flatten();
+                    let entries = entries.filter(|entry| entry.tenant_count > 1);
+                    let keys = entries
+                        .filter_map(|mut entry| erasure.apply(&mut entry).then(|| key_of(&entry)));
+                    Vec::from_iter(keys)
+                };
+                shared.extend(takt_kit::blocking(find).await);
+            }
+        }
+        Err(Error::Contended)
+    }
+
+    async fn erase_selection(
+        &self,
+        selection: &Selection,
+        erasure: &Arc<Erasure>,
+    ) -> Result<(), Error> {
+        // Another process can copy an object before it is rewritten, so repeat until none is new.
+        let mut clean = BTreeSet::new();
+        for _ in 0..MAX_ATTEMPTS {
+            let mut objects = self.list_selected_objects(selection).await?;
             objects.retain(|object| !clean.contains(object));
             if objects.is_empty() {
                 return Ok(());
@@ -43,7 +119,8 @@ impl QueryLogStore {
             for chunk in objects.chunks(CONCURRENCY) {
                 let mut rewrites = Vec::new();
                 for object in chunk {
-                    rewrites.push(self.erase_in_object(object, Arc::clone(&erasure)));
+                    let erasure = Arc::clone(erasure);
+                    rewrites.push(self.erase_in_object(object, selection.clone(), erasure));
                 }
                 clean.extend(run_concurrently(rewrites).await?.into_iter().flatten());
             }
@@ -51,24 +128,49 @@ impl QueryLogStore {
         Err(Error::Contended)
     }
 
+    async fn list_selected_objects(&self, selection: &Selection) -> Result<Vec<LogObject>, Error> {
+        let keys = match selection {
+            Selection::Tenant(tenant) => return self.list_all_objects_of(tenant).await,
+            Selection::Copies(keys) => keys,
+        };
+
+        let mut objects = Vec::new();
+        for day in BTreeSet::from_iter(keys.iter().map(|(start, _)| day_of(*start))) {
+            objects.extend(self.list_objects(self.day_dir(day)).await?);
+        }
+        objects.retain(|object| {
+            let next = keys.range((object.oldest, 0)..).next();
+            next.is_some_and(|(start, _)| *start <= object.newest)
+        });
+        Ok(objects)
+    }
+
+    /// Returns `None` if another process has replaced `object`. Fails if it is unreadable.
+    async fn read_entries(&self, object: &LogObject) -> Result<Option<Vec<QueryLogEntry>>, Error> {
+        match self.read_object(object).await? {
+            ObjectContent::Entries(entries) => Ok(Some(entries)),
+            ObjectContent::Gone => Ok(None),
+            ObjectContent::Unreadable(reason) => {
+                let path = object.path.to_string();
+                Err(Error::Unreadable { path, reason })
+            }
+        }
+    }
+
     /// Returns the object that has the entries afterwards, or `None` if another process has
     /// replaced `object`.
     async fn erase_in_object(
         &self,
         object: &LogObject,
+        selection: Selection,
         erasure: Arc<Erasure>,
     ) -> Result<Option<LogObject>, Error> {
-        let mut entries = match self.read_object(object).await? {
-            ObjectContent::Entries(entries) => entries,
-            ObjectContent::Gone => return Ok(None),
-            ObjectContent::Unreadable(reason) => {
-                let path = object.path.to_string();
-                return Err(Error::Unreadable { path, reason });
-            }
+        let Some(mut entries) = self.read_entries(object).await? else {
+            return Ok(None);
         };
         let erase = move || {
             let mut has_changed = false;
-            for entry in &mut entries {
+            for entry in entries.iter_mut().filter(|entry| selection.includes(entry)) {
                 has_changed |= erasure.apply(entry);
             }
             has_changed.then(|| Vec::from_iter(entries.into_iter().map(Arc::new)))
@@ -128,7 +230,30 @@ impl QueryLogStore {
             }
         }
         objects.retain(|object| object.newest < retained_from);
+
+        objects.extend(self.list_objects_of_purged_tenants().await?);
         Ok(ExpiredObjects(objects))
+    }
+
+    /// Lists what a purge by an earlier release has left behind.
+    async fn list_objects_of_purged_tenants(&self) -> Result<Vec<LogObject>, Error> {
+        let is_purged = |name: &str| {
+            let view = self.view.load();
+            let known = TenantId::new(name)
+                .ok()
+                .and_then(|id| view.tenants.get(&id));
+            known.is_some_and(|known| known.state == TenantState::Deleted)
+        };
+
+        let mut objects = Vec::new();
+        for day in self.list_days().await? {
+            for dir in self.store.list_query_log_dirs(&self.day_dir(day)).await? {
+                if dir.filename().is_some_and(is_purged) {
+                    objects.extend(self.list_objects(dir).await?);
+                }
+            }
+        }
+        Ok(objects)
     }
 
     /// # Errors

@@ -52,13 +52,12 @@ impl Store {
         retry_request(dir, list).await
     }
 
-    /// Lists the directories that are directly in [`query_log_dir`](Self::query_log_dir).
+    /// Lists the directories that are directly in `dir`.
     ///
     /// # Errors
     /// When the store is unreachable.
-    pub async fn list_query_log_dirs(&self) -> Result<Vec<Path>, Error> {
-        let dir = self.query_log_dir();
-        let listed = retry_request(&dir, || self.objects.list_with_delimiter(Some(&dir))).await?;
+    pub async fn list_query_log_dirs(&self, dir: &Path) -> Result<Vec<Path>, Error> {
+        let listed = retry_request(dir, || self.objects.list_with_delimiter(Some(dir))).await?;
         Ok(listed.common_prefixes)
     }
 

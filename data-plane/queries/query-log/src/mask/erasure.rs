@@ -3,17 +3,22 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use takt_attribute_rules::{MASKED_VALUE, Rewriter, ValueSubject};
+use takt_attribute_rules::{MASKED_VALUE, Rewriter, ValueSubject, unescape_query_value};
 use takt_model::TraceId;
 use takt_traceql::{LiteralComparison, Pattern, QueryLiteral, find_literals};
 
-use super::{SERVICE_NAME, TRACE_ID, ValueMask, mask_entry, subject_of};
+use super::{
+    SERVICE_NAME, TRACE_ID, ValueMask, mask_compared_value, mask_entry, subject_of,
+    without_regex_escapes,
+};
 use crate::QueryLogEntry;
 
 /// A value of this length is masked wherever it appears. A shorter one is masked only under its key.
 const MIN_DISTINCTIVE_BYTES: usize = 5;
 /// Outside a field for trace IDs, only this many hexadecimal digits can be a trace ID.
 const MIN_TRACE_ID_DIGITS: usize = 15;
+/// A pattern that matches all of these texts matches practically every value.
+const UNRELATED_TEXTS: [&str; 3] = ["x", "7", "Qé 0-_/@:.,"];
 
 /// The data that a redaction removes from a tenant's log.
 #[derive(derive_more::Debug)]
@@ -27,18 +32,53 @@ pub struct Erasure {
 /// A literal by which the redaction's query selects traces.
 struct ErasedValue {
     literal: QueryLiteral,
-    lowercase: String,
+    spelling: Spelling,
     pattern: Option<Pattern>,
+}
+
+/// The forms of a text in which different spellings of one value are equal.
+struct Spelling {
+    lowercase: String,
+    /// The letters and digits of the unescaped text, in lower case. Each run of them is enclosed in
+    /// single spaces.
+    words: String,
+}
+
+impl Spelling {
+    fn new(text: &str) -> Self {
+        let unescaped = unescape_query_value(text).to_lowercase();
+        let words = unescaped.split(|it: char| !it.is_alphanumeric());
+        let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+        Self {
+            lowercase: text.to_lowercase(),
+            words: format!(" {} ", words.join(" ")),
+        }
+    }
+
+    /// Whether this text contains `value`, and `value` is too long for that to be a coincidence.
+    fn contains(&self, value: &Self) -> bool {
+        let letters = value.words.bytes().filter(|byte| *byte != b' ').count();
+        (value.lowercase.len() >= MIN_DISTINCTIVE_BYTES
+            && self.lowercase.contains(&value.lowercase))
+            || (letters >= MIN_DISTINCTIVE_BYTES && self.words.contains(&value.words))
+    }
 }
 
 impl Erasure {
     /// Selects the values that `query` compares with `=` or `=~`, the IDs of `traces`, and the
     /// values that `rules` match.
+    ///
+    /// Some values in a query only say where to look: a service's name, a pattern that matches
+    /// everything, and with `rules`, a value that they leave alone. Those are not selected.
     #[must_use]
     pub fn new(query: &str, traces: BTreeSet<TraceId>, rules: Option<Arc<Rewriter>>) -> Self {
         let literals = find_literals(query).literals.into_iter();
+        let values = literals
+            .filter_map(ErasedValue::new)
+            .filter(|value| !value.is_service_name() && !value.matches_everything())
+            .filter(|value| rules.as_deref().is_none_or(|it| value.is_changed_by(it)));
         Self {
-            values: literals.filter_map(ErasedValue::new).collect(),
+            values: values.collect(),
             traces,
             rules,
         }
@@ -50,17 +90,18 @@ impl Erasure {
         mask_entry(entry, self) | rules.is_some_and(|rules| mask_entry(entry, rules))
     }
 
-    /// Whether a name from a span contains the selected data. A service's name in the query does not
-    /// count as such data, because it only says where to look.
+    /// Whether a name from a span contains the selected data.
     #[must_use]
     pub fn affects_name(&self, subject: ValueSubject<'_>, name: &str) -> bool {
-        let lowercase = name.to_lowercase();
-        let mut values = self.values.iter();
-        let is_in_query = values.any(|erased| {
-            !erased.has_subject(SERVICE_NAME) && erased.is_in(subject, name, &lowercase)
-        });
+        let is_in_query = self.has_value_in(subject, name);
         let rules = self.rules.as_deref();
         is_in_query || rules.is_some_and(|it| it.rewrite_query_value(subject, name).is_some())
+    }
+
+    fn has_value_in(&self, subject: ValueSubject<'_>, text: &str) -> bool {
+        let spelling = Spelling::new(text);
+        let mut values = self.values.iter();
+        values.any(|erased| erased.is_in(subject, text, &spelling))
     }
 
     fn mask_trace_ids(&self, subject: ValueSubject<'_>, value: &str) -> Option<String> {
@@ -90,9 +131,7 @@ impl ValueMask for Erasure {
             return None;
         }
 
-        let lowercase = value.to_lowercase();
-        let is_erased = |erased: &ErasedValue| erased.is_in(subject, value, &lowercase);
-        match self.values.iter().any(is_erased) {
+        match self.has_value_in(subject, value) {
             true => Some(MASKED_VALUE.to_owned()),
             false => self.mask_trace_ids(subject, value),
         }
@@ -111,21 +150,34 @@ impl ErasedValue {
             LiteralComparison::Other => return None,
         };
         Some(Self {
-            lowercase: literal.value.replace('\\', "").to_lowercase(),
+            spelling: Spelling::new(&without_regex_escapes(&literal.value)),
             literal,
             pattern,
         })
     }
 
-    /// Whether `value`, which is also given in lower case, is this value or contains it.
-    fn is_in(&self, subject: ValueSubject<'_>, value: &str, lowercase: &str) -> bool {
-        let is_distinctive = self.lowercase.len() >= MIN_DISTINCTIVE_BYTES;
+    fn is_service_name(&self) -> bool {
+        let mut subjects = self.literal.fields.iter().map(subject_of);
+        subjects.any(|subject| subject == SERVICE_NAME)
+    }
+
+    fn matches_everything(&self) -> bool {
+        let matches_all = |pattern: &Pattern| UNRELATED_TEXTS.iter().all(|it| pattern.is_match(it));
+        self.pattern.as_ref().is_some_and(matches_all)
+    }
+
+    fn is_changed_by(&self, rules: &Rewriter) -> bool {
+        let subjects = Vec::from_iter(self.literal.fields.iter().map(subject_of));
+        mask_compared_value(&mut self.literal.value.clone(), &subjects, rules)
+    }
+
+    /// Whether `value`, which has the given `spelling`, is this value or contains it.
+    fn is_in(&self, subject: ValueSubject<'_>, value: &str, spelling: &Spelling) -> bool {
         let is_selected = match &self.pattern {
             Some(pattern) => pattern.is_match(value),
             None => self.literal.value == value,
         };
-        (is_selected && self.has_subject(subject))
-            || (is_distinctive && lowercase.contains(&self.lowercase))
+        (is_selected && self.has_subject(subject)) || spelling.contains(&self.spelling)
     }
 
     fn has_subject(&self, subject: ValueSubject<'_>) -> bool {

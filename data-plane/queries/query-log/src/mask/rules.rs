@@ -2,7 +2,8 @@
 
 use takt_attribute_rules::{MASKED_VALUE, Rewriter, ValueSubject};
 use takt_follower::View;
-use takt_model::TraceId;
+use takt_model::attribute_rules::AttributeRules;
+use takt_model::{Limits, TenantId, TraceId};
 
 use super::{TRACE_ID, ValueMask, mask_entry};
 use crate::QueryLogEntry;
@@ -14,14 +15,46 @@ pub fn apply_attribute_rules(entry: &mut QueryLogEntry, view: &View) {
         if limits.attribute_rules.is_empty() {
             continue;
         }
-        match Rewriter::new(
-            &limits.attribute_rules,
-            limits.hash_secret.as_ref(),
-            &tenant,
-        ) {
-            Ok(rewriter) => mask_entry(entry, &rewriter),
-            Err(_) => mask_entry(entry, &UnknownRules),
+        match TenantRules::new(limits, &tenant) {
+            Some(rules) => mask_entry(entry, &rules),
+            None => mask_entry(entry, &UnknownRules),
         };
+    }
+}
+
+/// The rules of a tenant. A team lead can change them, so they must not be able to hide what a
+/// query has read. Only the built-in detectors therefore apply outside values.
+struct TenantRules {
+    all: Rewriter,
+    detectors: Rewriter,
+}
+
+impl TenantRules {
+    /// Returns `None` if this process cannot apply the rules.
+    fn new(limits: &Limits, tenant: &TenantId) -> Option<Self> {
+        let mut detectors = limits.attribute_rules.to_vec();
+        detectors.retain(|rule| rule.detect.is_some());
+        let detectors = AttributeRules::new(&detectors).ok()?;
+
+        let secret = limits.hash_secret.as_ref();
+        Some(Self {
+            all: Rewriter::new(&limits.attribute_rules, secret, tenant).ok()?,
+            detectors: Rewriter::new(&detectors, secret, tenant).ok()?,
+        })
+    }
+}
+
+impl ValueMask for TenantRules {
+    fn mask_value(&self, subject: ValueSubject<'_>, value: &str) -> Option<String> {
+        self.all.mask_value(subject, value)
+    }
+
+    fn mask_structure(&self, text: &str) -> Option<String> {
+        self.detectors.mask_structure(text)
+    }
+
+    fn covers(&self, subject: ValueSubject<'_>) -> bool {
+        self.all.covers(subject)
     }
 }
 

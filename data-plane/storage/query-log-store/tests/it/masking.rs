@@ -1,7 +1,9 @@
 //! Tests which values attribute rules and redactions remove from an entry.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use takt_attribute_rules::{Rewriter, ValueSubject};
 use takt_model::TraceId;
 use takt_query_log::{Erasure, QueryLogEntry, ReadOutcome, ReadRequest};
 
@@ -210,4 +212,61 @@ fn a_redaction_masks_the_values_of_its_query_and_its_trace_ids() {
     let mut entry = running_entry("[]", ReadRequest::new("diff").with_parameter("ids", ids));
     assert!(erasure.apply(&mut entry));
     assert_eq!(entry.request.parameters[0].1, "1,[masked]");
+}
+
+fn is_erased(erasure: &Erasure, logged: &str) -> bool {
+    erasure.apply(&mut running_entry("[]", search(logged)))
+}
+
+#[test]
+fn a_redaction_masks_other_spellings_of_its_values() {
+    let query = r#"{ .mail = "ada@example.com" || .user = "Zoë Byron" }"#;
+    let erasure = Erasure::new(query, BTreeSet::new(), None);
+    for logged in [
+        r#"{ .url =~ ".*ada%40example.com.*" }"#,
+        r#"{ .url = "/?to=ADA%2540example%252Ecom" }"#,
+        r#"{ .mail =~ "ada@example[.]com" }"#,
+        r#"{ .mail =~ "[a]da.example.com" }"#,
+        r#"{ .url = "/?name=Zo%C3%AB+Byron" }"#,
+    ] {
+        assert!(is_erased(&erasure, logged), "{logged}");
+    }
+    assert!(!is_erased(&erasure, r#"{ .mail = "bob@example.com" }"#));
+}
+
+#[test]
+fn a_redaction_keeps_the_values_that_only_limit_its_scope() {
+    let name = ValueSubject::Field("span:name");
+    let query = r#"{ resource.service.name = "checkout" && .user =~ ".+" && name =~ ".*" }"#;
+    let deletion = Erasure::new(query, BTreeSet::new(), None);
+    assert!(!deletion.affects_name(name, "GET /checkout"));
+    assert!(!is_erased(
+        &deletion,
+        r#"{ resource.service.name = "checkout" && .user = "bob" }"#
+    ));
+
+    let rules = r#"[{"name": "a", "action": "drop", "keys": ["customer"]}]"#;
+    let rules = Rewriter::new(&rules.parse().unwrap(), None, &tenant("shop")).unwrap();
+    let query = r#"{ name = "GET /orders" && .customer = "Ada Byron" }"#;
+    let by_rule = Erasure::new(query, BTreeSet::new(), Some(Arc::new(rules)));
+    assert!(!by_rule.affects_name(name, "GET /orders"));
+    assert!(!is_erased(&by_rule, r#"{ name = "GET /orders" }"#));
+    assert!(is_erased(&by_rule, r#"{ .note = "for Ada Byron" }"#));
+}
+
+#[test]
+fn rules_cannot_hide_the_structure_of_a_valid_query() {
+    let everything = r#"[{"name": "a", "action": "mask", "pattern": ".+"}]"#;
+    let query = r#"{ span.salary > 100 && name = "ceo" } | count() > 2"#;
+    assert_eq!(
+        running_entry(everything, search(query)).request.query,
+        r#"{ span.salary > "[masked]" && name = "[masked]" } | count() > 2"#
+    );
+
+    let all_keys = r#"[{"name": "a", "action": "drop", "keys": ["*"]}]"#;
+    for rules in [everything, all_keys] {
+        let commented = search("{ span.salary > 100 } // secret");
+        let masked = running_entry(rules, commented).request.query;
+        assert_eq!(masked, r#"{ span.salary > "[masked]" }"#);
+    }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use object_store::ObjectStoreExt as _;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
+use takt_follower::{Tenant, TenantState, View};
 use takt_kit::Clock as _;
 use takt_query_log::{EntryFilter, Erasure, ReadOutcome, format};
 use takt_query_log_store::Error;
@@ -206,6 +207,48 @@ async fn a_purge_deletes_only_the_log_of_its_tenant() {
 
     process.log.purge(&tenant("shop")).await.unwrap();
     assert!(!process.stored_text().await.contains("shop"));
+    assert_eq!(process.queries("bank").await, ["shared"]);
+}
+
+#[tokio::test]
+async fn a_redaction_masks_all_copies_of_a_query_of_several_tenants() {
+    let process = Process::new();
+    for tenants in ["bank", "shop|bank", "bank|cafe"] {
+        process.read(tenants, SECRET_QUERY);
+    }
+
+    let shop = tenant("shop");
+    let erased = process.log.erase(&shop, erasure(SECRET_QUERY)).await;
+    erased.unwrap();
+    assert_eq!(process.queries("shop").await, [MASKED_QUERY]);
+    assert_eq!(
+        process.queries("bank").await,
+        [SECRET_QUERY, MASKED_QUERY, SECRET_QUERY]
+    );
+}
+
+#[tokio::test]
+async fn the_log_that_an_earlier_release_has_not_purged_expires_at_once() {
+    let process = Process::new();
+    process.read("shop|bank", "shared");
+    process.log.flush().await.unwrap();
+    process.sort().await;
+
+    for (state, objects) in [(TenantState::Deleting, 2), (TenantState::Deleted, 1)] {
+        let mut view = View::default();
+        let shop = Tenant {
+            state,
+            limits: Arc::clone(&view.defaults),
+            cell: String::new(),
+            block_format: takt_model::BlockFormat::Native,
+        };
+        view.tenants.insert(tenant("shop"), shop);
+        process.view.publish(view);
+
+        let expired = process.log.find_expired().await.unwrap();
+        process.log.delete_expired(expired).await.unwrap();
+        assert_eq!(process.object_paths().await.len(), objects);
+    }
     assert_eq!(process.queries("bank").await, ["shared"]);
 }
 
