@@ -146,7 +146,8 @@ impl LeaderForwarder {
         let retry_until = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
             let leader = self.log.wait_for_leader(retry_until).await;
-            let supported = new_fields::check_node_support(&self.log.local_state(), method, &body);
+            let supported =
+                new_fields::check_node_support(&self.log.local_state(), &leader, method, &body);
             if let Err(status) = supported {
                 return status.into_http();
             }

@@ -24,6 +24,8 @@ pub enum NewFeature {
     GracePeriod,
     #[display("an issuer, recipient, cost centre or due date on invoices")]
     InvoiceDetails,
+    #[display("a redaction that keeps its query out of the control log")]
+    RedactionQuery,
     #[display("the scope `{_0}`")]
     Scope(Scope),
 }
@@ -35,9 +37,10 @@ impl NewFeature {
     /// # Errors
     /// Fails with the name of a node that is too old.
     pub fn check_support(self, state: &State) -> Result<(), CommandError> {
-        let outdated = state.nodes.by_name.iter().find(|(_, node)| {
-            node.status.is_member() && is_outdated(node.profile.feature_level)
-        });
+        let outdated =
+            state.nodes.by_name.iter().find(|(_, node)| {
+                node.status.is_member() && is_outdated(node.profile.feature_level)
+            });
         match outdated {
             Some((name, _)) => Err(CommandError::NodeOutdated {
                 node: name.clone(),
@@ -52,7 +55,7 @@ impl NewFeature {
         match self {
             Self::AttributeRules => Some("set"),
             Self::GracePeriod => Some("grace_period_ns"),
-            Self::InvoiceDetails => None,
+            Self::InvoiceDetails | Self::RedactionQuery => None,
             Self::Scope(_) => Some("spec.scopes"),
         }
     }

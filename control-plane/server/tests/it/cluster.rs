@@ -95,6 +95,35 @@ async fn a_grace_period_is_rejected_while_a_node_is_too_old() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_query_of_a_redaction_is_not_forwarded_while_a_node_is_too_old() {
+    let nodes = cluster(3).await;
+    let follower = follower(&nodes).await;
+    let redact = async |query: &str, trace_ids: Vec<String>| {
+        follower.log.read_state().await.unwrap();
+        let request = wire::RedactTracesRequest {
+            change: Some(wire::Change {
+                dry_run: true,
+                ..wire::Change::default()
+            }),
+            tenant: "a".into(),
+            query: query.into(),
+            trace_ids,
+            ..wire::RedactTracesRequest::default()
+        };
+        let mut jobs = wire::job_service_client::JobServiceClient::new(follower.routes.clone());
+        jobs.redact_traces(request).await
+    };
+
+    report_feature_level(&nodes, 0).await;
+    let error = redact("{ true }", Vec::new()).await.unwrap_err();
+    assert!(error.message().contains("`old` is too old"), "{error}");
+    redact("", vec!["1".into()]).await.unwrap();
+
+    report_feature_level(&nodes, takt_log::LEVEL).await;
+    redact("{ true }", Vec::new()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn new_scopes_and_invoice_details_are_rejected_while_a_node_is_too_old() {
     let nodes = cluster(3).await;
     let follower = follower(&nodes).await;

@@ -287,6 +287,35 @@ fn an_old_worker_gets_no_redaction_whose_criteria_are_in_the_store() {
 }
 
 #[test]
+fn an_old_worker_gets_a_redaction_only_if_there_is_no_new_worker() {
+    let job = redaction("a", 0, vec![TraceId([1; 16])], false);
+    let joined = |node, role, feature_level| nodes::Event::Joined {
+        node: name(node),
+        incarnation: 1,
+        profile: NodeInfo {
+            feature_level,
+            ..profile("a", role)
+        },
+    };
+    for role_of_new in [Role::Worker, Role::Ingester, Role::Querier] {
+        let leased = Event::Leased {
+            job: id(1),
+            worker: name("old"),
+            fence: FencingToken(1),
+            expires_at: after(60),
+            attempt: 1,
+        };
+        given::<Any>([
+            joined("old", Role::Worker, 0).into(),
+            joined("new", role_of_new, 8).into(),
+            planned(id(1), job.clone(), 1).into(),
+        ])
+        .when(lease("old", &[], 1))
+        .then((role_of_new == Role::Querier).then_some(leased));
+    }
+}
+
+#[test]
 fn a_report_keeps_the_lease() {
     let report = |fence| Command::Report {
         job: id(1),
