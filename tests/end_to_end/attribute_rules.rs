@@ -2,6 +2,7 @@
 //!
 //! A second marker, which no rule matches, shows that the search can read the files.
 
+mod access;
 mod receivers;
 mod redaction;
 

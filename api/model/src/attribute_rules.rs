@@ -162,6 +162,31 @@ impl AttributeRule {
     }
 }
 
+/// Whether `key` matches `pattern`, in which `*` stands for any text.
+#[inline]
+#[must_use]
+pub fn matches_key(pattern: &[u8], key: &[u8]) -> bool {
+    // Most keys differ from the pattern in their first byte.
+    if pattern.first() != key.first() && pattern.first() != Some(&b'*') {
+        return false;
+    }
+
+    let mut parts = pattern.split(|byte| *byte == b'*');
+    let Some(mut rest) = parts.next().and_then(|first| key.strip_prefix(first)) else {
+        return false;
+    };
+    let Some(last) = parts.next_back() else {
+        return rest.is_empty();
+    };
+    for part in parts.filter(|part| !part.is_empty()) {
+        match rest.windows(part.len()).position(|window| window == part) {
+            Some(at) => rest = &rest[at + part.len()..],
+            None => return false,
+        }
+    }
+    rest.ends_with(last)
+}
+
 /// A valid rule with its compiled pattern.
 #[derive(Debug, Clone, derive_more::Deref)]
 pub struct CompiledAttributeRule {

@@ -3,6 +3,8 @@
 //! The node that receives a change checks it before forwarding it, so the limits do not depend on
 //! the leader's version. The handlers of reads filter by `AdminCallContext::lead`.
 
+mod selectors;
+
 use prost::Message;
 use takt_domain::access::{AccessError, AccessState, ExcessRight, Name, PolicySpec, TeamLead};
 use takt_domain::overrides::effective_limits;
@@ -88,7 +90,7 @@ impl LeadRequest {
             Self::EndToken(name) => check_token_revocation(lead, &state.access, name),
             Self::ChangeOverrides(tenant, request) => {
                 check_override_names(request)?;
-                check_default_rules_kept(state, base, tenant, request)
+                check_attribute_rules(state, base, tenant, request)
             }
         }
     }
@@ -146,9 +148,7 @@ fn check_override_names(request: &wire::ChangeOverridesRequest) -> Result<(), St
     }
 }
 
-/// Fails if the request removes or changes a default rule that applies to the tenant. A tenant's own
-/// list replaces the defaults, so a lead could otherwise unmask what the operator masks everywhere.
-fn check_default_rules_kept(
+fn check_attribute_rules(
     state: &State,
     base: &Limits,
     tenant: &TenantId,
@@ -162,11 +162,34 @@ fn check_default_rules_kept(
     else {
         return Ok(());
     };
+    let current = effective_limits(state, base, tenant).attribute_rules;
+    check_default_rules_kept(state, base, &current, &new)?;
+
+    let added = new.as_slice().iter();
+    for rule in added.filter(|rule| !current.as_slice().contains(rule)) {
+        if let Some(key) = selectors::find_affected_key(&state.access, tenant, rule) {
+            return Err(denied(format!(
+                "rule `{}` could change `{key}`, by which an access policy restricts spans; \
+                 add that key to the rule's `except_keys`, or ask an operator",
+                rule.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if `new` removes or changes a default rule that applies to the tenant. A tenant's own list
+/// replaces the defaults, so a lead could otherwise unmask what the operator masks everywhere.
+fn check_default_rules_kept(
+    state: &State,
+    base: &Limits,
+    current: &AttributeRules,
+    new: &AttributeRules,
+) -> Result<(), Status> {
     let defaults = match state.overrides.get(&OverrideLayer::Defaults) {
         Some(layer) => layer.to_patch().0.apply_to(base).attribute_rules,
         None => base.attribute_rules.clone(),
     };
-    let current = effective_limits(state, base, tenant).attribute_rules;
     if defaults.is_unsupported() {
         let text = "this node is too old to read the default attribute rules; ask an operator";
         return Err(denied(text.to_owned()));

@@ -5,6 +5,8 @@ use takt_attribute_rules::{ResultTooLarge, Rewriter};
 use takt_distributor::{Distributor, RETRY_AFTER};
 use takt_kit::{ApiError, ErrorCode, FairReservation};
 use takt_model::TenantId;
+use takt_policy::enforced_attribute::EnforcedAttribute;
+use takt_trace::stamp::{max_len_after_enforcement, restore_required_attributes};
 
 use crate::error::ReceiveError;
 
@@ -36,17 +38,30 @@ pub(crate) fn rewriter_for(
     })
 }
 
-/// Returns the rewritten request, and `reservation` adjusted to its size. Fails if the result is
-/// longer than `limit` bytes.
+/// Returns the rewritten request, and `reservation` adjusted to its size. The resource attributes
+/// in `protected` keep their values. Fails if the result is longer than `limit` bytes.
 pub(crate) async fn apply_rules(
     rewriter: Rewriter,
+    protected: Vec<EnforcedAttribute>,
     request: Bytes,
     mut reservation: FairReservation,
     limit: usize,
 ) -> Result<(Bytes, FairReservation), ReceiveError> {
     let is_short = request.len() <= MAX_INLINE_BYTES;
     let work = move || {
-        let request = rewrite(&rewriter, request, &mut reservation, limit)?;
+        let request = match rewrite(&rewriter, &request, &mut reservation, limit)? {
+            None => request,
+            Some(rewritten) if protected.is_empty() => rewritten.into(),
+            Some(rewritten) => {
+                let longest = max_len_after_enforcement(&rewritten, &protected);
+                if longest > limit {
+                    return Err(ReceiveError::DecompressedTooLarge { limit });
+                }
+                reservation.grow(longest).map_err(ReceiveError::Busy)?;
+                let restored = restore_required_attributes(&rewritten, &request, &protected);
+                restored.map_err(ReceiveError::Malformed)?.into()
+            }
+        };
         reservation.shrink(reservation.bytes().saturating_sub(request.len()));
         Ok((request, reservation))
     };
@@ -56,19 +71,20 @@ pub(crate) async fn apply_rules(
     }
 }
 
-/// Rewrites a request. Few requests grow, so it reserves more memory only after an attempt has failed.
+/// Rewrites a request, or returns `None` if nothing changes. Few requests grow, so it reserves more
+/// memory only after an attempt has failed.
 fn rewrite(
     rewriter: &Rewriter,
-    request: Bytes,
+    request: &[u8],
     reservation: &mut FairReservation,
     limit: usize,
-) -> Result<Bytes, ReceiveError> {
+) -> Result<Option<Vec<u8>>, ReceiveError> {
     let mut max_bytes = limit.min(request.len() + USUAL_GROWTH);
     loop {
         let missing = (request.len() + max_bytes).saturating_sub(reservation.bytes());
         reservation.grow(missing).map_err(ReceiveError::Busy)?;
-        match rewriter.rewrite_request(&request, max_bytes) {
-            Ok(rewritten) => return Ok(rewritten.map_or(request, Bytes::from)),
+        match rewriter.rewrite_request(request, max_bytes) {
+            Ok(rewritten) => return Ok(rewritten),
             Err(ResultTooLarge) if max_bytes < limit => max_bytes = limit.min(2 * max_bytes),
             Err(ResultTooLarge) => {
                 let message = format!(

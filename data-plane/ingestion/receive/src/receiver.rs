@@ -96,6 +96,8 @@ pub struct ReceiverDeps {
 pub(crate) struct AuthenticatedSender {
     account: Arc<TenantBudgetHandle>,
     admitted: AuthorizedCaller,
+    /// The number of stamps that come from the token. The sender's attributes follow them.
+    token_stamps: usize,
     form: BodyFormat,
     /// Whether another cell (a separate Takt deployment) has forwarded the request.
     is_cell: bool,
@@ -214,6 +216,7 @@ impl Receiver {
             true => &SenderAttributeKeys::default(),
             false => &self.settings().sender_keys,
         };
+        let token_stamps = admitted.stamps.len();
         for stamp in keys.sender_attributes(headers, peer) {
             if admitted.stamps.iter().all(|it| it.key != stamp.key) {
                 admitted.stamps.push(stamp);
@@ -226,6 +229,7 @@ impl Receiver {
         Ok(AuthenticatedSender {
             account,
             admitted,
+            token_stamps,
             form,
             is_cell,
             is_copy: headers.contains_key(FORWARDED),
@@ -384,6 +388,10 @@ impl Receiver {
         let mut admitted = std::mem::take(&mut arrived.sender.admitted);
         let stamps = std::mem::take(&mut admitted.stamps);
         let rewriter = rewriter_for(&self.0.deps.distributor, &tenant)?;
+        let protected = match rewriter {
+            Some(_) => stamps[..arrived.sender.token_stamps].to_vec(),
+            None => Vec::new(),
+        };
         let unpacked = self.convert(arrived, rewriter.is_some()).await?;
         sent.bytes = unpacked.request.len() as u64;
         let max_bytes = self.settings().max_decompressed_bytes;
@@ -391,7 +399,7 @@ impl Receiver {
             enforce_resource_attributes(unpacked, stamps, max_bytes).await?;
         // The rules run last, because the sender's headers can become attributes too.
         let (request, _held) = match rewriter {
-            Some(rewriter) => apply_rules(rewriter, request, held, max_bytes).await?,
+            Some(rewriter) => apply_rules(rewriter, protected, request, held, max_bytes).await?,
             None => (request, held),
         };
         let bytes = request.len() as u64;

@@ -1,7 +1,7 @@
 //! Decides by key which rules apply to a value.
 
 use takt_model::attribute_rules::{
-    AttributeAction, AttributeRules, CompiledAttributeRule, MAX_RULES,
+    AttributeAction, AttributeRules, CompiledAttributeRule, MAX_RULES, matches_key,
 };
 
 /// A set of rules. Bit `n` stands for the rule at position `n`.
@@ -121,27 +121,4 @@ fn positions(mut set: RuleSet) -> impl Iterator<Item = usize> {
         set &= set - 1;
         Some(at)
     })
-}
-
-/// Whether `key` matches `pattern`, in which `*` stands for any text.
-fn matches_key(pattern: &[u8], key: &[u8]) -> bool {
-    // Most keys differ from the pattern in their first byte.
-    if pattern.first() != key.first() && pattern.first() != Some(&b'*') {
-        return false;
-    }
-
-    let mut parts = pattern.split(|byte| *byte == b'*');
-    let Some(mut rest) = parts.next().and_then(|first| key.strip_prefix(first)) else {
-        return false;
-    };
-    let Some(last) = parts.next_back() else {
-        return rest.is_empty();
-    };
-    for part in parts.filter(|part| !part.is_empty()) {
-        match rest.windows(part.len()).position(|window| window == part) {
-            Some(at) => rest = &rest[at + part.len()..],
-            None => return false,
-        }
-    }
-    rest.ends_with(last)
 }

@@ -92,18 +92,70 @@ pub fn enforce_required_attributes(
             stamped.rejected_bytes += whole.len() as u64;
             continue;
         };
-        put_message(&mut stamped.request, RESOURCE_SPANS, |out| {
-            put_bytes(out, 1, &resource);
-            let mut fields = ProtobufReader::new(message);
-            while let Some((number, _, whole)) = fields.next_with_encoding()? {
-                if number != 1 {
-                    out.extend_from_slice(whole);
-                }
-            }
-            Ok::<(), ProtobufError>(())
-        })?;
+        put_with_resource(&mut stamped.request, message, &resource)?;
     }
     Ok(stamped)
+}
+
+/// Gives the attributes `stamps` of each resource in `rewritten` the values that they have in
+/// `enforced`, which is a result of [`enforce_required_attributes`]. Both requests must have the
+/// same resources in the same order. Allocates [`max_len_after_enforcement`] bytes for the result.
+///
+/// # Errors
+/// Fails if a request is malformed outside its spans.
+pub fn restore_required_attributes(
+    rewritten: &[u8],
+    enforced: &[u8],
+    stamps: &[EnforcedAttribute],
+) -> Result<Vec<u8>, ProtobufError> {
+    let mut restored = Vec::with_capacity(max_len_after_enforcement(rewritten, stamps));
+    for (message, original) in walk::resource_spans(rewritten).zip(walk::resource_spans(enforced)) {
+        let (original, _) = parse_resource_or_scope_header(original)?;
+        let fixed = with_values_of(original, stamps)?;
+
+        let (resource, _) = parse_resource_or_scope_header(message)?;
+        // Fixed values overwrite, so they reject no resource.
+        if let Some(resource) = enforce_resource_attributes(resource, &fixed)? {
+            put_with_resource(&mut restored, message, &resource)?;
+        }
+    }
+    Ok(restored)
+}
+
+/// Returns the attributes of `resource` that `stamps` names, as attributes with fixed values.
+fn with_values_of(
+    resource: &[u8],
+    stamps: &[EnforcedAttribute],
+) -> Result<Vec<EnforcedAttribute>, ProtobufError> {
+    let mut fixed = Vec::with_capacity(stamps.len());
+    let mut fields = ProtobufReader::new(resource);
+    while let Some((number, value)) = fields.next()? {
+        if let (ATTRIBUTES, Field::Bytes(attribute)) = (number, value)
+            && let Some(at) = find_required_attribute(attribute, stamps)?
+        {
+            let text = String::from_utf8_lossy(string_value(attribute)?.unwrap_or_default());
+            fixed.push(EnforcedAttribute::with_fixed_value(&stamps[at].key, &text));
+        }
+    }
+    Ok(fixed)
+}
+
+/// Appends the encoded `ResourceSpans` in `message` to a request, with another resource.
+fn put_with_resource(
+    request: &mut Vec<u8>,
+    message: &[u8],
+    resource: &[u8],
+) -> Result<(), ProtobufError> {
+    put_message(request, RESOURCE_SPANS, |out| {
+        put_bytes(out, 1, resource);
+        let mut fields = ProtobufReader::new(message);
+        while let Some((number, _, whole)) = fields.next_with_encoding()? {
+            if number != 1 {
+                out.extend_from_slice(whole);
+            }
+        }
+        Ok(())
+    })
 }
 
 /// Returns the encoded resource with the required attributes `stamps` applied. Returns `None` if the resource's spans

@@ -7,7 +7,7 @@ use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::scope::Scope;
 use tonic::Code;
 
-use super::{assert_rejected, bearer, call, start_with_lead};
+use super::{assert_rejected, bearer, call, policy, start_with_lead};
 
 const CARDS: &str = r#"{"name":"card","action":"mask","detect":"card"}"#;
 const USERS: &str = r#"{"name":"user","action":"hash","keys":["user"]}"#;
@@ -155,5 +155,41 @@ async fn a_lead_sees_and_keeps_the_default_rules() {
         call(&node, &lead, &set_rules(&[USERS])).await.code,
         Code::Ok
     );
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lead_adds_no_rule_that_changes_a_key_of_a_selector() {
+    let (node, lead) = start_with_lead().await;
+    for (name, tenant, selector) in [
+        ("own", "mine", r#"{ resource.team = "red" }"#),
+        ("all", "*", r#"{ span:name = "payroll" }"#),
+        ("neighbour", "other", r#"{ span.user = "ada" }"#),
+    ] {
+        let mut spec = policy(&["traces:read"], tenant);
+        spec.realms[0].deny.push(selector.into());
+        node.token(name, &spec).await;
+    }
+    let rule = |fields: &str| format!(r#"{{"name":"a",{fields}}}"#);
+
+    for fields in [
+        r#""action":"drop","keys":["team"]"#,
+        r#""action":"truncate","keys":["t*"],"max_bytes":2"#,
+        r#""action":"mask","keys":["span:name"]"#,
+        r#""action":"drop","detect":"email""#,
+        r#""action":"mask","pattern":"red","except_keys":["*"]"#,
+    ] {
+        assert_rejected(&node, &lead, &set_rules(&[&rule(fields)]), "NOT_ALLOWED").await;
+    }
+    let exempting = rule(r#""action":"mask","pattern":"red","except_keys":["team","span:name"]"#);
+    let allowed = set_rules(&[CARDS, USERS, &exempting]);
+    assert_eq!(call(&node, &lead, &allowed).await.code, Code::Ok);
+
+    // The lead can keep an operator's rule.
+    let dropping = rule(r#""action":"drop","keys":["team"]"#);
+    let by_operator = set_rules(&[&dropping]);
+    assert_eq!(call(&node, &node.admin, &by_operator).await.code, Code::Ok);
+    let extended = set_rules(&[&dropping, CARDS]);
+    assert_eq!(call(&node, &lead, &extended).await.code, Code::Ok);
     node.stop().await;
 }
