@@ -15,6 +15,7 @@ mod flags;
 mod focus;
 mod from_yaml;
 mod grace_period;
+mod invoices;
 mod licence;
 mod money;
 mod policies;
@@ -105,6 +106,7 @@ fn add_subcommands(command: Command) -> Command {
         let command_of = flags::build_service_command(&schema, noun);
         command.subcommand(match noun.name.as_str() {
             backup::NOUN => backup::add_backup_commands(command_of),
+            invoices::NOUN => invoices::InvoiceCommand::augment_subcommands(command_of),
             licence::NOUN => licence::LicenceCommand::augment_subcommands(command_of),
             _ => command_of,
         })
@@ -212,6 +214,13 @@ async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -
         let output = inner.get_one("output").copied();
         let text = command.run(&client, output.unwrap_or(CtlOutputFormat::Table));
         text.await.and_then(|text| emit(&text))
+    } else if noun == invoices::NOUN
+        && inner
+            .subcommand_name()
+            .is_some_and(invoices::InvoiceCommand::has_subcommand)
+    {
+        let command = invoices::InvoiceCommand::from_arg_matches(inner)?;
+        command.run(&client).await.and_then(|text| emit(&text))
     } else if noun == "focus" {
         let command = focus::FocusCommand::from_arg_matches(inner)?;
         command.run(client).await.and_then(|text| emit(&text))

@@ -116,11 +116,11 @@ pub(super) fn format_fixed_point(number: i128, places: usize, min_places: usize)
 }
 
 /// Formats an amount, always with a decimal point, so that a command does not read it back as millionths.
-fn format_amount(millionths: i128) -> String {
+pub(super) fn format_amount(millionths: i128) -> String {
     format_fixed_point(millionths, 6, 2)
 }
 
-fn format_percentage(millionths: i128) -> String {
+pub(super) fn format_percentage(millionths: i128) -> String {
     format!("{}%", format_fixed_point(millionths, 4, 0))
 }
 

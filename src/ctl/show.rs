@@ -25,6 +25,8 @@ use crate::terminal::{
 const SUBJECT: &str = "takt.admin.v1.Subject";
 /// Full name of the protobuf field that contains a numeric gRPC status code. Tables show the code's name instead.
 const STATUS_CODE: &str = "takt.admin.v1.Refusal.code";
+/// Full name of the protobuf field with a token's last use, of which only the day is known.
+const LAST_USE: &str = "takt.admin.v1.Token.last_used_at";
 /// Maximum width of a table cell in characters. Longer text is truncated with an ellipsis, except in the last column.
 const CELL_MAX: usize = 60;
 
@@ -403,6 +405,7 @@ fn format_field(
 /// Formats a value without truncating it.
 pub(super) fn format_value(field: &FieldDescriptor, value: &Value) -> String {
     match (field.kind(), value) {
+        (_, Value::U64(nanos)) if field.full_name() == LAST_USE => text::format_date(*nanos),
         (Kind::Fixed64, Value::U64(nanos)) => text::format_time(*nanos),
         (Kind::Enum(one), Value::EnumNumber(number)) => text::enum_choices(&one)
             .find(|(_, long)| {

@@ -253,6 +253,12 @@ pub(super) fn format_time(nanos: u64) -> String {
     }
 }
 
+/// Formats the day of a time in UTC, such as `2026-11-20`. Returns an empty text for 0.
+pub(super) fn format_date(nanos: u64) -> String {
+    let time = format_time(nanos);
+    time.split('T').next().unwrap_or_default().to_owned()
+}
+
 /// Returns the short and the full name of each enum value except `UNSPECIFIED`. The short name is in lower case and
 /// lacks the common prefix.
 pub(super) fn enum_choices(

@@ -220,3 +220,72 @@ async fn apply_and_flags_set_the_details_of_invoices() {
     );
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invoices_are_exported_and_printed() {
+    let server = Server::start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let documents = "kind: tenant\ntenant: shop\ndisplay_name: \"=Shop, Inc.\"\n---\n\
+        kind: rate-card\ncard: standard\ncurrency: EUR\nfrom: 2023-10\n\
+        list: { minimum: 12.50, issuer: \"Platform\\nMain Street 1\", payment_days: 30 }\n---\n\
+        kind: terms\ntenant: shop\nfrom: 2023-10\n\
+        terms: { card: standard, tax_ppm: 10%, recipient: Shop, cost_centre: \"0815\" }\n";
+    std::fs::write(&file, documents).unwrap();
+    server
+        .ctl(&format!("apply -f {} --yes", file.path().display()))
+        .await;
+    server.ctl("ledger close-period shop 2023-10").await;
+    let draft = server
+        .ctl("billing draft-invoice shop --period 2023-10 -o json")
+        .await;
+    let draft: Value = serde_json::from_str(&draft).unwrap();
+    let id = draft["invoice"]["invoice"].as_str().unwrap();
+    server
+        .ctl(&format!("billing finalise-invoice shop {id}"))
+        .await;
+
+    expect_test::expect![[r#"
+        Invoice No. 1
+
+        From         Platform
+                     Main Street 1
+        To           Shop
+        Cost centre  0815
+        Period       2023-10
+        Date         2023-11-14
+        Due          2023-12-14
+
+        Item                   Quantity  Price    EUR
+        Minimum charge top-up                   12.50
+
+        Total without tax                       12.50
+        Tax, 10% of 12.50                        1.25
+        Total                                   13.75
+    "#]]
+    .assert_eq(
+        &server
+            .ctl(&format!("billing print-invoice shop {id}"))
+            .await,
+    );
+
+    let csv = server
+        .ctl("billing export-invoices --standings final,written-off")
+        .await;
+    let (header, rows) = csv.split_once('\n').unwrap();
+    let console = include_str!("../../../web-admin/src/pages/invoices/csv.ts");
+    assert!(console.contains(&format!("\"{header}\"")), "{header}");
+    assert_eq!(
+        rows,
+        format!(
+            "1,shop,\"'=Shop, Inc.\",2023-10,EUR,13.75,To be paid,standard,2023-11-14,2023-11-14,,,\
+             {id},12.50,1.25,0815,2023-12-14\n"
+        )
+    );
+    for filter in ["--period 2023-09", "--standings paid"] {
+        let csv = server
+            .ctl(&format!("billing export-invoices {filter}"))
+            .await;
+        assert_eq!(csv.trim_end(), header);
+    }
+    server.stop().await;
+}
