@@ -37,7 +37,7 @@ pub(super) fn format_queries(queries: &[Value]) -> String {
     };
 
     if first.outcome() == QueryOutcome::Running {
-        let headings = ["ID", "CALLER", "AGE", "BYTES", "QUERY"];
+        let headings = ["ID", "TENANT", "CALLER", "AGE", "BYTES", "QUERY"];
         let mut rows = vec![headings.map(str::to_owned)];
         rows.extend(queries.iter().map(running_row));
         return format_table(&rows);
@@ -48,9 +48,10 @@ pub(super) fn format_queries(queries: &[Value]) -> String {
     format_table(&rows)
 }
 
-fn running_row(query: &QueryRecord) -> [String; 5] {
+fn running_row(query: &QueryRecord) -> [String; 6] {
     [
         query.id.clone(),
+        query.tenant.clone(),
         query.caller.clone(),
         format_duration(query.duration_ns),
         format_bytes(query.bytes_read),

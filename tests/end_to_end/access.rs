@@ -1,5 +1,6 @@
 //! Tests authentication and access control.
 
+mod denials;
 mod endpoints;
 mod last_use;
 mod oidc;

@@ -24,7 +24,7 @@ use super::{AT_ONCE, FREQUENT_JOBS, UNBOUNDED, binary, ctl, directory, start};
 
 const MULTITENANT: &str = "multitenancy: { enabled: true }\n";
 
-/// A client of `QueryService` for one tenant.
+/// A client of `QueryService` for one tenant, or for all if `tenant` is empty.
 struct Auditor {
     client: takt_admin::Client,
     tenant: &'static str,
@@ -78,7 +78,7 @@ impl Auditor {
         let output = std::process::Command::new(binary())
             .args(["ctl", "--endpoint", server.client().base_url(), "query"])
             .args(arguments)
-            .args(["--tenant", self.tenant])
+            .args((!self.tenant.is_empty()).then(|| format!("--tenant={}", self.tenant)))
             .env("TAKT_TOKEN_FILE", token.path())
             .output()
             .unwrap();
@@ -258,6 +258,11 @@ async fn streaming_queries_are_logged_with_their_outcomes() {
         table.contains("Search { nonsense (invalid TraceQL"),
         "{table}"
     );
+
+    for (caller, lines) in [("grafana", 3), ("fana", 1)] {
+        let table = auditor.ctl(&server, &["list", "--caller", caller]);
+        assert_eq!(table.lines().count(), lines, "{table}");
+    }
 }
 
 #[tokio::test]
@@ -360,6 +365,8 @@ async fn check_cancellation(cell: &SilentCell, servers: &[&Server], frontend: &S
         let mut forwarded = cell.accept().await;
         let running = auditor.running().await.queries.remove(0);
         assert_eq!(running.query, "{ .slow = true }");
+        let of_all = Auditor::with_token(servers[0], "", auditor.token.clone());
+        assert_eq!(of_all.running().await.queries[0].tenant, "far");
         assert!(
             auditor
                 .ctl(servers[0], &["list-running"])
@@ -390,6 +397,60 @@ async fn check_cancellation(cell: &SilentCell, servers: &[&Server], frontend: &S
     let outcomes = Vec::from_iter(auditor.log().await.iter().map(v1::QueryRecord::outcome));
     assert_eq!(outcomes, [v1::QueryOutcome::Cancelled; 2]);
     auditor
+}
+
+#[tokio::test]
+async fn running_queries_are_listed_for_every_tenant_that_the_caller_may_audit() {
+    let dir = directory();
+    let cell = SilentCell::start().await;
+    let server = start(&dir, &cell.config()).await;
+    ctl(&server, &["tenant", "create", "bank", "--cell=silent"]);
+    let of_one = cell.add_tenant(&[&server]).await.token;
+    let of_all = grant(&server, "all", &["queries:audit"], "*").await;
+    let restricted = r#"--realms={tenant: bank, allow: ['{ resource.team = "a" }']}"#;
+    let scopes = ["--scopes=queries:audit", "--scopes=traces:read"];
+    let create = [
+        "access-policy",
+        "create",
+        "part",
+        "--realms={tenant: '*'}",
+        restricted,
+    ];
+    ctl(&server, &[&create[..], &scopes[..]].concat());
+    let of_part = create_token(&server, "part").await;
+    let admin = grant(&server, "root", &["admin"], "*").await;
+
+    let check = async {
+        let _forwarded = [cell.accept().await, cell.accept().await];
+        for (token, expected) in [
+            (&of_all, &["bank", "far"][..]),
+            (&of_one, &["far"]),
+            (&of_part, &["far"]),
+        ] {
+            let auditor = Auditor::with_token(&server, "", token.clone());
+            let table = auditor.ctl(&server, &["list-running"]);
+            let rows = table.lines().skip(1);
+            let mut tenants = Vec::from_iter(rows.filter_map(|row| row.split_whitespace().nth(1)));
+            tenants.sort_unstable();
+            assert_eq!(tenants, expected, "{table}");
+        }
+
+        for (tenant, token) in [("bank", &of_one), ("bank", &of_part), ("", &admin)] {
+            let caller = Auditor::with_token(&server, tenant, token.clone());
+            let output = caller.ctl(&server, &["list-running"]);
+            assert!(
+                output.contains("it needs the scope `queries:audit`"),
+                "{output}"
+            );
+        }
+    };
+    let far = server.client().with_tenant("far");
+    let bank = server.client().with_tenant("bank");
+    tokio::select! {
+        _ = far.get("/api/search") => panic!("the query of `far` has ended"),
+        _ = bank.get("/api/search") => panic!("the query of `bank` has ended"),
+        () = check => {}
+    }
 }
 
 #[tokio::test]

@@ -18,6 +18,16 @@ use crate::page::{self, PageRequest};
 use crate::request::split_principal_and_address;
 use crate::rows;
 
+/// Whether `filter` is empty or names `actor`. The filter may omit the actor's address, and a prefix
+/// such as `token:`.
+fn matches_actor(actor: &str, filter: &str) -> bool {
+    let (principal, _) = split_principal_and_address(actor);
+    let mut prefixes = [principal, actor]
+        .into_iter()
+        .filter_map(|name| name.strip_suffix(filter));
+    filter.is_empty() || prefixes.any(|prefix| prefix.is_empty() || prefix.ends_with(':'))
+}
+
 pub(crate) fn register_handlers(methods: &mut HandlerRegistry, refusals: RejectedRequestLog) {
     methods.add_unary(|call, request: wire::ListEntriesRequest| async move {
         let named = decode_legacy_resource_filter(&request.resources);
@@ -42,10 +52,8 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry, refusals: Rejecte
         let last = found.recorded.last().filter(|_| found.more);
         let next_page_token = last.map(|last| last.revision.to_string());
         let entries = found.recorded.into_iter().filter(|recorded| {
-            let actor = recorded.batch.actor.as_str();
-            let by =
-                [split_principal_and_address(actor).0, actor, ""].contains(&request.actor.as_str());
-            by && (from..to).contains(&recorded.batch.at.0)
+            matches_actor(&recorded.batch.actor, &request.actor)
+                && (from..to).contains(&recorded.batch.at.0)
         });
         Ok(wire::ListEntriesResponse {
             entries: entries.filter_map(|it| audit_entry(it, &filter)).collect(),

@@ -10,7 +10,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use uuid::Uuid;
 
-use crate::auth::AuthGuard;
+use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};
 use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::{invalid_argument, invalid_field, traces_unavailable_error};
 use crate::page::page_size;
@@ -30,7 +30,13 @@ pub trait QueryLogReader: Debug + Send + Sync {
         page_size: usize,
     ) -> Result<wire::ListQueriesResponse, QueryLogError>;
 
-    async fn list_running(&self, tenant: TenantId) -> wire::ListRunningQueriesResponse;
+    /// Returns the running queries of `tenant`, or of all tenants. Each query is listed under the
+    /// first of its tenants that is visible, and omitted if none is.
+    async fn list_running(
+        &self,
+        tenant: Option<&TenantId>,
+        is_visible: &(dyn for<'a> Fn(&'a TenantId) -> bool + Sync),
+    ) -> wire::ListRunningQueriesResponse;
 
     /// Cancels a query, and records `auditor` as the reason.
     async fn cancel(
@@ -135,10 +141,29 @@ async fn list_running(
     guard: AuthGuard,
     request: wire::ListRunningQueriesRequest,
 ) -> Result<wire::ListRunningQueriesResponse, Status> {
-    let tenant = parse_tenant(&request.tenant)?;
-    let mut response = reader(&call)?.list_running(tenant).await;
+    let named = match request.tenant.as_str() {
+        "" => None,
+        text => Some(parse_tenant(text)?),
+    };
+    let is_visible = |tenant: &TenantId| match &named {
+        Some(named) => named == tenant,
+        None => may_audit(&call, &guard, tenant),
+    };
+
+    let queries = reader(&call)?;
+    let mut response = queries.list_running(named.as_ref(), &is_visible).await;
     hide_node_names(&call, &guard, &mut response.missing_nodes)?;
     Ok(response)
+}
+
+/// Whether the caller may see a tenant's queries. `call.visible_tenants` cannot tell, because it
+/// includes the tenants whose spans the caller may see only in part.
+fn may_audit(call: &AdminCallContext, guard: &AuthGuard, tenant: &TenantId) -> bool {
+    call.caller.as_ref().is_some_and(|caller| {
+        let kind = PermissionResource::Queries;
+        let allowed = guard.has_permission(caller, PermissionVerb::Read, kind, Some(tenant));
+        matches!(allowed, Ok(true))
+    })
 }
 
 async fn cancel_query(

@@ -11,7 +11,7 @@ use takt_server::{QueryLogError, QueryLogReader};
 use takt_wire::takt::admin::v1 as wire;
 use uuid::Uuid;
 
-use super::cluster::{CancelRequest, OtherProcesses};
+use super::cluster::{CancelRequest, OtherProcesses, running_here};
 
 const MAX_RUNNING: usize = 1000;
 /// Maximum size of the listed running queries. gRPC clients accept 4 MiB by default.
@@ -36,9 +36,9 @@ pub(super) struct AdminQueryLog {
 
 impl AdminQueryLog {
     /// Converts an entry that may be older than its tenant's attribute rules.
-    fn mask_to_wire(&self, mut entry: QueryLogEntry) -> wire::QueryRecord {
+    fn mask_to_wire(&self, mut entry: QueryLogEntry, tenant: &TenantId) -> wire::QueryRecord {
         apply_attribute_rules(&mut entry, &self.others.view.load());
-        entry_to_wire(entry)
+        entry_to_wire(entry, tenant)
     }
 }
 
@@ -61,18 +61,24 @@ impl QueryLogReader for AdminQueryLog {
             tracing::warn!(tenant = %filter.tenant, %error, "cannot read the query log");
             QueryLogError::StoreUnavailable
         })?;
+        let entries = page.entries.into_iter();
+        let queries = entries.map(|entry| entry_to_wire(entry, &filter.tenant));
         Ok(wire::ListQueriesResponse {
-            queries: page.entries.into_iter().map(entry_to_wire).collect(),
+            queries: queries.collect(),
             next_page_token: page.next.map(|key| key.to_string()).unwrap_or_default(),
             missing_nodes: remote.missing_nodes,
             unreadable_objects: page.unreadable_objects,
         })
     }
 
-    async fn list_running(&self, tenant: TenantId) -> wire::ListRunningQueriesResponse {
-        let remote = self.others.running(&tenant).await;
+    async fn list_running(
+        &self,
+        tenant: Option<&TenantId>,
+        is_visible: &(dyn for<'a> Fn(&'a TenantId) -> bool + Sync),
+    ) -> wire::ListRunningQueriesResponse {
+        let remote = self.others.running(tenant).await;
         let mut entries = remote.entries;
-        entries.extend(self.log.recorder().running(&tenant));
+        entries.extend(running_here(&self.log, tenant));
         entries.sort_by_key(QueryLogEntry::key);
 
         let mut response = wire::ListRunningQueriesResponse {
@@ -81,9 +87,12 @@ impl QueryLogReader for AdminQueryLog {
         };
         let mut bytes = 0;
         for entry in entries {
+            let Some(tenant) = entry.tenants.iter().find(|it| is_visible(it)).cloned() else {
+                continue;
+            };
             bytes += entry.size();
             match response.queries.len() < MAX_RUNNING && bytes <= MAX_RUNNING_BYTES {
-                true => response.queries.push(self.mask_to_wire(entry)),
+                true => response.queries.push(self.mask_to_wire(entry, &tenant)),
                 false => response.omitted += 1,
             }
         }
@@ -97,7 +106,7 @@ impl QueryLogReader for AdminQueryLog {
         auditor: String,
     ) -> Result<wire::QueryRecord, QueryLogError> {
         if let Some(entry) = self.log.recorder().cancel(&tenant, id, &auditor) {
-            return Ok(self.mask_to_wire(entry));
+            return Ok(self.mask_to_wire(entry, &tenant));
         }
 
         let request = CancelRequest {
@@ -107,7 +116,7 @@ impl QueryLogReader for AdminQueryLog {
         };
         let mut remote = self.others.cancel(&request).await;
         match remote.entries.pop() {
-            Some(entry) => Ok(self.mask_to_wire(entry)),
+            Some(entry) => Ok(self.mask_to_wire(entry, &request.tenant)),
             None if remote.missing_nodes.is_empty() => Err(QueryLogError::NotRunning),
             None => Err(QueryLogError::ProcessMissing),
         }
@@ -137,7 +146,7 @@ fn parse_filter(
     })
 }
 
-fn entry_to_wire(entry: QueryLogEntry) -> wire::QueryRecord {
+fn entry_to_wire(entry: QueryLogEntry, tenant: &TenantId) -> wire::QueryRecord {
     let mut parameters = BTreeMap::<String, Vec<String>>::new();
     for (name, value) in entry.request.parameters {
         parameters.entry(name).or_default().push(value);
@@ -170,5 +179,6 @@ fn entry_to_wire(entry: QueryLogEntry) -> wire::QueryRecord {
         message: entry.message,
         tenant_count: entry.tenant_count,
         count: entry.count,
+        tenant: tenant.to_string(),
     }
 }

@@ -43,8 +43,19 @@ pub(super) fn router(log: QueryLogStore) -> Router {
 
 type Entries = Vec<QueryLogEntry>;
 
-async fn running(State(log): State<QueryLogStore>, Json(tenant): Json<TenantId>) -> Json<Entries> {
-    Json(log.recorder().running(&tenant))
+async fn running(
+    State(log): State<QueryLogStore>,
+    Json(tenant): Json<Option<TenantId>>,
+) -> Json<Entries> {
+    Json(running_here(&log, tenant.as_ref()))
+}
+
+/// Returns this process's running queries of one tenant, or of all tenants.
+pub(super) fn running_here(log: &QueryLogStore, tenant: Option<&TenantId>) -> Entries {
+    match tenant {
+        Some(tenant) => log.recorder().running(tenant),
+        None => log.recorder().all_running(),
+    }
 }
 
 async fn unflushed(
@@ -96,8 +107,8 @@ pub(super) struct RemoteEntries {
 }
 
 impl OtherProcesses {
-    pub(super) async fn running(&self, tenant: &TenantId) -> RemoteEntries {
-        self.send(RUNNING_PATH, tenant, RESPONSE_TIMEOUT).await
+    pub(super) async fn running(&self, tenant: Option<&TenantId>) -> RemoteEntries {
+        self.send(RUNNING_PATH, &tenant, RESPONSE_TIMEOUT).await
     }
 
     pub(super) async fn unflushed(&self, filter: &EntryFilter) -> RemoteEntries {

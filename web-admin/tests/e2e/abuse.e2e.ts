@@ -143,7 +143,7 @@ test("a token that may only read traces of a tenant sees those and nothing else"
   await page.getByLabel("Token", { exact: true }).fill(secret);
   await page.getByRole("button", { name: "Sign in" }).click();
   await expect(page.getByText("token:ada")).toBeVisible();
-  await expect(page.getByRole("alert")).toContainText("your token does not allow you to read tenant");
+  await expect(page.getByRole("alert")).toContainText("your token does not allow you to view tenant details");
   const links = page.getByRole("navigation", { name: "Main" }).getByRole("link");
   await expect(links).toHaveText([
     "Takt",

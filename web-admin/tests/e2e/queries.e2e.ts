@@ -1,6 +1,6 @@
 import { accessibilityViolations } from "./accessibility";
-import { SLOW_QUERY, startAuditedTenant } from "./auditedTenant";
-import { signIn } from "./platformTeam";
+import { SLOW_QUERY, startAuditedTenant, TENANT } from "./auditedTenant";
+import { createToken, signIn } from "./platformTeam";
 import { expect, test } from "./server";
 
 test("an auditor cancels a query, and finds it in the log", async ({ page, start }) => {
@@ -44,4 +44,16 @@ test("an auditor cancels a query, and finds it in the log", async ({ page, start
     await signIn(page, takt, "queries");
     await expect(page.getByText("You may not read queries.")).toBeVisible();
   });
+});
+
+test("an auditor of all tenants cancels a query without choosing its tenant", async ({ page, start }) => {
+  const { takt, slow } = await startAuditedTenant(start);
+  await signIn(page, takt, "queries", await createToken(takt, "all", ["queries:audit"], "*"));
+  const running = page.getByRole("table", { name: "Running queries" }).locator("tbody tr");
+  await expect(running.getByRole("link")).toHaveText([TENANT]);
+  expect(await accessibilityViolations(page)).toEqual([]);
+
+  await running.getByRole("button", { name: "Cancel" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Cancel query" }).click();
+  expect((await slow).status).toBe(499);
 });

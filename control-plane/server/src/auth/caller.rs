@@ -84,7 +84,7 @@ impl Role {
     }
 
     /// Returns the control plane role that a scope of an access policy gives, or `None` for a data plane scope.
-    fn from_scope(scope: Scope) -> Option<Self> {
+    pub(super) fn from_scope(scope: Scope) -> Option<Self> {
         match scope {
             Scope::Admin => Some(Self::Admin),
             Scope::ControlOperate => Some(Self::Operator),

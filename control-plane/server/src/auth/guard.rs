@@ -1,5 +1,6 @@
 //! The middleware that authenticates and authorises requests to all API services.
 
+mod denial;
 mod recheck;
 
 use std::collections::BTreeSet;
@@ -391,7 +392,7 @@ impl AuthGuard {
                 access,
                 caller,
                 permission_rule(rule.verb, PermissionResource::Rules),
-                about,
+                about.clone(),
             )?
         {
             call.rules_only = true;
@@ -403,7 +404,7 @@ impl AuthGuard {
             call.as_lead = Some((request, lead.clone()));
             return Ok(VisibleTenants::All);
         }
-        if rule.filters_by_tenant {
+        if rule.filters_by_tenant && !(is_of_tenant && rule.checks_named_tenant) {
             let of_all = caller
                 .grants
                 .iter()
@@ -430,7 +431,10 @@ impl AuthGuard {
                 return Ok(VisibleTenants::Only(theirs));
             }
         }
-        Err((permission_denied_error(rule, is_of_tenant), "NOT_ALLOWED"))
+
+        let text = self.explain_denial(access, rule, about.as_ref(), call.tenant.as_ref())?;
+        let error = ApiError::new(ErrorCode::Denied, "NOT_ALLOWED", text);
+        Err((error.to_grpc_status(), error.reason))
     }
 
     /// Lists the caller's permissions as `kind:verb`, for the tenant `about`. If `about` is `None`, lists those for the
@@ -635,16 +639,4 @@ fn unauthenticated_error() -> Status {
     let text = "authentication required: send a valid token with `Authorization: Bearer …` or `takt ctl \
      --token-file` (the initial admin token is in `control/admin.token` under `data_dir`)";
     ApiError::new(ErrorCode::Unauthenticated, "UNAUTHENTICATED", text).to_grpc_status()
-}
-
-fn permission_denied_error(rule: MethodAccessRule, is_of_tenant: bool) -> Status {
-    let (verb, kind) = (rule.verb.name(), rule.kind.name());
-    let own = match rule.tenant {
-        Some("scope.user_configurable") if !is_of_tenant => {
-            "; to change a tenant's own settings, use the scope `user_configurable` (`--user-configurable`)"
-        }
-        Some(_) | None => "",
-    };
-    let text = format!("your token does not allow you to {verb} {kind} here{own}");
-    ApiError::new(ErrorCode::Denied, "NOT_ALLOWED", text).to_grpc_status()
 }

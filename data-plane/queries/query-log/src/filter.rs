@@ -9,6 +9,7 @@ use crate::{EntryKey, QueryLogEntry, RULER, ReadApi, ReadOutcome};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct EntryFilter {
     pub tenant: TenantId,
+    /// The caller's name, with or without a prefix such as `token:`.
     pub caller: Option<String>,
     pub outcome: Option<ReadOutcome>,
     /// Whether to include the evaluations of rules. The caller [`RULER`] includes them too.
@@ -44,8 +45,14 @@ impl EntryFilter {
         entry.started_at >= self.from
             && entry.key() < self.before
             && entry.tenants.contains(&self.tenant)
-            && caller.is_none_or(|caller| caller == entry.caller)
+            && caller.is_none_or(|caller| is_named(&entry.caller, caller))
             && self.outcome.is_none_or(|outcome| outcome == entry.outcome)
             && (shows_rules || entry.api != ReadApi::Rule)
     }
+}
+
+/// Whether `name` is `caller`, or its part after a prefix such as `token:` or `oidc:ISSUER:`.
+fn is_named(caller: &str, name: &str) -> bool {
+    let prefix = caller.strip_suffix(name);
+    prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with(':'))
 }

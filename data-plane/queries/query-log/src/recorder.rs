@@ -209,6 +209,13 @@ impl QueryRecorder {
         reads.iter().map(|read| read.current_entry()).collect()
     }
 
+    /// Returns the running reads of all tenants, with their age and bytes so far.
+    #[must_use]
+    pub fn all_running(&self) -> Vec<QueryLogEntry> {
+        let reads = Vec::from_iter(self.0.state.lock().running.values().cloned());
+        reads.iter().map(|read| read.current_entry()).collect()
+    }
+
     /// Cancels a running read of `tenant` for `auditor`, and returns its entry.
     #[must_use]
     pub fn cancel(&self, tenant: &TenantId, id: Uuid, auditor: &str) -> Option<QueryLogEntry> {

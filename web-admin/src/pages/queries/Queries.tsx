@@ -8,22 +8,24 @@ import { queries as route } from "../../routes";
 import { SearchField } from "../../ui/controls";
 import { EmptyState } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
-import { SectionList } from "../../ui/Section";
+import { Section, SectionList } from "../../ui/Section";
 import { NoHistoryNotice } from "../NoHistoryNotice";
 import { canOpenPage } from "../permissions";
+import css from "./Queries.module.css";
 import { QueryLog } from "./QueryLog";
 import { RunningQueries } from "./RunningQueries";
 
-/** The Queries page, which shows a tenant's running queries and its query log. */
+/** The Queries page, which shows the running queries of one tenant or all tenants, and a tenant's query log. */
 export function QueriesPage() {
   const search = route.useSearch();
   const navigate = route.useNavigate();
   const isPast = useContext(RevisionTimeContext) !== undefined;
   const { data: who } = useQuery(SessionService.method.whoAmI, {});
-  const tenants = useAuditedTenants(who);
+  const { tenants, auditsAll } = useAuditedTenants(who);
   if (!who) return null;
 
-  const tenant = who.onlyTenant || search.tenant || tenants[0];
+  const onlyAudited = !auditsAll && tenants.length === 1 ? tenants[0] : undefined;
+  const tenant = who.onlyTenant || search.tenant || onlyAudited;
   const choose = (text: string) =>
     navigate({ search: (was) => ({ ...was, tenant: text.trim() || undefined }), replace: true });
   const mayAudit = canOpenPage("/queries", who);
@@ -54,10 +56,6 @@ export function QueriesPage() {
         <EmptyState>
           <b>You may not read queries.</b> Sign in with a token that has the scope <code>queries:audit</code>.
         </EmptyState>
-      ) : !tenant ? (
-        <EmptyState>
-          <b>Choose a tenant.</b> Enter its ID to see who has read its traces.
-        </EmptyState>
       ) : (
         <SectionList key={tenant}>
           {isPast ? (
@@ -65,7 +63,13 @@ export function QueriesPage() {
           ) : (
             <>
               <RunningQueries tenant={tenant} />
-              <QueryLog tenant={tenant} />
+              {tenant ? (
+                <QueryLog tenant={tenant} />
+              ) : (
+                <Section title="Log">
+                  <p className={css.hint}>Enter a tenant's ID above to see who has read its traces.</p>
+                </Section>
+              )}
             </>
           )}
         </SectionList>
@@ -75,11 +79,11 @@ export function QueriesPage() {
 }
 
 /** Returns the tenants to suggest. An auditor of all tenants needs another scope to list them. */
-function useAuditedTenants(who: WhoAmIResponse | undefined): string[] {
+function useAuditedTenants(who: WhoAmIResponse | undefined): { tenants: string[]; auditsAll: boolean } {
   const audited = who?.tenants.filter(({ may }) => may.includes("queries:read")).map(({ tenant }) => tenant) ?? [];
   const auditsAll = audited.includes("") || who?.may.includes("queries:read") === true;
   const mayList = who !== undefined && canOpenPage("/tenants", who);
   const { pages } = useAllPages(TenantService.method.listTenants, {}, auditsAll && mayList);
   const listed = pages?.flatMap((one) => one.tenants.map(({ tenant }) => tenant)) ?? [];
-  return [...new Set([...audited.filter(Boolean), ...listed])];
+  return { tenants: [...new Set([...audited.filter(Boolean), ...listed])], auditsAll };
 }

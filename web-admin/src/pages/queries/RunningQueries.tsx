@@ -1,5 +1,6 @@
 import { createConnectQueryKey, useMutation, useQuery } from "@connectrpc/connect-query";
 import { useQueryClient } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import { useState } from "react";
 import { type QueryRecord, QueryService } from "takt-admin/gen/takt/admin/v1/queries_pb";
 import { formatCount } from "../../format/quantity";
@@ -13,8 +14,18 @@ import css from "./Queries.module.css";
 
 const REFRESH_MS = 1_000;
 
-/** Lists a tenant's running queries, each with a button that cancels it. */
-export function RunningQueries({ tenant }: { tenant: string }) {
+const tenantColumn = {
+  name: "Tenant",
+  width: "14%",
+  cell: ({ tenant }: QueryRecord) => (
+    <Link to="/queries" search={{ tenant }} className={css.tenant}>
+      {tenant}
+    </Link>
+  ),
+};
+
+/** Lists running queries, each with a button that cancels it. Without `tenant`, lists all that the user may audit. */
+export function RunningQueries({ tenant = "" }: { tenant: string | undefined }) {
   const { data, error } = useQuery(QueryService.method.listRunningQueries, { tenant }, { refetchInterval: REFRESH_MS });
   const [selected, setSelected] = useState<QueryRecord>();
   const actions = {
@@ -34,19 +45,26 @@ export function RunningQueries({ tenant }: { tenant: string }) {
       {data && (
         <SimpleTable
           label="Running queries"
-          columns={[callerColumn, queryColumn, durationColumn("Age"), bytesColumn, actions]}
+          columns={[
+            ...(tenant ? [] : [tenantColumn]),
+            callerColumn,
+            queryColumn,
+            durationColumn("Age"),
+            bytesColumn,
+            actions,
+          ]}
           rows={data.queries}
           id={({ id }) => id}
           empty="No query is running."
         />
       )}
       {data && data.omitted > 0 && <p className={css.more}>Newer queries not shown: {formatCount(data.omitted)}</p>}
-      {selected && <CancelDialog tenant={tenant} record={selected} onClose={() => setSelected(undefined)} />}
+      {selected && <CancelDialog record={selected} onClose={() => setSelected(undefined)} />}
     </Section>
   );
 }
 
-function CancelDialog({ tenant, record, onClose }: { tenant: string; record: QueryRecord; onClose: () => void }) {
+function CancelDialog({ record, onClose }: { record: QueryRecord; onClose: () => void }) {
   const client = useQueryClient();
   const { mutate, error, isPending } = useMutation(QueryService.method.cancelQuery, {
     onSuccess: () => {
@@ -56,7 +74,7 @@ function CancelDialog({ tenant, record, onClose }: { tenant: string; record: Que
     },
   });
   return (
-    <Dialog label="Cancel query" onClose={onClose} onSubmit={() => mutate({ tenant, id: record.id })}>
+    <Dialog label="Cancel query" onClose={onClose} onSubmit={() => mutate({ tenant: record.tenant, id: record.id })}>
       <h2>Cancel query</h2>
       <div className={css.selected}>
         <QueryText record={record} />

@@ -29,7 +29,7 @@ type ListEntriesRequest struct {
 	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Return only changes by this caller, such as token:ci. To also filter by the caller's network address, append the
-	// address, as in token:ci@10.0.0.1.
+	// address, as in token:ci@10.0.0.1. The prefix, `token:` here, is optional.
 	Actor string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
 	// Return only changes at or after this time, in Unix nanoseconds.
 	From *uint64 `protobuf:"fixed64,4,opt,name=from,proto3,oneof" json:"from,omitempty"`

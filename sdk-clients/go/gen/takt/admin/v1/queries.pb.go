@@ -193,7 +193,9 @@ type QueryRecord struct {
 	// Number of tenants that the query read. The log of each has the same entry.
 	TenantCount uint32 `protobuf:"varint,14,opt,name=tenant_count,json=tenantCount,proto3" json:"tenant_count,omitempty"`
 	// Number of reads. It is 1, except for a rule: one entry adds up the durations and bytes of up to an hour.
-	Count         uint64 `protobuf:"varint,15,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint64 `protobuf:"varint,15,opt,name=count,proto3" json:"count,omitempty"`
+	// Tenant ID.
+	Tenant        string `protobuf:"bytes,16,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -333,6 +335,13 @@ func (x *QueryRecord) GetCount() uint64 {
 	return 0
 }
 
+func (x *QueryRecord) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
 type ListQueriesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Tenant ID.
@@ -342,7 +351,7 @@ type ListQueriesRequest struct {
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Return only the queries of this caller, such as token:ci.
+	// Return only the queries of this caller, such as token:ci. The prefix, `token:` here, is optional.
 	Caller string `protobuf:"bytes,4,opt,name=caller,proto3" json:"caller,omitempty"`
 	// Return only the queries with this outcome.
 	Outcome QueryOutcome `protobuf:"varint,5,opt,name=outcome,proto3,enum=takt.admin.v1.QueryOutcome" json:"outcome,omitempty"`
@@ -516,7 +525,8 @@ func (x *ListQueriesResponse) GetUnreadableObjects() uint32 {
 
 type ListRunningQueriesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Tenant ID.
+	// Tenant ID. If empty, lists the queries of every tenant that you may audit. A query that reads several tenants is
+	// listed once, under the first of them that you may audit.
 	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -725,7 +735,7 @@ var File_takt_admin_v1_queries_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_queries_proto_rawDesc = "" +
 	"\n" +
-	"\x1btakt/admin/v1/queries.proto\x12\rtakt.admin.v1\"\xba\x04\n" +
+	"\x1btakt/admin/v1/queries.proto\x12\rtakt.admin.v1\"\xd2\x04\n" +
 	"\vQueryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -747,7 +757,8 @@ const file_takt_admin_v1_queries_proto_rawDesc = "" +
 	"\aoutcome\x18\f \x01(\x0e2\x1b.takt.admin.v1.QueryOutcomeR\aoutcome\x12\x18\n" +
 	"\amessage\x18\r \x01(\tR\amessage\x12!\n" +
 	"\ftenant_count\x18\x0e \x01(\rR\vtenantCount\x12\x14\n" +
-	"\x05count\x18\x0f \x01(\x04R\x05count\x1a=\n" +
+	"\x05count\x18\x0f \x01(\x04R\x05count\x12\x16\n" +
+	"\x06tenant\x18\x10 \x01(\tR\x06tenant\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x02\n" +

@@ -32,7 +32,7 @@ const (
 type QueryServiceClient interface {
 	// Lists the entries of a tenant's query log, newest first.
 	ListQueries(ctx context.Context, in *ListQueriesRequest, opts ...grpc.CallOption) (*ListQueriesResponse, error)
-	// Lists a tenant's running queries in all processes, oldest first.
+	// Lists the running queries of one tenant or all tenants, oldest first.
 	ListRunningQueries(ctx context.Context, in *ListRunningQueriesRequest, opts ...grpc.CallOption) (*ListRunningQueriesResponse, error)
 	// Stops a running query. Its caller receives an error, and the query log names the auditor.
 	CancelQuery(ctx context.Context, in *CancelQueryRequest, opts ...grpc.CallOption) (*CancelQueryResponse, error)
@@ -84,7 +84,7 @@ func (c *queryServiceClient) CancelQuery(ctx context.Context, in *CancelQueryReq
 type QueryServiceServer interface {
 	// Lists the entries of a tenant's query log, newest first.
 	ListQueries(context.Context, *ListQueriesRequest) (*ListQueriesResponse, error)
-	// Lists a tenant's running queries in all processes, oldest first.
+	// Lists the running queries of one tenant or all tenants, oldest first.
 	ListRunningQueries(context.Context, *ListRunningQueriesRequest) (*ListRunningQueriesResponse, error)
 	// Stops a running query. Its caller receives an error, and the query log names the auditor.
 	CancelQuery(context.Context, *CancelQueryRequest) (*CancelQueryResponse, error)

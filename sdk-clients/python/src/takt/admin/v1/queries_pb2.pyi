@@ -44,7 +44,7 @@ QUERY_OUTCOME_CANCELLED: QueryOutcome
 QUERY_OUTCOME_DISCONNECTED: QueryOutcome
 
 class QueryRecord(_message.Message):
-    __slots__ = ("id", "started_at", "duration_ns", "caller", "address", "api", "operation", "query", "parameters", "masked", "bytes_read", "outcome", "message", "tenant_count", "count")
+    __slots__ = ("id", "started_at", "duration_ns", "caller", "address", "api", "operation", "query", "parameters", "masked", "bytes_read", "outcome", "message", "tenant_count", "count", "tenant")
     class ParametersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -67,6 +67,7 @@ class QueryRecord(_message.Message):
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     TENANT_COUNT_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
     id: str
     started_at: int
     duration_ns: int
@@ -82,7 +83,8 @@ class QueryRecord(_message.Message):
     message: str
     tenant_count: int
     count: int
-    def __init__(self, id: _Optional[str] = ..., started_at: _Optional[int] = ..., duration_ns: _Optional[int] = ..., caller: _Optional[str] = ..., address: _Optional[str] = ..., api: _Optional[_Union[QueryApi, str]] = ..., operation: _Optional[str] = ..., query: _Optional[str] = ..., parameters: _Optional[_Mapping[str, str]] = ..., masked: _Optional[bool] = ..., bytes_read: _Optional[int] = ..., outcome: _Optional[_Union[QueryOutcome, str]] = ..., message: _Optional[str] = ..., tenant_count: _Optional[int] = ..., count: _Optional[int] = ...) -> None: ...
+    tenant: str
+    def __init__(self, id: _Optional[str] = ..., started_at: _Optional[int] = ..., duration_ns: _Optional[int] = ..., caller: _Optional[str] = ..., address: _Optional[str] = ..., api: _Optional[_Union[QueryApi, str]] = ..., operation: _Optional[str] = ..., query: _Optional[str] = ..., parameters: _Optional[_Mapping[str, str]] = ..., masked: _Optional[bool] = ..., bytes_read: _Optional[int] = ..., outcome: _Optional[_Union[QueryOutcome, str]] = ..., message: _Optional[str] = ..., tenant_count: _Optional[int] = ..., count: _Optional[int] = ..., tenant: _Optional[str] = ...) -> None: ...
 
 class ListQueriesRequest(_message.Message):
     __slots__ = ("tenant", "page_size", "page_token", "caller", "outcome", "to", "include_rules")

@@ -37,7 +37,7 @@ export type ListEntriesRequest = Message<"takt.admin.v1.ListEntriesRequest"> & {
 
   /**
    * Return only changes by this caller, such as token:ci. To also filter by the caller's network address, append the
-   * address, as in token:ci@10.0.0.1.
+   * address, as in token:ci@10.0.0.1. The prefix, `token:` here, is optional.
    *
    * @generated from field: string actor = 3;
    */

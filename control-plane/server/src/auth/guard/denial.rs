@@ -1,0 +1,117 @@
+//! Explains to a caller what was denied, and which scopes would allow it.
+
+use std::sync::Arc;
+
+use takt_domain::access::{AccessState, Scope};
+use takt_model::TenantId;
+use tonic::Status;
+
+use super::AuthGuard;
+use crate::auth::rules::MethodAccessRule;
+use crate::auth::{
+    Caller, GrantExtent, PermissionResource, PermissionVerb, Principal, Role, RoleGrant,
+};
+
+impl AuthGuard {
+    /// Returns the message for a denied request. `checked` is the tenant for which the request needs
+    /// permission. `named` is the tenant that it names, even if it needs a wider permission.
+    pub(super) fn explain_denial(
+        &self,
+        access: &AccessState,
+        rule: MethodAccessRule,
+        checked: Option<&TenantId>,
+        named: Option<&TenantId>,
+    ) -> Result<String, (Status, &'static str)> {
+        let extent = match named {
+            Some(tenant) => format!(" for tenant `{tenant}`"),
+            None if rule.tenant.is_some() && !rule.filters_by_tenant => {
+                " for all tenants".to_owned()
+            }
+            None => String::new(),
+        };
+        let action = describe_action(rule);
+
+        // For a filtered list, permission for any one tenant is enough.
+        let any_tenant = rule
+            .filters_by_tenant
+            .then(TenantId::for_single_tenant_mode);
+        let scopes = self.allowing_scopes(access, rule, checked.or(any_tenant.as_ref()))?;
+        let scopes = match scopes.as_slice() {
+            [scope] => format!("the scope `{scope}`"),
+            several => {
+                let names = Vec::from_iter(several.iter().map(|scope| format!("`{scope}`")));
+                format!("one of the scopes {}", names.join(", "))
+            }
+        };
+
+        let advice = match (checked, rule.tenant) {
+            (Some(_), _) => ", with unrestricted access to this tenant",
+            (None, Some("scope.user_configurable")) => {
+                "; to change a tenant's own settings, use `user_configurable` (`--user-configurable`)"
+            }
+            (None, _) => "",
+        };
+        Ok(format!(
+            "your token does not allow you to {action}{extent}; it needs {scopes}{advice}"
+        ))
+    }
+
+    /// Returns the scopes whose roles have the permission of `rule` for `tenant`.
+    fn allowing_scopes(
+        &self,
+        access: &AccessState,
+        rule: MethodAccessRule,
+        tenant: Option<&TenantId>,
+    ) -> Result<Vec<Scope>, (Status, &'static str)> {
+        let mut scopes = Vec::new();
+        for scope in Scope::ALL {
+            let Some(role) = Role::from_scope(scope) else {
+                continue;
+            };
+            let mut grant = RoleGrant::for_installation(role);
+            if role.is_tenant_scoped() {
+                grant.domain = GrantExtent::EveryTenant;
+            }
+
+            let holder = Caller {
+                principal: Principal::Anonymous,
+                address: None,
+                grants: Arc::new([grant]),
+                lead: None,
+            };
+            if self.is_allowed(access, &holder, rule, tenant.cloned())? {
+                scopes.push(scope);
+            }
+        }
+        Ok(scopes)
+    }
+}
+
+fn describe_action(rule: MethodAccessRule) -> String {
+    let verb = match rule.verb {
+        PermissionVerb::Read => "view",
+        PermissionVerb::Write => "manage",
+        PermissionVerb::Report => "report on",
+    };
+    let object = match rule.kind {
+        PermissionResource::Access => "access policies, tokens and identity providers",
+        PermissionResource::Audit => "the history of changes",
+        PermissionResource::Cluster => "the control plane's members and backups",
+        PermissionResource::Decision => "sampling decisions",
+        PermissionResource::Job => "jobs and redactions",
+        PermissionResource::Ledger => "usage and billing",
+        PermissionResource::Licence => "licences",
+        PermissionResource::Node => "nodes",
+        PermissionResource::Overrides => "limits and other overrides",
+        PermissionResource::Queries => "logged and running queries",
+        PermissionResource::Resource => "revisions and operations",
+        PermissionResource::Ring => "rings and partitions",
+        PermissionResource::Rules => "alerting and recording rules",
+        PermissionResource::Sampling => "sampling policies",
+        PermissionResource::Status => "the installation's status",
+        PermissionResource::Team => "a team's tokens, budget and attribute rules",
+        PermissionResource::Tenant => "tenant details",
+        PermissionResource::View => "the settings that nodes subscribe to",
+    };
+    format!("{verb} {object}")
+}
