@@ -196,7 +196,10 @@ fn parse_spec(spec: Option<Spec>) -> Result<Spec, Status> {
 
 /// Checks that samplers can compile the queries and conditions in `specs`. Skips policies that are invalid or exceed
 /// the limits, because the command rejects those later.
-pub(crate) async fn validate_expressions(call: &AdminCallContext, specs: Vec<Spec>) -> Result<(), Status> {
+pub(crate) async fn validate_expressions(
+    call: &AdminCallContext,
+    specs: Vec<Spec>,
+) -> Result<(), Status> {
     let check = call.shared.validate_policy;
     takt_kit::blocking(move || {
         let is_bounded = policies::check_policy_set_limits(&specs).is_ok();

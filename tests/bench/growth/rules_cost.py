@@ -65,7 +65,7 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("--takt", type=executable, required=True, metavar="BINARY", help="binary to measure")
     add("--before", type=executable, metavar="BINARY", help="earlier binary to compare with")
-    add("--spans", type=int, default=500_000, metavar="N", help="spans in each run (default: 500000)")
+    add("--spans", type=int, default=1_000_000, metavar="N", help="spans in each run (default: 1000000)")
     add("--runs", type=int, default=5, metavar="N", help="runs of each variant (default: 5)")
     return parser.parse_args()
 

@@ -13,12 +13,6 @@ use crate::profile::{Profile, TICKS_PER_DAY, tick_of};
 use crate::sample::sample_request;
 use crate::store::{ProfileError, ProfileStore, RETENTION};
 
-/// The distance between two sampled bytes. It grows with the bytes that a tenant has sent since the
-/// last save, so that a small tenant gets enough samples, and a large one pays little for them.
-const MIN_STRIDE: u64 = 16;
-const MAX_STRIDE: u64 = 4096;
-const BYTES_PER_STRIDE_BYTE: u64 = 8192;
-
 /// The memory that the unsaved profiles of all tenants share, and the limits for one of them.
 const TOTAL_BYTES: usize = 32 << 20;
 const MIN_PROFILE_BYTES: usize = 1 << 10;
@@ -58,7 +52,7 @@ impl VolumeRecorder {
         let length = request.len() as u64;
         samples.sent_bytes += length;
 
-        let stride = (samples.sent_bytes / BYTES_PER_STRIDE_BYTE).clamp(MIN_STRIDE, MAX_STRIDE);
+        let stride = stride_after(samples.sent_bytes);
         let count = usize::try_from(length.div_ceil(stride)).unwrap_or(1);
         let ticks = tick_of(now.minus(RETENTION).as_secs())..=tick_of(now.as_secs());
         let seed = now.0 ^ samples.sent_bytes.rotate_left(32);
@@ -181,6 +175,14 @@ async fn save_closed(
         samples.lock().closed.remove(&day);
     }
     Ok(())
+}
+
+/// Returns the distance between two sampled bytes, for a tenant that has sent `sent_bytes` since the
+/// last save. A small tenant thus gets enough samples, and a large one pays little for them.
+fn stride_after(sent_bytes: u64) -> u64 {
+    let while_small = (sent_bytes / 8192).clamp(16, 4096);
+    let once_large = (sent_bytes / 65_536).min(32_768);
+    while_small.max(once_large)
 }
 
 fn new_batch() -> Profile {

@@ -191,6 +191,9 @@ impl<'a> Sampler<'a> {
                 b"service.version" => origin.version = valid_name(string_value(attribute)?),
                 _ => {}
             }
+            if !origin.service.is_empty() && !origin.version.is_empty() {
+                break;
+            }
         }
         let first_span = first_field(first_field(batch.body, BATCH_ITEMS)?, BATCH_ITEMS)?;
         message.origin.tick = self.read_span(first_span, message.origin)?.tick;
@@ -252,6 +255,7 @@ impl<'a> Sampler<'a> {
         let mut origin = batch;
         let mut has_parent = false;
         let mut is_handler = false;
+        let mut has_end = false;
         let mut fields = ProtobufReader::new(span);
         while let Some(field) = fields.next()? {
             match field {
@@ -259,12 +263,15 @@ impl<'a> Sampler<'a> {
                 (SPAN_NAME, Field::Bytes(name)) => origin.span = valid_name(name),
                 (SPAN_KIND, Field::Varint(KIND_SERVER | KIND_CONSUMER)) => is_handler = true,
                 (SPAN_END, Field::Fixed64(end)) => {
+                    has_end = true;
                     let tick = tick_of(UnixNano(end).as_secs());
                     origin.tick = match self.ticks.contains(&tick) {
                         true => tick,
                         false => *self.ticks.end(),
                     };
                 }
+                // Encoders write these fields before the attributes, which are most of a span.
+                (SPAN_ATTRIBUTES, _) if has_end && !origin.span.is_empty() => break,
                 _ => {}
             }
         }

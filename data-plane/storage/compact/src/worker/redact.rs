@@ -202,7 +202,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let rules = erased.rewriter.cloned();
         let erasure = Erasure::new(erased.query, erased.traces.clone(), rules);
         let deletes_traces = erased.rewriter.is_none();
-        let names = Box::pin(self.parts.erase_volume_names(tenant, &erasure, deletes_traces));
+        let names = Box::pin(
+            self.parts
+                .erase_volume_names(tenant, &erasure, deletes_traces),
+        );
         names.await.map_err(JobError::Retryable)?;
         if let Some(log) = &self.parts.query_log {
             Box::pin(log.erase(tenant, erasure)).await?;
