@@ -301,7 +301,10 @@ impl VolumeReader for VolumeSource {
         tenant: &TenantId,
         range: TimeRange,
         sets: Vec<Vec<PolicySpec>>,
-    ) -> Result<KeptBytes, Status> {
-        takt_sampling_ops::compare_policy_sets(&self.executor, caller, tenant, range, sets).await
+        attribute: Option<String>,
+    ) -> Result<(KeptBytes, Option<f64>), Status> {
+        let executor = &self.executor;
+        takt_sampling_ops::compare_policy_sets(executor, caller, tenant, range, sets, attribute)
+            .await
     }
 }

@@ -63,14 +63,16 @@ pub trait VolumeReader: Debug + Send + Sync {
         attributes: Vec<String>,
     ) -> Result<Option<CurrentVolume>, Status>;
 
-    /// Evaluates sets of sampling policies on the traces in `range`.
+    /// Evaluates sets of sampling policies on the traces in `range`. Also returns the fraction of
+    /// the bytes of `attribute` that the first set keeps, if spans or resources have that attribute.
     async fn backtest(
         &self,
         caller: ReadCaller,
         tenant: &TenantId,
         range: TimeRange,
         sets: Vec<Vec<Spec>>,
-    ) -> Result<KeptBytes, Status>;
+        attribute: Option<String>,
+    ) -> Result<(KeptBytes, Option<f64>), Status>;
 }
 
 /// The parameters of a report.

@@ -31,8 +31,8 @@ INTERNAL, SERVER = 1, 2
 MONTH_SECONDS = 30 * 86_400
 MAX_SAVING_ERROR = 0.1
 BODY_KEY, CHATTY_SPAN, NEW_SERVICE = "http.request.body", "cache lookup", "recommendations"
-# Prices in EUR per GB.
-PRICES = {"received_bytes": 0.4, "kept_bytes": 1.0}
+# Prices in EUR per GB. They are high, so that rounding to cents does not matter.
+PRICES = {"received_bytes": 40.0, "kept_bytes": 100.0}
 SETTINGS: Settings = {
     "compaction.enabled": False,
     "metering.report_every": "1s",

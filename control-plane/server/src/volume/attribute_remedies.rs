@@ -109,13 +109,13 @@ fn new_rule(
     Ok(rule)
 }
 
-/// Returns the fraction that sampling keeps of the traces that have the attribute.
+/// Returns the fraction of the attribute's bytes that sampling keeps.
 async fn kept_fraction_of(estimator: &mut SavingEstimator<'_>, key: &str) -> f64 {
     if !estimator.policies().iter().any(affects_tail_sampling) {
         return 1.0;
     }
-    let key = traceql_string(key);
-    let query = format!("{{ .{key} != nil }} || {{ event.{key} != nil }}");
+    let name = traceql_string(key);
+    let query = format!("{{ .{name} != nil }} || {{ event.{name} != nil }}");
     let has_attribute = Spec {
         name: "has-attribute".to_owned(),
         rule: Some(PolicyRule {
@@ -124,10 +124,12 @@ async fn kept_fraction_of(estimator: &mut SavingEstimator<'_>, key: &str) -> f64
         ..Spec::default()
     };
 
-    match estimator.backtest(vec![vec![has_attribute]]).await {
-        Ok(kept) if kept.by_set[1] > 0.0 => kept.by_set_and_first[1] / kept.by_set[1],
-        // The attribute is in links or scopes.
-        Ok(kept) => kept.by_set[0],
+    let backtest = estimator.backtest(vec![vec![has_attribute]], Some(key.to_owned()));
+    match backtest.await {
+        Ok((_, Some(fraction))) => fraction,
+        // The attribute is in events, so its traces stand in for it.
+        Ok((kept, None)) if kept.by_set[1] > 0.0 => kept.by_set_and_first[1] / kept.by_set[1],
+        Ok((kept, None)) => kept.by_set[0],
         Err(status) => {
             estimator.volume.missing.push(format!(
                 "the kept bytes assume this month's average sample rate, because the backtest failed: {}",

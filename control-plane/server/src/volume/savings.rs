@@ -56,20 +56,24 @@ impl<'a> SavingEstimator<'a> {
     }
 
     /// Runs a backtest of the tenant's policies and of the `proposed` sets. The results for the
-    /// tenant's policies come first.
-    pub(super) async fn backtest(&mut self, proposed: Vec<Vec<Spec>>) -> Result<KeptBytes, Status> {
+    /// tenant's policies come first. Also returns the fraction of `attribute` that those keep.
+    pub(super) async fn backtest(
+        &mut self,
+        proposed: Vec<Vec<Spec>>,
+        attribute: Option<String>,
+    ) -> Result<(KeptBytes, Option<f64>), Status> {
         let mut sets = [vec![self.policies()], proposed].concat();
         for set in &mut sets {
             set.retain(affects_tail_sampling);
         }
         let reader = volume_reader(self.call)?;
         let caller = self.call.read_caller();
-        let kept = reader.backtest(caller, self.tenant, self.volume.range, sets);
-        let kept = kept.await?;
+        let kept = reader.backtest(caller, self.tenant, self.volume.range, sets, attribute);
+        let (kept, of_attribute) = kept.await?;
 
         self.kept_fraction = kept.by_set[0];
         self.volume.missing.extend(kept.missing.iter().cloned());
-        Ok(kept)
+        Ok((kept, of_attribute))
     }
 
     /// Takes the fraction of kept bytes from this month's usage, instead of from a backtest.

@@ -242,6 +242,12 @@ fn mask_parameter(name: &str, value: &mut String, mask: &impl ValueMask) -> bool
         return false;
     }
 
+    // This names the field whose values are read, and is no value itself.
+    if name == "tag" {
+        let masked = mask.mask_structure(value);
+        return masked.map(|masked| *value = masked).is_some();
+    }
+
     // Old clients send attributes as parameters, with or without `tags`.
     let key = name.strip_prefix("tags.").unwrap_or(name);
     let mut subjects = vec![ValueSubject::Attribute(key)];

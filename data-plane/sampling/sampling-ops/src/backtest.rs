@@ -22,7 +22,7 @@ use takt_query::work::{MemoryLease, QueryHandle, RunningQuery, buffered_in_order
 use takt_query::{Executor, InvalidRequest, QueryError, RequestContext};
 use takt_sampling::{Backtest, BacktestOutcome, TailPolicySet};
 use takt_trace::Segment;
-use takt_trace::{Projection, SpanColumns};
+use takt_trace::{Projection, SpanColumns, ValueRef};
 use takt_wire::takt::admin::v1::TraceCounts;
 
 use slices::{SourceExtent, TimeSlice, choose_slices};
@@ -55,6 +55,7 @@ struct ClassTotals {
     traces: u64,
     spans: u64,
     bytes: u64,
+    attribute_bytes: u64,
 }
 
 /// The result of a backtest: the numbers of traces, spans and bytes for each [`TraceClass`].
@@ -75,6 +76,8 @@ pub(crate) struct BacktestResult {
 #[derive(Debug)]
 struct BacktestRun {
     backtests: Vec<Backtest>,
+    /// The key whose bytes are counted in [`ClassTotals::attribute_bytes`].
+    attribute: Option<String>,
     slices: Vec<TimeSlice>,
     /// Traces that were decided before this time are still stored only if they were kept.
     complete_since: UnixNano,
@@ -111,6 +114,7 @@ enum SourceSpans<'a> {
 
 /// Evaluates the policy `sets` on the traces that started in `window`. If the window has too many spans, reads only
 /// time slices with about `max_spans` spans. Returns the result of `report`, which runs on a worker thread.
+/// Also counts the bytes of `attribute`, which one of the sets must read.
 ///
 /// # Errors
 /// Fails if some traces are not available in this cell, or a block cannot be read.
@@ -119,6 +123,7 @@ pub(crate) async fn run_backtest<T: Send + 'static>(
     tenant: &TenantId,
     (window, max_spans): (TimeRange, u64),
     sets: Vec<Arc<TailPolicySet>>,
+    attribute: Option<String>,
     report: impl FnOnce(&BacktestResult) -> T + Send + 'static,
 ) -> Result<T, QueryError> {
     let tenants = std::slice::from_ref(tenant);
@@ -170,6 +175,7 @@ pub(crate) async fn run_backtest<T: Send + 'static>(
     let projection = reads.fold(Projection::only([]), Projection::union);
     let mut run = BacktestRun {
         backtests: sets.into_iter().map(Backtest::new).collect(),
+        attribute,
         slices,
         complete_since: whole_since,
         stale: 0,
@@ -380,6 +386,14 @@ impl BacktestResult {
         round_count(traces.map(|(_, traces)| traces).sum())
     }
 
+    /// Estimates the bytes of the measured attribute in the traces for which `is` is true.
+    pub(crate) fn estimate_attribute_bytes(&self, is: impl Fn(&TraceClass) -> bool) -> f64 {
+        let classes = self.classes.iter().filter(|(class, _)| is(class));
+        classes
+            .map(|(class, sum)| sum.attribute_bytes as f64 * self.weights[class.slice])
+            .sum()
+    }
+
     /// Estimates the traces, spans, bytes and errors for which `is` is true. The call patterns come from the first
     /// policy set, and their number is not scaled up.
     pub(crate) fn estimate_counts(&self, is: impl Fn(&TraceClass) -> bool) -> TraceCounts {
@@ -459,6 +473,21 @@ fn bytes_as_sent(columns: &SpanColumns, trace: u32) -> u64 {
     columns.traces.bytes[trace as usize].saturating_sub(written.sum())
 }
 
+/// Returns the size of an attribute in the spans of a trace and in their resources.
+fn attribute_bytes(columns: &SpanColumns, trace: u32, key: &str) -> u64 {
+    let values = columns.trace_rows(trace).flat_map(|row| {
+        let resource = columns.resource.get(row as usize);
+        let in_resource = resource.and_then(|it| columns.resources.attrs.get(*it, key));
+        [columns.attrs.get(row, key), in_resource]
+    });
+    let sizes = values.flatten().map(|value| match value {
+        ValueRef::String(text) => text.len(),
+        ValueRef::Other(bytes) => bytes.len(),
+        ValueRef::Int(_) | ValueRef::Float(_) | ValueRef::Bool(_) => 0,
+    });
+    sizes.map(|size| (key.len() + size) as u64).sum()
+}
+
 impl TraceClass {
     fn heap_bytes(&self) -> usize {
         let outcomes = self.outcomes.iter().map(BacktestOutcome::memory_bytes);
@@ -498,6 +527,9 @@ impl BacktestRun {
             let (class, sum) = self.waiting.entry(summary.id).or_default();
             sum.spans += u64::from(columns.traces.spans[ordinal as usize]);
             sum.bytes += bytes_as_sent(columns, ordinal);
+            if let Some(key) = &self.attribute {
+                sum.attribute_bytes += attribute_bytes(columns, ordinal, key);
+            }
             class.slice = slice;
             class.has_error |= summary.services.iter().any(|(_, _, errors)| *errors > 0);
             if summary.root_start.is_some() {
@@ -547,6 +579,7 @@ impl BacktestRun {
                 sum.traces += 1;
                 sum.spans += own.spans;
                 sum.bytes += own.bytes;
+                sum.attribute_bytes += own.attribute_bytes;
             }
         }
         Ok(self)

@@ -19,6 +19,9 @@ const MAX_SPANS: u64 = 1_000_000;
 
 /// Evaluates policy sets on a tenant's traces in `range`. An empty set keeps every trace.
 ///
+/// Also returns the fraction of the bytes of `attribute` that the first set keeps, if spans or
+/// resources have that attribute. One of the sets must read it.
+///
 /// # Errors
 /// Fails if the backtest fails or finds no traces, or if a policy uses an unsupported feature.
 pub async fn compare_policy_sets(
@@ -27,10 +30,11 @@ pub async fn compare_policy_sets(
     tenant: &TenantId,
     range: TimeRange,
     sets: Vec<Vec<PolicySpec>>,
-) -> Result<KeptBytes, Status> {
+    attribute: Option<String>,
+) -> Result<(KeptBytes, Option<f64>), Status> {
     let request = ReadRequest::new("VolumeService/ListRemedies");
     let work = |context: RequestContext| async move {
-        Box::pin(measure_kept_bytes(&context, tenant, range, sets)).await
+        Box::pin(measure_kept_bytes(&context, tenant, range, sets, attribute)).await
     };
     run_admin_query(executor, caller, tenant, request, work).await
 }
@@ -40,7 +44,8 @@ async fn measure_kept_bytes(
     tenant: &TenantId,
     range: TimeRange,
     sets: Vec<Vec<PolicySpec>>,
-) -> Result<KeptBytes, QueryError> {
+    attribute: Option<String>,
+) -> Result<(KeptBytes, Option<f64>), QueryError> {
     let count = sets.len();
     let compile = |specs: &Vec<PolicySpec>| {
         let set = TailPolicySet::for_backtest((1..).map(PolicyId).zip(specs));
@@ -50,8 +55,13 @@ async fn measure_kept_bytes(
     let compile_all = move || sets.iter().map(compile).collect::<Result<Vec<_>, _>>();
     let sets = takt_kit::blocking(compile_all).await?;
 
-    let report = move |backtest: &BacktestResult| summarize(backtest, count);
-    let kept = run_backtest(context, tenant, (range, MAX_SPANS), sets, report).await?;
+    let report = move |backtest: &BacktestResult| {
+        Some((
+            summarize(backtest, count)?,
+            kept_fraction_of_attribute(backtest),
+        ))
+    };
+    let kept = run_backtest(context, tenant, (range, MAX_SPANS), sets, attribute, report).await?;
     let no_traces = "a backtest needs recent traces, but none are stored; send some, or raise `sampling.dropped_retention`";
     Ok(kept.ok_or_else(|| InvalidRequest::message(no_traces))?)
 }
@@ -70,4 +80,10 @@ fn summarize(backtest: &BacktestResult, sets: usize) -> Option<KeptBytes> {
         by_set_and_first: (0..sets).map(|set| kept_by(set, 0)).collect(),
         missing: backtest.missing.clone(),
     })
+}
+
+fn kept_fraction_of_attribute(backtest: &BacktestResult) -> Option<f64> {
+    let all = backtest.estimate_attribute_bytes(|_| true);
+    let kept = backtest.estimate_attribute_bytes(|class| class.outcomes[0].is_kept);
+    (all > 0.0).then(|| kept / all)
 }

@@ -78,6 +78,7 @@ async fn compute_recommendations(
         tenant,
         (TimeRange { start, end }, DEFAULT_BACKTEST_SPANS),
         vec![Arc::new(backtest)],
+        None,
         move |backtest| candidates.build_recommendations(backtest),
     )
     .await

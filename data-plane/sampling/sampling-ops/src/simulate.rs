@@ -121,6 +121,7 @@ pub async fn simulate(
         tenant,
         within,
         vec![Arc::new(backtest), now],
+        None,
         report,
     );
     Ok(simulated.await??)

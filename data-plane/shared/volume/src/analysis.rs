@@ -85,9 +85,13 @@ impl VolumeAnalysis {
         // A cycle is measured before the change, unless a whole week has passed since.
         let is_fresh = settled_at.is_some_and(|tick| traffic.end - tick < TICKS_PER_WEEK);
         let steady_until = change.as_ref().filter(|_| is_fresh).map(|it| it.since);
-        let steady = traffic.start..steady_until.unwrap_or(traffic.end);
+        let cycle_factor = match steady_until {
+            Some(tick) => cycle_factor(&profile, traffic.start..tick, &recent),
+            None if differs_from_last_week(&profile, &recent) => 1.0,
+            None => cycle_factor(&profile, traffic.clone(), &recent),
+        };
         Self {
-            cycle_factor: cycle_factor(&profile, steady, &recent),
+            cycle_factor,
             has_stopped: traffic.end + TICKS_PER_DAY < *ticks.end(),
             recent,
             profile,
@@ -279,6 +283,18 @@ fn ticks_with_traffic(profile: &Profile) -> Range<u32> {
         true => first + INCOMPLETE_TICKS..last + 1 - INCOMPLETE_TICKS,
         false => first..last + 1,
     }
+}
+
+/// Returns whether the ticks `recent` have a clearly different volume than a week earlier. The days in
+/// between then show growth as well as a cycle.
+fn differs_from_last_week(profile: &Profile, recent: &Range<u32>) -> bool {
+    let bytes = |ticks: Range<u32>| -> f64 {
+        let rows = profile.rows_in(ticks);
+        rows.map(|row| f64::from(row.bytes)).sum()
+    };
+    let week_before = |tick: u32| tick.saturating_sub(TICKS_PER_WEEK);
+    let then = bytes(week_before(recent.start)..week_before(recent.end));
+    then > 0.0 && !(0.8..1.25).contains(&(bytes(recent.clone()) / then))
 }
 
 /// Compares the last week or day of the ticks `steady` with its part at the same time as `recent`.

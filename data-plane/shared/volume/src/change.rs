@@ -22,6 +22,8 @@ const MIN_STEPS: usize = 6;
 const MIN_LASTING_SIZE: f64 = 0.05;
 /// Minimum size of a change that has ended. A smaller one is a burst.
 const MIN_ENDED_SIZE: f64 = 0.25;
+/// Maximum size of a return to the baseline that does not end a change.
+const MAX_DIP_SIZE: f64 = 0.02;
 /// Number of times that the period and its ratio are fitted to each other.
 const FITTING_ROUNDS: usize = 3;
 /// Number of changes among which the largest is chosen.
@@ -346,7 +348,7 @@ impl Series {
         let since: Vec<f64> = (period.end..self.len()).map(evidence).collect();
         let dip = -since.iter().sum::<f64>();
         let is_short =
-            since.len() < MIN_STEPS || dip < MIN_LASTING_SIZE * self.usual_bytes_before(comparison);
+            since.len() < MIN_STEPS || dip < MAX_DIP_SIZE * self.usual_bytes_before(comparison);
         let days = since.rchunks(self.day).map(|day| day.iter().sum::<f64>());
         let changed_days = days.take_while(|evidence| *evidence > 0.0).count();
         if is_short || 2 * changed_days > since.len().div_ceil(self.day) {

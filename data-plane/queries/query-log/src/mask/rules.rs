@@ -2,7 +2,7 @@
 
 use takt_attribute_rules::{MASKED_VALUE, Rewriter, ValueSubject};
 use takt_follower::View;
-use takt_model::attribute_rules::AttributeRules;
+use takt_model::attribute_rules::{AttributeAction, AttributeRules};
 use takt_model::{Limits, TenantId, TraceId};
 
 use super::{TRACE_ID, ValueMask, mask_entry};
@@ -34,6 +34,11 @@ impl TenantRules {
     fn new(limits: &Limits, tenant: &TenantId) -> Option<Self> {
         let mut detectors = limits.attribute_rules.to_vec();
         detectors.retain(|rule| rule.detect.is_some());
+        // Dropping a match would remove the text around it too.
+        for rule in &mut detectors {
+            rule.action = AttributeAction::Mask;
+            rule.max_bytes = None;
+        }
         let detectors = AttributeRules::new(&detectors).ok()?;
 
         let secret = limits.hash_secret.as_ref();

@@ -21,19 +21,24 @@ impl Series {
             after: self.day_of_age(age),
         };
         let ratio = |age| self.ratio(&comparison(age), Direction::Up);
-        if !(0..LAST_DAYS).all(|age| ratio(age).is_finite() && ratio(age) >= MIN_TREND_RATIO) {
+        let is_growing =
+            ratio(0).is_finite() && ratio(0) >= MIN_TREND_RATIO && ratio(1) >= MIN_RATIO;
+
+        // A holiday or an outage among the first days is no growth.
+        let busiest = |ages: Range<usize>| {
+            let levels = ages.map(|age| self.mean(&self.day_of_age(age)));
+            levels.fold(0.0, f64::max)
+        };
+        let window = DAYS_PER_WEEK.min(days / 2);
+        if !is_growing || busiest(0..window) < MIN_RATIO * busiest(days - window..days) {
             return None;
         }
 
         // The days of the first week have no earlier day like them, so they are compared with the
         // busiest day before them.
-        let busiest_before = |age: usize| {
-            let earlier = (age + 1..days).map(|age| self.mean(&self.day_of_age(age)));
-            earlier.fold(0.0, f64::max)
-        };
         let has_grown = |age: &usize| match age + DAYS_PER_WEEK < days {
             true => ratio(*age) >= MIN_RATIO,
-            false => self.mean(&self.day_of_age(*age)) > 1.05 * busiest_before(*age),
+            false => self.mean(&self.day_of_age(*age)) > 1.05 * busiest(age + 1..days),
         };
         let grown_days = (LAST_DAYS..days - 1).take_while(has_grown).count() + LAST_DAYS;
         Some(Change {

@@ -229,3 +229,20 @@ fn the_current_volume_of_an_attribute_is_its_average_over_a_week() {
         assert_near(volume.bytes_per_second, 1428.0 * requests_per_second, 0.1);
     }
 }
+
+#[test]
+fn growth_during_the_last_week_is_not_averaged_like_a_cycle() {
+    let recorder = VolumeRecorder::default();
+    let now = MONDAY + 18 * 24 * HOUR;
+    for second in (MONDAY..now).step_by(300) {
+        let day = usize::try_from((second - MONDAY) / (24 * HOUR)).unwrap();
+        let traffic = Traffic {
+            body_bytes: 200 * (day + 1),
+            ..USUAL
+        };
+        recorder.record(&shop(), true, at(now), &request(traffic, second));
+    }
+
+    let volume = analyze(&recorder, now).attribute_volume("http.request.body");
+    assert_near(volume.bytes_per_second, 3600.0 / 300.0, 0.05);
+}

@@ -41,6 +41,22 @@ fn daily_and_weekly_cycles_are_no_change() {
 }
 
 #[test]
+fn early_holidays_and_a_recovered_outage_are_no_change() {
+    let holidays = |minute| {
+        if (2..4).contains(&(minute / DAY)) {
+            0.3
+        } else {
+            1.0
+        }
+    };
+    assert_eq!(find(18 * DAY, 0, holidays), None);
+
+    let outage = 9 * DAY + 16 * HOUR..10 * DAY + 11 * HOUR;
+    let factor = |minute| if outage.contains(&minute) { 0.0 } else { 1.0 };
+    assert_eq!(find(outage.end + 2 * HOUR, 0, factor), None);
+}
+
+#[test]
 fn a_nightly_job_is_no_change() {
     let nightly = |minute| if minute % DAY < HOUR { 30.0 } else { 1.0 };
     assert_eq!(find(15 * DAY + HOUR, 0, nightly), None);

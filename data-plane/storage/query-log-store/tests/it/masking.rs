@@ -263,6 +263,15 @@ fn rules_cannot_hide_the_structure_of_a_valid_query() {
         r#"{ span.salary > "[masked]" && name = "[masked]" } | count() > 2"#
     );
 
+    let drops_addresses = r#"[{"name": "a", "action": "drop", "detect": "email"}]"#;
+    let selecting = search(r#"{ } | select(span.salary, span."ada@example.com")"#);
+    let masked = running_entry(drops_addresses, selecting).request.query;
+    assert_eq!(masked, r#"{ } | select(span.salary, span."[email]")"#);
+
+    let values = search("{ }").with_parameter("tag", "span.salary");
+    let parameters = running_entry(everything, values).request.parameters;
+    assert!(parameters.contains(&("tag".to_owned(), "span.salary".to_owned())));
+
     let all_keys = r#"[{"name": "a", "action": "drop", "keys": ["*"]}]"#;
     for rules in [everything, all_keys] {
         let commented = search("{ span.salary > 100 } // secret");
