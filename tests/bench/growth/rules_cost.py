@@ -1,7 +1,8 @@
 """Measures the CPU time of ingesting the company's traffic, with and without attribute rules.
 
-Each run starts a new process, sends all requests, and waits until the spans are in blocks. The
-variants take turns. With --before, an earlier binary is the reference. Otherwise, the reference is
+Each run starts a new process for each variant, sends all requests, and stops the processes, which
+write their blocks. The variants take turns for every request, so that changes in the machine's speed
+affect them equally. With --before, an earlier binary is the reference. Otherwise, the reference is
 the same binary without rules.
 
 The exit status is 1 if the median without rules is more than 5% above the reference, or the one with
@@ -10,11 +11,14 @@ the three ready-made rules more than 60%.
 
 import argparse
 import gc
+import json
 import sys
 import tempfile
 import time
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from random import Random
 from statistics import median
 
 from company_otlp import export_requests
@@ -22,7 +26,7 @@ from company_services import Company
 from company_takt import TENANT, send
 from company_traffic import generate_traces
 from dataset import SECOND
-from takt import BenchmarkError, Binary, Settings, executable, interrupt_on_signals, running
+from takt import BenchmarkError, Binary, Settings, Takt, executable, interrupt_on_signals, running
 
 PERIOD = 600 * SECOND
 SETTINGS: Settings = {
@@ -41,22 +45,26 @@ class Variant:
     max_ratio: float
 
 
-def ingestion_seconds(variant: Variant, requests: list[bytes]) -> float:
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        running(Binary(variant.binary, {}), Path(directory), SETTINGS) as takt,
-    ):
-        if variant.has_rules:
-            takt.ctl("tenant", "create", TENANT)
-            rules = ",".join(
-                f'{{"name":"{kind}","action":"mask","detect":"{kind}"}}' for kind in ("email", "bearer", "card")
-            )
-            takt.ctl("overrides", "change", "--tenant", TENANT, "--set", f"ingestion.attribute_rules=[{rules}]")
+def start(variant: Variant, stack: ExitStack) -> Takt:
+    directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    takt = stack.enter_context(running(Binary(variant.binary, {}), directory, SETTINGS))
+    if variant.has_rules:
+        rules = [{"name": kind, "action": "mask", "detect": kind} for kind in ("email", "bearer", "card")]
+        takt.ctl("tenant", "create", TENANT)
+        takt.ctl("overrides", "change", "--tenant", TENANT, "--set", f"ingestion.attribute_rules={json.dumps(rules)}")
+    return takt
 
-        startup_seconds = takt.precise_cpu_seconds()
+
+def ingestion_seconds(variants: list[Variant], requests: list[bytes]) -> list[float]:
+    """Returns the CPU time of each variant in one run."""
+    random = Random(1)
+    with ExitStack() as stack:
+        servers = [start(variant, stack) for variant in variants]
+        startup_seconds = [takt.precise_cpu_seconds() for takt in servers]
         for request in requests:
-            send(takt, request)
-        return takt.stop() - startup_seconds
+            for takt in random.sample(servers, len(servers)):
+                send(takt, request)
+        return [takt.stop() - startup for takt, startup in zip(servers, startup_seconds, strict=True)]
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -83,7 +91,7 @@ def main() -> None:
     variants.append(Variant("ready-made rules", arguments.takt, has_rules=True, max_ratio=1.6))
 
     try:
-        runs = [[ingestion_seconds(variant, requests) for variant in variants] for _ in range(arguments.runs)]
+        runs = [ingestion_seconds(variants, requests) for _ in range(arguments.runs)]
     except BenchmarkError as error:
         sys.exit(str(error))
 

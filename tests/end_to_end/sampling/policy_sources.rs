@@ -66,7 +66,8 @@ async fn an_applied_recommendation_keeps_what_it_forecast_and_is_not_repeated() 
     // A tenant without policies can only start with a whole set.
     send_shop_traffic(&server, 1).await;
     let ids = recommendation_ids(&server).await;
-    assert!(ids.len() == 1 && ids[0].starts_with("start"), "{ids:?}");
+    assert!(ids[0].starts_with("start"), "{ids:?}");
+    assert_eq!(ids[1..], ["health-checks"]);
     let error = apply_recommendation(&server, "errors").await.unwrap_err();
     assert!(error.to_string().contains("no longer fits"), "{error}");
 
