@@ -129,24 +129,7 @@ pub(crate) async fn run_backtest<T: Send + 'static>(
     let tenants = std::slice::from_ref(tenant);
     context.executor().ensure_tenants_in_local_cell(tenants)?;
     let whole_since = dropped_retention_start(context.executor(), tenant)?;
-    let mut datasets = Vec::new();
-    for place in [Some(context.clone()), context.for_dropped_traces()]
-        .into_iter()
-        .flatten()
-    {
-        let (sources, running) = list_sources(&place, tenants, window, None).await?;
-        let segments = sources.fetch_segments(&place, running.handle()).await?;
-        let is_in_window = |meta: &BlockMeta| meta.overlaps(window);
-        let stripes = Box::pin(list_stripes(place.store(), &sources.blocks, &is_in_window)).await;
-        let stripes = stripes.into_result()?;
-        datasets.push(Dataset {
-            context: place,
-            sources,
-            segments,
-            stripes,
-            running,
-        });
-    }
+    let datasets = Box::pin(open_datasets(context, tenants, window)).await?;
     let (mut inputs, mut stored) = (Vec::new(), Vec::new());
     for Dataset {
         context: place,
@@ -205,6 +188,33 @@ pub(crate) async fn run_backtest<T: Send + 'static>(
         Ok(report(&BacktestResult { missing, ..result }))
     };
     context.workers().run(handle, end).await
+}
+
+/// Lists the kept traces in `window`, and the dropped ones if they are stored.
+async fn open_datasets(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    window: TimeRange,
+) -> Result<Vec<Dataset>, QueryError> {
+    let mut datasets = Vec::new();
+    for place in [Some(context.clone()), context.for_dropped_traces()]
+        .into_iter()
+        .flatten()
+    {
+        let (sources, running) = list_sources(&place, tenants, window, None).await?;
+        let segments = sources.fetch_segments(&place, running.handle()).await?;
+        let is_in_window = |meta: &BlockMeta| meta.overlaps(window);
+        let stripes = Box::pin(list_stripes(place.store(), &sources.blocks, &is_in_window)).await;
+        let stripes = stripes.into_result()?;
+        datasets.push(Dataset {
+            context: place,
+            sources,
+            segments,
+            stripes,
+            running,
+        });
+    }
+    Ok(datasets)
 }
 
 /// Returns the time since which all dropped traces are still stored.
