@@ -31,7 +31,7 @@ export function InvoiceActions({ invoice, name }: Props) {
           title="Finalise"
           text={`The invoice gets the next number and can no longer be edited. ${name} will owe ${owed}. Takt finalises a draft automatically after three days.`}
         >
-          <ActionButton main form={(close) => <FinaliseInvoiceForm invoice={invoice} onClose={close} />}>
+          <ActionButton key="finalise" main form={(close) => <FinaliseInvoiceForm invoice={invoice} onClose={close} />}>
             Finalise invoice
           </ActionButton>
           {correct}
@@ -44,7 +44,7 @@ export function InvoiceActions({ invoice, name }: Props) {
           title="Record the payment"
           text={`${name} owes ${owed}. Recording the payment settles the invoice permanently.`}
         >
-          <ActionButton main form={(close) => <RecordPaymentForm invoice={invoice} onClose={close} />}>
+          <ActionButton key="pay" main form={(close) => <RecordPaymentForm invoice={invoice} onClose={close} />}>
             Record payment
           </ActionButton>
           <ActionButton form={(close) => <VoidInvoiceForm invoice={invoice} onClose={close} />}>Void</ActionButton>
