@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use chrono::FixedOffset;
 use takt_model::{TimeRange, UnixNano};
@@ -9,7 +10,8 @@ use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::VolumeCauseKind;
 
 use crate::cause::{Cause, find_causes};
-use crate::change::{Direction, Series};
+use crate::change::{Change, Dip, Direction, Series};
+use crate::current::{CurrentPeriod, Transition};
 use crate::profile::{
     NO_NAME, NameCode, Profile, Row, TICKS_PER_DAY, TICKS_PER_HOUR, TICKS_PER_MINUTE, seconds_of,
     tick_of,
@@ -26,19 +28,13 @@ const INCOMPLETE_TICKS: u32 = 2;
 
 /// Traffic must last this long to be called steady.
 const MIN_STEADY_TICKS: u32 = 2 * TICKS_PER_MINUTE;
-const TICKS_PER_WEEK: u32 = 7 * TICKS_PER_DAY;
-/// Limit on the factor by which a daily or weekly cycle corrects the recent volume.
-const MAX_CYCLE_FACTOR: f64 = 20.0;
 
 /// A tenant's volume in a time range, with its largest change.
 #[derive(Debug)]
 pub struct VolumeAnalysis {
     profile: Profile,
     change: Option<ExplainedChange>,
-    /// The ticks that have the current volume: at most a day, and none before the change or its end.
-    recent: Range<u32>,
-    /// The ratio of the long-term volume to that in `recent`, according to the tenant's cycle.
-    cycle_factor: f64,
+    current: CurrentPeriod,
     /// Whether the last spans are more than a day before the end of the time range.
     has_stopped: bool,
 }
@@ -57,6 +53,8 @@ struct ExplainedChange {
 pub struct RecentVolume {
     /// The time in which the volume was measured.
     pub range: TimeRange,
+    /// The time in which the tenant sends, on average, as much as was measured.
+    pub equivalent_duration: Duration,
     pub bytes_per_second: f64,
     pub spans_per_second: f64,
 }
@@ -77,23 +75,17 @@ impl VolumeAnalysis {
         profile.rows.retain(|row| ticks.contains(&row.origin.tick));
 
         let traffic = ticks_with_traffic(&profile);
-        let change = find_change(&profile, traffic.clone());
-        let settled_at = change.as_ref().map(|it| it.until.unwrap_or(it.since));
-        let day_start = traffic.end.saturating_sub(TICKS_PER_DAY);
-        let recent = settled_at.unwrap_or(traffic.start).max(day_start)..traffic.end;
+        let timeline = Timeline::new(&profile, traffic.clone());
+        let change = timeline.series.largest_change();
+        let change = change.map(|change| timeline.explain(&profile, &change));
 
-        // A cycle is measured before the change, unless a whole week has passed since.
-        let is_fresh = settled_at.is_some_and(|tick| traffic.end - tick < TICKS_PER_WEEK);
-        let steady_until = change.as_ref().filter(|_| is_fresh).map(|it| it.since);
-        let cycle_factor = match steady_until {
-            Some(tick) => cycle_factor(&profile, traffic.start..tick, &recent),
-            None if differs_from_last_week(&profile, &recent) => 1.0,
-            None => cycle_factor(&profile, traffic.clone(), &recent),
-        };
+        let transition = change.as_ref().map(|change| Transition {
+            start: change.since,
+            end: change.until.unwrap_or(change.since),
+        });
         Self {
-            cycle_factor,
             has_stopped: traffic.end + TICKS_PER_DAY < *ticks.end(),
-            recent,
+            current: CurrentPeriod::new(&profile, traffic, transition, timeline.dips()),
             profile,
             change,
         }
@@ -112,11 +104,12 @@ impl VolumeAnalysis {
         let change = self.change.as_ref();
         let change = change.map(|change| self.change_to_wire(change, with_names));
         let clock = ReaderClock { now, zone };
+        let recent = &self.current.ticks;
         let summary = match &change {
-            _ if self.recent.is_empty() => "No spans arrived in this period.".to_owned(),
-            _ if self.has_stopped => describe_silence(time_of(self.recent.end), clock),
+            _ if recent.is_empty() => "No spans arrived in this period.".to_owned(),
+            _ if self.has_stopped => describe_silence(time_of(recent.end), clock),
             Some(change) => describe_change(change, clock, with_names),
-            None if self.recent.end - self.recent.start < MIN_STEADY_TICKS => {
+            None if recent.end - recent.start < MIN_STEADY_TICKS => {
                 "There is too little traffic to find a change.".to_owned()
             }
             None => "Volume is steady.".to_owned(),
@@ -135,13 +128,15 @@ impl VolumeAnalysis {
     /// Returns the current volume, or `None` if no spans have arrived for a day.
     #[must_use]
     pub fn recent_volume(&self) -> Option<RecentVolume> {
-        (!self.recent.is_empty() && !self.has_stopped).then(|| RecentVolume {
+        let ticks = &self.current.ticks;
+        (!ticks.is_empty() && !self.has_stopped).then(|| RecentVolume {
             range: TimeRange {
-                start: time_of(self.recent.start),
-                end: time_of(self.recent.end),
+                start: time_of(ticks.start),
+                end: time_of(ticks.end),
             },
-            bytes_per_second: self.recent_rate(|row| row.bytes),
-            spans_per_second: self.recent_rate(|row| row.spans),
+            equivalent_duration: Duration::from_secs_f64(self.current.equivalent_seconds()),
+            bytes_per_second: self.current.rate(&self.profile, |row| row.bytes),
+            spans_per_second: self.current.rate(&self.profile, |row| row.spans),
         })
     }
 
@@ -149,23 +144,16 @@ impl VolumeAnalysis {
     pub fn attribute_volume(&self, key: &str) -> AttributeVolume {
         let code = self.profile.names.find(key.as_bytes());
         let rate = |is_counted: fn(&Row) -> bool| {
-            self.recent_rate(
-                |row| match Some(row.origin.key) == code && is_counted(row) {
-                    true => row.bytes,
-                    false => 0.0,
-                },
-            )
+            let bytes = |row: &Row| match Some(row.origin.key) == code && is_counted(row) {
+                true => row.bytes,
+                false => 0.0,
+            };
+            self.current.rate(&self.profile, bytes)
         };
         AttributeVolume {
             bytes_per_second: rate(|_| true),
             tail_bytes_per_second: rate(|row| row.origin.is_tail),
         }
-    }
-
-    fn recent_rate(&self, amount: impl Fn(&Row) -> f32) -> f64 {
-        let rows = self.profile.rows_in(self.recent.clone());
-        let total: f64 = rows.map(|row| f64::from(amount(row))).sum();
-        self.cycle_factor * total / seconds_of(self.recent.end - self.recent.start).max(1) as f64
     }
 
     fn hours(&self) -> Vec<wire::HourlyVolume> {
@@ -181,10 +169,11 @@ impl VolumeAnalysis {
     }
 
     fn breakdown(&self) -> Option<wire::VolumeBreakdown> {
-        if self.recent.is_empty() {
+        let recent = &self.current.ticks;
+        if recent.is_empty() {
             return None;
         }
-        let rows = || self.profile.rows_in(self.recent.clone());
+        let rows = || self.profile.rows_in(recent.clone());
         let total: f64 = rows().map(|row| f64::from(row.bytes)).sum();
         let named = |code: NameCode| (code != NO_NAME).then_some(code);
 
@@ -206,8 +195,8 @@ impl VolumeAnalysis {
             sums.into_iter().map(to_wire).collect()
         };
         Some(wire::VolumeBreakdown {
-            start: time_of(self.recent.start).0,
-            end: time_of(self.recent.end).0,
+            start: time_of(recent.start).0,
+            end: time_of(recent.end).0,
             bytes: round(total),
             services: table(&|row| Some([row.origin.service, NO_NAME, NO_NAME])),
             spans: table(&|row| Some([row.origin.service, named(row.origin.span)?, NO_NAME])),
@@ -285,78 +274,75 @@ fn ticks_with_traffic(profile: &Profile) -> Range<u32> {
     }
 }
 
-/// Returns whether the ticks `recent` have a clearly different volume than a week earlier. The days in
-/// between then show growth as well as a cycle.
-fn differs_from_last_week(profile: &Profile, recent: &Range<u32>) -> bool {
-    let bytes = |ticks: Range<u32>| -> f64 {
-        let rows = profile.rows_in(ticks);
-        rows.map(|row| f64::from(row.bytes)).sum()
-    };
-    let week_before = |tick: u32| tick.saturating_sub(TICKS_PER_WEEK);
-    let then = bytes(week_before(recent.start)..week_before(recent.end));
-    then > 0.0 && !(0.8..1.25).contains(&(bytes(recent.clone()) / then))
+/// A profile's bytes in equal steps, and the ticks of those steps.
+struct Timeline {
+    series: Series,
+    ticks: Range<u32>,
+    step: u32,
 }
 
-/// Compares the last week or day of the ticks `steady` with its part at the same time as `recent`.
-fn cycle_factor(profile: &Profile, steady: Range<u32>, recent: &Range<u32>) -> f64 {
-    let cycles = [TICKS_PER_WEEK, TICKS_PER_DAY];
-    let Some(cycle) = cycles
-        .into_iter()
-        .find(|it| steady.start + it <= steady.end)
-    else {
-        return 1.0;
-    };
+impl Timeline {
+    fn new(profile: &Profile, traffic: Range<u32>) -> Self {
+        let step = match traffic.end - traffic.start > TICKS_PER_HOUR {
+            true => TICKS_PER_MINUTE,
+            false => 1,
+        };
+        let first = traffic.start.next_multiple_of(step);
+        let count = traffic.end.saturating_sub(first) / step;
+        let ticks = first..first + count * step;
 
-    let length = recent.end - recent.start;
-    let mut whole = 0.0;
-    let mut part = 0.0;
-    for row in profile.rows_in(steady.end - cycle..steady.end) {
-        let phase = (row.origin.tick % cycle + cycle - recent.start % cycle) % cycle;
-        whole += f64::from(row.bytes);
-        if phase < length {
-            part += f64::from(row.bytes);
+        let mut values = vec![0.0; count as usize];
+        for row in profile.rows_in(ticks.clone()) {
+            values[((row.origin.tick - first) / step) as usize] += f64::from(row.bytes);
+        }
+        Self {
+            series: Series::new(&values, (TICKS_PER_DAY / step) as usize),
+            ticks,
+            step,
         }
     }
-    if part == 0.0 {
-        return 1.0;
+
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "a series has no more steps than ticks"
+    )]
+    fn to_ticks(&self, steps: usize) -> u32 {
+        steps as u32 * self.step
     }
-    let factor = (whole / f64::from(cycle)) / (part / f64::from(length));
-    factor.clamp(1.0 / MAX_CYCLE_FACTOR, MAX_CYCLE_FACTOR)
-}
 
-fn find_change(profile: &Profile, traffic: Range<u32>) -> Option<ExplainedChange> {
-    let step = match traffic.end - traffic.start > TICKS_PER_HOUR {
-        true => TICKS_PER_MINUTE,
-        false => 1,
-    };
-    let first = traffic.start.next_multiple_of(step);
-    let count = traffic.end.saturating_sub(first) / step;
-    let mut values = vec![0.0; count as usize];
-    for row in profile.rows_in(first..first + count * step) {
-        values[((row.origin.tick - first) / step) as usize] += f64::from(row.bytes);
+    fn ticks_of(&self, window: &Range<usize>) -> Range<u32> {
+        let first = self.ticks.start;
+        first + self.to_ticks(window.start)..first + self.to_ticks(window.end)
     }
-    let change = Series::new(&values, (TICKS_PER_DAY / step) as usize).largest_change()?;
 
-    let tick_at = |position: usize| first + u32::try_from(position).unwrap_or(count) * step;
-    let ticks = |window: &Range<usize>| tick_at(window.start)..tick_at(window.end);
-    let before = ticks(&change.comparison.before);
-    let after = ticks(&change.comparison.after);
-    let rate = |window: &Range<u32>| {
-        let rows = profile.rows_in(window.clone());
-        rows.map(|row| f64::from(row.bytes)).sum::<f64>() / window.len() as f64
-    };
-    let ratio = rate(&after) / rate(&before);
+    fn dips(&self) -> Vec<Dip<u32>> {
+        let convert = |dip: &Dip<usize>| Dip {
+            period: self.ticks_of(&dip.period),
+            baseline_age: self.to_ticks(dip.baseline_age),
+        };
+        self.series.dips().iter().map(convert).collect()
+    }
 
-    Some(ExplainedChange {
-        direction: change.direction,
-        since: tick_at(change.period.start),
-        until: (change.period.end < values.len()).then(|| tick_at(change.period.end)),
-        ratio,
-        causes: match change.direction {
-            Direction::Up => find_causes(profile, before, after),
-            Direction::Down => find_causes(profile, after, before),
-        },
-    })
+    fn explain(&self, profile: &Profile, change: &Change) -> ExplainedChange {
+        let period = self.ticks_of(&change.period);
+        let before = self.ticks_of(&change.comparison.before);
+        let after = self.ticks_of(&change.comparison.after);
+        let rate = |window: &Range<u32>| {
+            let rows = profile.rows_in(window.clone());
+            rows.map(|row| f64::from(row.bytes)).sum::<f64>() / window.len() as f64
+        };
+
+        ExplainedChange {
+            direction: change.direction,
+            since: period.start,
+            until: (period.end < self.ticks.end).then_some(period.end),
+            ratio: rate(&after) / rate(&before),
+            causes: match change.direction {
+                Direction::Up => find_causes(profile, before, after),
+                Direction::Down => find_causes(profile, after, before),
+            },
+        }
+    }
 }
 
 fn time_of(tick: u32) -> UnixNano {

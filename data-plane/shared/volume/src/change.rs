@@ -6,11 +6,16 @@
 //!
 //! The search compares windows of doubling lengths with their baselines, and takes the one with the
 //! most additional bytes. It then fits the start and the end of the period to the series. It repeats
-//! this away from the periods that it has found, and keeps the largest.
+//! this away from the periods that it has found, and keeps the largest. Outages and holidays are
+//! found first, and count neither for nor against a change.
 
+mod daily;
+mod dips;
 mod trend;
 
 use std::ops::Range;
+
+pub(crate) use dips::Dip;
 
 /// Minimum ratio of the higher volume to the lower one.
 const MIN_RATIO: f64 = 1.2;
@@ -23,11 +28,11 @@ const MIN_LASTING_SIZE: f64 = 0.05;
 /// Minimum size of a change that has ended. A smaller one is a burst.
 const MIN_ENDED_SIZE: f64 = 0.25;
 /// Maximum size of a return to the baseline that does not end a change.
-const MAX_DIP_SIZE: f64 = 0.02;
+const MAX_PAUSE_SIZE: f64 = 0.02;
 /// Number of times that the period and its ratio are fitted to each other.
 const FITTING_ROUNDS: usize = 3;
 /// Number of changes among which the largest is chosen.
-const CANDIDATES: usize = 4;
+const CANDIDATES: usize = 8;
 /// A trend replaces a sudden change if its ratio is this many times as high.
 const TREND_ADVANTAGE: f64 = 1.5;
 const DAYS_PER_WEEK: usize = 7;
@@ -70,6 +75,7 @@ pub(crate) struct Series {
     squares: Vec<f64>,
     /// The number of steps in a day.
     day: usize,
+    dips: Vec<Dip<usize>>,
 }
 
 impl Series {
@@ -81,11 +87,14 @@ impl Series {
             });
             std::iter::once(0.0).chain(sums).collect()
         };
-        Self {
+        let mut series = Self {
             sums: running_sums(1),
             squares: running_sums(2),
             day: steps_per_day,
-        }
+            dips: Vec::new(),
+        };
+        series.dips = series.find_dips();
+        series
     }
 
     /// Returns the largest increase or, if there is none, the largest decrease that lasts.
@@ -163,7 +172,21 @@ impl Series {
         self.mean(window) * self.len().min(self.day) as f64
     }
 
+    /// Returns the changes that last, and the large ones that have ended.
     fn find_changes(&self, direction: Direction) -> Vec<Change> {
+        let is_burst = |change: &Change| {
+            let min_size = MIN_ENDED_SIZE * self.usual_bytes_before(&change.comparison);
+            change.period.end < self.len() && self.size_of(change) < min_size
+        };
+
+        let changes = self.fit_candidates(direction).into_iter();
+        changes
+            .map(|change| self.join_daily_repetitions(&change).unwrap_or(change))
+            .filter(|change| !is_burst(change))
+            .collect()
+    }
+
+    fn fit_candidates(&self, direction: Direction) -> Vec<Change> {
         let mut changes = Vec::new();
         let mut searched = Vec::new();
         for _ in 0..CANDIDATES {
@@ -182,7 +205,10 @@ impl Series {
         for _ in 0..FITTING_ROUNDS {
             period = self.fit_period(period.start, &comparison, direction)?;
             let start = period.start.max(self.first_comparable_position());
-            let end = period.end.min(start + self.day);
+            let end = period
+                .end
+                .min(start + self.day)
+                .min(self.next_dip(start + MIN_STEPS));
             comparison = self.compare(start..end, direction)?;
         }
         self.additional_bytes(&comparison, direction)?;
@@ -193,17 +219,12 @@ impl Series {
             comparison = self.compare((end - self.day).max(self.day)..end, direction)?;
         }
 
-        let min_size = match period.end < self.len() {
-            true => MIN_ENDED_SIZE * self.usual_bytes_before(&comparison),
-            false => 0.0,
-        };
         let has_baseline = self.mean(&comparison.before) > 0.0;
-        let change = Change {
+        has_baseline.then_some(Change {
             direction,
             period,
             comparison,
-        };
-        (has_baseline && self.size_of(&change) >= min_size).then_some(change)
+        })
     }
 
     fn first_comparable_position(&self) -> usize {
@@ -245,8 +266,7 @@ impl Series {
         best
     }
 
-    /// Finds the baseline of a window. It is the day before or the same weekday, whichever makes the
-    /// change smaller. In the first week of the series, any earlier day can stand in for that weekday.
+    /// Finds the baseline of a window: the one among the like days that makes the change smallest.
     fn compare(&self, after: Range<usize>, direction: Direction) -> Option<Comparison> {
         if after.len() < MIN_STEPS {
             return None;
@@ -256,15 +276,40 @@ impl Series {
             return Some(Comparison { before, after });
         }
 
-        let is_first_week = after.start < DAYS_PER_WEEK * self.day;
-        let is_like = |days: &usize| is_first_week || [1, DAYS_PER_WEEK].contains(days);
-        let earlier_days = (1..=DAYS_PER_WEEK).filter(is_like).filter_map(|days| {
-            let start = after.start.checked_sub(days * self.day)?;
-            Some(start..start + after.len())
-        });
+        let ages = self.ages_of_like_days(&after).iter();
+        let baselines = ages.filter_map(|days| self.days_before(&after, *days));
         let level = |window: &Range<usize>| direction.sign() * self.mean(window);
-        let before = earlier_days.max_by(|a, b| level(a).total_cmp(&level(b)))?;
+        let before = baselines.max_by(|a, b| level(a).total_cmp(&level(b)))?;
         Some(Comparison { before, after })
+    }
+
+    /// Returns the ages, in days, of the windows that should have the volume of `window`.
+    fn ages_of_like_days(&self, window: &Range<usize>) -> &'static [usize] {
+        // Any day of the first week may be the one that is like this day.
+        if window.start < DAYS_PER_WEEK * self.day {
+            return &[1, 2, 3, 4, 5, 6];
+        }
+
+        // The day before a Saturday or a Monday often has a different volume in every week.
+        let differed_from_day_before = |age: usize| {
+            let windows = self
+                .days_before(window, age)
+                .zip(self.days_before(window, age + 1));
+            windows.is_some_and(|(later, earlier)| {
+                let ratio = self.mean(&later) / self.mean(&earlier);
+                ratio.max(1.0 / ratio) >= MIN_RATIO
+            })
+        };
+        match differed_from_day_before(DAYS_PER_WEEK) && differed_from_day_before(2 * DAYS_PER_WEEK)
+        {
+            true => &[DAYS_PER_WEEK, 2 * DAYS_PER_WEEK],
+            false => &[1, DAYS_PER_WEEK],
+        }
+    }
+
+    fn days_before(&self, window: &Range<usize>, days: usize) -> Option<Range<usize>> {
+        let start = window.start.checked_sub(days * self.day)?;
+        Some(start..start + window.len())
     }
 
     /// Returns the bytes by which a window differs from its baseline, unless the difference is small,
@@ -313,6 +358,9 @@ impl Series {
         let mean_before = self.mean(&comparison.before);
         let mean_after = self.mean(&comparison.after);
         let evidence = |position: usize| {
+            if self.is_in_dip(position) {
+                return 0.0;
+            }
             let baseline = self.baseline_at(position, start, comparison);
             let baseline = baseline.unwrap_or(mean_before);
             let midpoint = match mean_before > 0.0 {
@@ -342,23 +390,46 @@ impl Series {
             }
         }
 
-        // A short dip is not the end of the change, and neither are a few days whose baseline was
-        // unusually busy.
-        let mut period = best?;
-        let since: Vec<f64> = (period.end..self.len()).map(evidence).collect();
-        let dip = -since.iter().sum::<f64>();
-        let is_short =
-            since.len() < MIN_STEPS || dip < MAX_DIP_SIZE * self.usual_bytes_before(comparison);
-        let days = since.rchunks(self.day).map(|day| day.iter().sum::<f64>());
-        let changed_days = days.take_while(|evidence| *evidence > 0.0).count();
-        if is_short || 2 * changed_days > since.len().div_ceil(self.day) {
-            period.end = self.len();
-        }
-        Some(period)
+        let period = best?;
+        let usual_bytes = self.usual_bytes_before(comparison);
+        let end = match self.has_ended(&period, direction, usual_bytes, evidence) {
+            true => period.end,
+            false => self.len(),
+        };
+        Some(period.start..end)
     }
 
-    /// Returns the value on the day of the comparison's baseline, for a position near `start`. For a
-    /// later one, returns the last value before `start` at the same time of the week or of the day.
+    /// Returns whether the time after `period` shows that the volume is back at its baseline.
+    /// `evidence` is positive for a position that is closer to the changed volume.
+    fn has_ended(
+        &self,
+        period: &Range<usize>,
+        direction: Direction,
+        usual_bytes: f64,
+        evidence: impl Fn(usize) -> f64,
+    ) -> bool {
+        let since: Vec<f64> = (period.end..self.len()).map(evidence).collect();
+        if since.len() < MIN_STEPS {
+            return false;
+        }
+
+        // A short pause does not end an increase, but a clear recovery ends a decrease at once.
+        let against = -since.iter().sum::<f64>();
+        let sign_sum: f64 = since.iter().map(|value| value.signum()).sum();
+        let is_clear = -sign_sum > MIN_SIGNIFICANCE * (since.len() as f64).sqrt();
+        let has_recovered = direction == Direction::Down && is_clear;
+        if against < MAX_PAUSE_SIZE * usual_bytes && !has_recovered {
+            return false;
+        }
+
+        // The baseline may have been unusually busy for a few days.
+        let days = since.rchunks(self.day).map(|day| day.iter().sum::<f64>());
+        let changed_days = days.take_while(|evidence| *evidence > 0.0).count();
+        2 * changed_days <= since.len().div_ceil(self.day)
+    }
+
+    /// Returns the last value before `start` at the same time of the week as `position`. In the
+    /// first week, returns one at the same time of the day.
     fn baseline_at(&self, position: usize, start: usize, comparison: &Comparison) -> Option<f64> {
         if !self.has_earlier_day() {
             return None;
@@ -367,11 +438,11 @@ impl Series {
             let cycles = position.saturating_sub(start) / cycle + 1;
             position.checked_sub(cycles * cycle)
         };
-        let cycle = match position < start + self.day {
-            true => comparison.after.start - comparison.before.start,
-            false => DAYS_PER_WEEK * self.day,
-        };
-        let position = earlier(cycle).or_else(|| earlier(self.day))?;
-        Some(self.value(position))
+
+        let on_baseline_day = earlier(comparison.after.start - comparison.before.start);
+        let position = earlier(DAYS_PER_WEEK * self.day)
+            .or(on_baseline_day.filter(|_| position < start + self.day))
+            .or_else(|| earlier(self.day))?;
+        Some(self.usual_value(position))
     }
 }

@@ -10,6 +10,7 @@
 mod analysis;
 mod cause;
 mod change;
+mod current;
 mod format;
 mod profile;
 mod recorder;

@@ -6,6 +6,7 @@
 use std::ops::RangeInclusive;
 
 use takt_model::UnixNano;
+use takt_trace::span_groups::mix_bits;
 use takt_trace::wire::{Field, ProtobufError, ProtobufReader};
 
 use crate::profile::{Origin, Part, tick_of};
@@ -92,11 +93,8 @@ pub(crate) fn sample_request(
 fn random_positions(length: usize, count: usize, seed: u64) -> Vec<usize> {
     let mut state = seed;
     let mut random = || {
-        // SplitMix64.
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        mix_bits(state)
     };
 
     let length = length as u64;

@@ -1,5 +1,6 @@
 mod causes;
 mod changes;
+mod current;
 mod samples;
 mod storage;
 

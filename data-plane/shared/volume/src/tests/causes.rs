@@ -11,7 +11,7 @@ const END: u64 = CHANGE + HOUR / 2;
 
 /// What the services send for one request.
 #[derive(Clone, Copy)]
-struct Traffic {
+pub(super) struct Traffic {
     requests: u32,
     version: &'static str,
     body_bytes: usize,
@@ -20,7 +20,13 @@ struct Traffic {
     has_ads: bool,
 }
 
-const USUAL: Traffic = Traffic {
+impl Traffic {
+    pub(super) fn with_body(self, body_bytes: usize) -> Self {
+        Self { body_bytes, ..self }
+    }
+}
+
+pub(super) const USUAL: Traffic = Traffic {
     requests: 4,
     version: "3.1",
     body_bytes: 0,
@@ -29,7 +35,7 @@ const USUAL: Traffic = Traffic {
     has_ads: false,
 };
 
-fn request(traffic: Traffic, second: u64) -> Vec<u8> {
+pub(super) fn request(traffic: Traffic, second: u64) -> Vec<u8> {
     let timed = |name: &str| {
         let span = span(1, 2).named(name).starting_at(at(second).0);
         span.with_attribute("thread.name", "worker-17")
@@ -81,7 +87,7 @@ fn reason(before: Traffic, after: Traffic) -> String {
     reason.trim_end_matches('.').to_owned()
 }
 
-const WITH_BODY: Traffic = Traffic {
+pub(super) const WITH_BODY: Traffic = Traffic {
     version: "3.2",
     body_bytes: 1400,
     ..USUAL
@@ -201,48 +207,4 @@ fn a_tenant_that_has_stopped_sending_has_no_current_volume() {
     let summary = analysis.report(at(now), None, true).summary;
     assert_eq!(summary, "No spans have arrived since Tuesday 14:29 UTC.");
     assert_eq!(analysis.recent_volume(), None);
-}
-
-#[test]
-fn the_current_volume_of_an_attribute_is_its_average_over_a_week() {
-    let is_busy = |second: u64| {
-        let hour = (second - MONDAY) / HOUR;
-        hour / 24 % 7 < 5 && (9..18).contains(&(hour % 24))
-    };
-    let is_sent = |second: &u64| is_busy(*second) || second.is_multiple_of(600);
-    let week = (MONDAY..MONDAY + 7 * 24 * HOUR).step_by(120);
-    let requests_per_second = week.filter(is_sent).count() as f64 / (7 * 24 * HOUR) as f64;
-
-    // The attribute is three hours old on a Wednesday, and five days on a Sunday.
-    for (deployed, now) in [(9 * 24 + 11, 9 * 24 + 14), (8 * 24 + 12, 13 * 24 + 23)] {
-        let recorder = VolumeRecorder::default();
-        let now = MONDAY + now * HOUR;
-        for second in (MONDAY..now).step_by(120).filter(is_sent) {
-            let traffic = match second < MONDAY + deployed * HOUR {
-                true => USUAL,
-                false => WITH_BODY,
-            };
-            recorder.record(&shop(), true, at(now), &request(traffic, second));
-        }
-
-        let volume = analyze(&recorder, now).attribute_volume("http.request.body");
-        assert_near(volume.bytes_per_second, 1428.0 * requests_per_second, 0.1);
-    }
-}
-
-#[test]
-fn growth_during_the_last_week_is_not_averaged_like_a_cycle() {
-    let recorder = VolumeRecorder::default();
-    let now = MONDAY + 18 * 24 * HOUR;
-    for second in (MONDAY..now).step_by(300) {
-        let day = usize::try_from((second - MONDAY) / (24 * HOUR)).unwrap();
-        let traffic = Traffic {
-            body_bytes: 200 * (day + 1),
-            ..USUAL
-        };
-        recorder.record(&shop(), true, at(now), &request(traffic, second));
-    }
-
-    let volume = analyze(&recorder, now).attribute_volume("http.request.body");
-    assert_near(volume.bytes_per_second, 3600.0 / 300.0, 0.05);
 }

@@ -1,4 +1,5 @@
 use std::f64::consts::TAU;
+use std::ops::Range;
 
 use super::random_numbers;
 use crate::change::{Change, Comparison, Direction, Series};
@@ -6,9 +7,13 @@ use crate::change::{Change, Comparison, Direction, Series};
 const DAY: usize = 1440;
 const HOUR: usize = 60;
 
-/// Finds the change in minutes of noisy traffic that is low at night and on weekends. `factor`
-/// scales each minute, and `weekday` is the first day of the series, counted from Monday.
 fn find(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Option<Change> {
+    noisy_series(minutes, weekday, factor).largest_change()
+}
+
+/// Returns minutes of noisy traffic that is low at night and on weekends. `factor`
+/// scales each minute, and `weekday` is the first day of the series, counted from Monday.
+fn noisy_series(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Series {
     let mut random = random_numbers((minutes + weekday) as u64);
     let value = |minute: usize| {
         let daily = 1.0 - 0.6 * (TAU * minute as f64 / DAY as f64).cos();
@@ -18,7 +23,7 @@ fn find(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Option
         1000.0 * daily * weekly * burst * (0.7 + 0.6 * random()) * factor(minute)
     };
     let values: Vec<f64> = (0..minutes).map(value).collect();
-    Series::new(&values, DAY).largest_change()
+    Series::new(&values, DAY)
 }
 
 fn from(start: usize, factor: f64) -> impl Fn(usize) -> f64 {
@@ -57,9 +62,47 @@ fn early_holidays_and_a_recovered_outage_are_no_change() {
 }
 
 #[test]
+fn an_outage_on_any_day_of_the_week_is_a_dip_as_soon_as_it_ends() {
+    let outage = 16 * DAY + 7 * HOUR..17 * DAY + HOUR;
+    let factor = |minute| if outage.contains(&minute) { 0.0 } else { 1.0 };
+    for weekday in 0..7 {
+        let series = noisy_series(outage.end + HOUR, weekday, factor);
+
+        assert_eq!(series.largest_change(), None, "{weekday}");
+        let dip = series.dips().first().expect("a dip");
+        assert_about(dip.period.start, outage.start);
+        assert_about(dip.period.end, outage.end);
+    }
+}
+
+#[test]
 fn a_nightly_job_is_no_change() {
     let nightly = |minute| if minute % DAY < HOUR { 30.0 } else { 1.0 };
     assert_eq!(find(15 * DAY + HOUR, 0, nightly), None);
+}
+
+#[test]
+fn a_new_nightly_job_lasts_for_as_long_as_it_runs() {
+    let start = 9 * DAY + HOUR;
+    let job = |days: Range<usize>, weekdays: usize| {
+        move |minute: usize| {
+            let day = minute / DAY;
+            let runs = days.contains(&day) && day % 7 < weekdays && minute % DAY / HOUR == 1;
+            if runs { 100.0 } else { 1.0 }
+        }
+    };
+
+    // The second series ends on a Sunday, and its job does not run on weekends.
+    for (minutes, weekdays) in [(16 * DAY + 14 * HOUR, 7), (20 * DAY + 15 * HOUR, 5)] {
+        let change = find(minutes, 0, job(9..99, weekdays)).expect("a change");
+        assert_about(change.period.start, start);
+        assert_eq!(change.period.end, minutes);
+        assert_eq!(change.comparison.after.len(), DAY);
+    }
+
+    let change = find(18 * DAY, 0, job(9..12, 7)).expect("a change");
+    assert_about(change.period.start, start);
+    assert_about(change.period.end, start + 2 * DAY + HOUR);
 }
 
 #[test]
@@ -68,6 +111,8 @@ fn a_lasting_increase_is_found_with_its_start() {
         (31 * DAY, 22 * DAY + 14 * HOUR, 3.0),
         // This series ends on a Sunday, when even the tripled volume is below a weekday's.
         (28 * DAY, 22 * DAY + 14 * HOUR, 3.0),
+        // This increase begins on a Saturday, and stays below the volume of the Friday.
+        (20 * DAY + 15 * HOUR, 19 * DAY + 10 * HOUR, 3.0),
         (31 * DAY, 15 * DAY + 10 * HOUR, 1.5),
         (3 * DAY + 15 * HOUR, 3 * DAY + 14 * HOUR, 9.0),
         (3 * DAY, DAY + 14 * HOUR, 2.0),
