@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use takt_gateway::AuthMode;
 use takt_policy::secret::TokenHash;
 use takt_server::auth::{AdminToken, Settings, TokenSecret};
 
@@ -14,6 +15,7 @@ use crate::config::ControlAuthConfig;
 /// Builds the settings, and loads or creates the admin token. A new token is printed once to standard error.
 pub(super) fn build_auth_settings(
     auth: &ControlAuthConfig,
+    trace_auth: AuthMode,
     requests_client_certs: bool,
     reloader: &FileReloader,
 ) -> Result<Settings> {
@@ -45,6 +47,7 @@ pub(super) fn build_auth_settings(
     Ok(Settings {
         admin: Some(admin),
         anonymous: auth.anonymous,
+        are_traces_public: trace_auth == AuthMode::Off,
         certificates: auth.certificates.clone(),
         sign_in: auth.sign_in.clone(),
     })

@@ -297,6 +297,24 @@ async fn only_the_audit_scope_without_a_label_policy_reads_the_log() {
 }
 
 #[tokio::test]
+async fn an_anonymous_admin_reads_the_log_only_if_traces_need_no_credentials() {
+    for (auth, may_read) in [("off", true), ("required", false)] {
+        let dir = directory();
+        let control = "control: { auth: { anonymous: admin } }";
+        let server = start(&dir, &format!("{MULTITENANT}auth: {auth}\n{control}\n")).await;
+        let client = takt_admin::Client::builder().endpoint(server.client().base_url());
+        let request = v1::ListQueriesRequest {
+            tenant: "shop".to_owned(),
+            ..Default::default()
+        };
+
+        let response = client.build().unwrap().call(request).await;
+
+        assert_eq!(response.is_ok(), may_read, "{auth}: {response:?}");
+    }
+}
+
+#[tokio::test]
 async fn the_recipe_of_the_manual_works_as_written() {
     let dir = directory();
     let server = start(&dir, CLOSED).await;

@@ -62,7 +62,7 @@ impl ApiAuthenticator {
             Ok(Credentials::Nothing) => self
                 .authenticate_certificate(peer)
                 .or_else(|| self.authenticate_anonymous(headers, address))
-                .map(|(principal, role)| caller_with_role(principal, address, role))
+                .map(|(principal, role)| self.caller_with_role(principal, address, role))
                 .ok_or_else(|| unknown("CREDENTIALS_MISSING", None)),
             Ok(Credentials::Secret { secret, tenants }) => {
                 let found = self.authenticate_token(access, &secret, &tenants, address, now);
@@ -78,6 +78,26 @@ impl ApiAuthenticator {
                     verified_token.map_err(|error| unknown(error.reason(), None))?;
                 Ok(Self::caller_from_jwt(access, verified_token, address, now))
             }
+        }
+    }
+
+    /// Creates a caller with a configured role.
+    fn caller_with_role(
+        &self,
+        principal: Principal,
+        address: Option<IpAddr>,
+        role: Role,
+    ) -> Caller {
+        let mut grants = vec![RoleGrant::for_installation(role)];
+        let is_anonymous_admin = principal == Principal::Anonymous && role == Role::Admin;
+        if is_anonymous_admin && self.settings.are_traces_public {
+            grants.push(RoleGrant::for_installation(Role::QueryAuditor));
+        }
+        Caller {
+            principal,
+            address,
+            grants: grants.into(),
+            lead: None,
         }
     }
 
@@ -105,7 +125,7 @@ impl ApiAuthenticator {
     ) -> Result<Caller, (&'static str, Option<Name>)> {
         let admin = self.settings.admin.as_ref();
         if admin.is_some_and(|admin| admin.matches(secret)) {
-            return Ok(caller_with_role(Principal::Admin, address, Role::Admin));
+            return Ok(self.caller_with_role(Principal::Admin, address, Role::Admin));
         }
         let found = access::authenticate(access, &secret.hash(), now);
         let found = found.map_err(|error| (error.reason(), None))?;
@@ -204,21 +224,6 @@ fn is_address_allowed(spec: &PolicySpec, address: Option<IpAddr>) -> bool {
             .any(|network| network.contains(address))
     };
     spec.networks.is_empty() || address.is_some_and(inside)
-}
-
-/// Creates a caller with a configured role. An anonymous admin may also audit queries, because
-/// authentication is then off and there is no other way to get that role.
-fn caller_with_role(principal: Principal, address: Option<IpAddr>, role: Role) -> Caller {
-    let mut grants = vec![RoleGrant::for_installation(role)];
-    if principal == Principal::Anonymous && role == Role::Admin {
-        grants.push(RoleGrant::for_installation(Role::QueryAuditor));
-    }
-    Caller {
-        principal,
-        address,
-        grants: grants.into(),
-        lead: None,
-    }
 }
 
 fn caller_with_policies(

@@ -174,6 +174,7 @@ impl AuthGuard {
     ) -> Result<Self, AuthGuardInitError> {
         let settings = Settings {
             anonymous: Some(Role::Admin),
+            are_traces_public: true,
             ..Settings::default()
         };
         let keys = Arc::new(NullIssuerClient);

@@ -14,6 +14,9 @@ pub struct Settings {
     pub admin: Option<AdminToken>,
     /// The role of callers without credentials. `None` rejects them.
     pub anonymous: Option<Role>,
+    /// Whether callers without credentials may read all traces. An anonymous admin may then also
+    /// audit queries.
+    pub are_traces_public: bool,
     /// Rules that map client certificates to roles. The first matching rule applies.
     pub certificates: Vec<CertificateNameRule<Role>>,
     /// The console's OAuth clients, by the name of their issuer.

@@ -76,6 +76,7 @@ impl Node {
         let settings = Settings {
             admin: Some(AdminToken::from_secret(&secret)),
             anonymous: None,
+            are_traces_public: false,
             certificates: vec![CertificateNameRule {
                 name: "spiffe://takt/node/*".into(),
                 value: Role::Node,
