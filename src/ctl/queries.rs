@@ -5,7 +5,7 @@ use takt_wire::takt::admin::v1::{QueryOutcome, QueryRecord};
 
 use super::table::format_table;
 use super::text::format_time;
-use crate::query::units::{DisplayUnit, format_duration};
+use crate::query::units::{format_bytes, format_duration};
 
 pub(super) const QUERY_RECORD: &str = "takt.admin.v1.QueryRecord";
 const LIST_REQUEST: &str = "takt.admin.v1.ListQueriesRequest";
@@ -54,7 +54,7 @@ fn running_row(query: &QueryRecord) -> [String; 6] {
         query.tenant.clone(),
         query.caller.clone(),
         format_duration(query.duration_ns),
-        format_bytes(query.bytes_read),
+        format_bytes(query.bytes_read as f64),
         describe(query),
     ]
 }
@@ -72,14 +72,9 @@ fn logged_row(query: &QueryRecord) -> [String; 6] {
         query.caller.clone(),
         outcome,
         format_duration(query.duration_ns),
-        format_bytes(query.bytes_read),
+        format_bytes(query.bytes_read as f64),
         describe(query),
     ]
-}
-
-#[expect(clippy::cast_precision_loss, reason = "three digits are shown")]
-fn format_bytes(bytes: u64) -> String {
-    DisplayUnit::Number.format(bytes as f64)
 }
 
 /// Returns the operation, the query, the main parameters and the first line of any error.

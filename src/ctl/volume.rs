@@ -8,7 +8,7 @@ use takt_wire::takt::admin::v1::{
 
 use super::money::format_fixed_point;
 use super::table::format_table;
-use crate::query::units::DisplayUnit;
+use crate::query::units::format_bytes;
 
 /// Number of rows to show of each table.
 const SHOWN_ROWS: usize = 10;
@@ -108,8 +108,4 @@ fn how_to_apply(remedy: &Remedy) -> String {
         rule.keys.join(",").replace('\'', r"'\''"),
         max_bytes.unwrap_or_default(),
     )
-}
-
-fn format_bytes(bytes: f64) -> String {
-    DisplayUnit::Number.format(bytes.round()) + "B"
 }

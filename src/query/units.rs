@@ -45,6 +45,11 @@ pub(crate) fn format_duration(nanos: u64) -> String {
     }
 }
 
+/// Formats a size with about three significant digits, such as `950B` or `12.3MB`.
+pub(crate) fn format_bytes(bytes: f64) -> String {
+    format_number(bytes.round()) + "B"
+}
+
 fn format_seconds(value: f64) -> String {
     let (scaled, unit) = match value.abs() {
         0.0 => return "0s".to_owned(),
