@@ -74,6 +74,7 @@ use crate::config::{Config, LogFormat, ProcessRole, Settings};
 use crate::signals::{ReloadSignals, ShutdownSignals};
 use crate::telemetry;
 use open_files::ConnectionLimits;
+use peer_http::OtherProcesses;
 use shutdown::ShutdownStages;
 
 /// Runs the server until it receives a signal or a component fails.
@@ -225,6 +226,13 @@ struct SpanStorage {
 impl SpanStorage {
     fn peers(&self) -> Option<Peers> {
         self.placement.peers().cloned()
+    }
+
+    fn other_processes(&self) -> OtherProcesses {
+        OtherProcesses {
+            peers: self.peers(),
+            view: self.view.clone(),
+        }
     }
 }
 

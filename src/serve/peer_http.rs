@@ -8,6 +8,7 @@ use futures::future::join_all;
 use http::header::CONTENT_TYPE;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use takt_follower::{Role, ViewHandle};
 use takt_peers::{Peer, Peers};
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -18,7 +19,7 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The error of a request to a process that does not know the path, such as an older version.
 #[derive(Debug, thiserror::Error)]
 #[error("the process does not serve `{0}`")]
-pub(super) struct PathNotServed(String);
+struct PathNotServed(String);
 
 /// Fetches a JSON document from another process.
 ///
@@ -69,21 +70,91 @@ pub(super) async fn get_from_all<T: DeserializeOwned>(
     join_all(requests).await.into_iter().flatten().collect()
 }
 
-/// Posts a JSON document to every responsive process, and returns the result of each request.
-pub(super) async fn post_to_all<T: DeserializeOwned>(
-    peers: &Peers,
+/// The other processes of the cluster, for requests that must know which of them are missing.
+#[derive(Debug, Clone)]
+pub(super) struct OtherProcesses {
+    /// `None` for a single process.
+    pub(super) peers: Option<Peers>,
+    pub(super) view: ViewHandle,
+}
+
+/// The results of a request to the other processes.
+pub(super) struct Responses<T> {
+    pub(super) documents: Vec<T>,
+    /// The nodes that should have responded, and failed or timed out.
+    pub(super) failed_nodes: Vec<String>,
+    /// The nodes that should have responded, and whose version does not know the request.
+    pub(super) outdated_nodes: Vec<String>,
+}
+
+impl<T> Responses<T> {
+    /// Returns the nodes that should have responded, and did not.
+    pub(super) fn missing_nodes(&self) -> Vec<String> {
+        let mut nodes = [&self.failed_nodes[..], &self.outdated_nodes].concat();
+        nodes.sort();
+        nodes
+    }
+}
+
+impl OtherProcesses {
+    /// Posts a JSON document to every responsive process. Expects a response from each member that
+    /// has one of `roles`.
+    pub(super) async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        document: &(impl Serialize + Sync),
+        roles: &[Role],
+        within: Duration,
+    ) -> Responses<T> {
+        let mut responses = Responses {
+            documents: Vec::new(),
+            failed_nodes: Vec::new(),
+            outdated_nodes: Vec::new(),
+        };
+        let Some(peers) = &self.peers else {
+            return responses;
+        };
+
+        let requests = peers.responsive_peers().into_iter().map(|peer| async move {
+            let result = post(&peer, path, document, within).await;
+            (peer.address, result)
+        });
+        let mut responded = Vec::new();
+        let mut outdated = Vec::new();
+        for (address, result) in join_all(requests).await {
+            match result {
+                Ok(document) => {
+                    responses.documents.push(document);
+                    responded.push(address);
+                }
+                Err(error) if error.is::<PathNotServed>() => outdated.push(address),
+                Err(error) => tracing::debug!(peer = %address, %error, path, "no response"),
+            }
+        }
+
+        for member in self.view.load().nodes.iter() {
+            let address = member.address.as_str().into();
+            let is_expected = member.node != peers.identity().node
+                && roles.iter().any(|role| member.has_role(*role));
+            if !is_expected || responded.contains(&address) {
+                continue;
+            }
+            match outdated.contains(&address) {
+                true => responses.outdated_nodes.push(member.node.clone()),
+                false => responses.failed_nodes.push(member.node.clone()),
+            }
+        }
+        responses
+    }
+}
+
+async fn post<T: DeserializeOwned>(
+    peer: &Peer,
     path: &str,
     document: &(impl Serialize + Sync),
     within: Duration,
-) -> Vec<(Peer, Result<T>)> {
-    let requests = peers.responsive_peers().into_iter().map(|peer| async move {
-        let post = async {
-            let request = http::Request::post(path).header(CONTENT_TYPE, "application/json");
-            let request = request.body(Body::from(serde_json::to_vec(document)?))?;
-            send(&peer, request, within).await
-        };
-        let result = post.await;
-        (peer, result)
-    });
-    join_all(requests).await
+) -> Result<T> {
+    let request = http::Request::post(path).header(CONTENT_TYPE, "application/json");
+    let request = request.body(Body::from(serde_json::to_vec(document)?))?;
+    send(peer, request, within).await
 }

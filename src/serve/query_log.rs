@@ -16,7 +16,7 @@ use takt_query_log_store::QueryLogStore;
 
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
 use admin::AdminQueryLog;
-use cluster::OtherProcesses;
+use cluster::RemoteQueries;
 
 impl ServerBuilder<'_> {
     /// Starts writing this process's part of the log, and lets its admin API, if it has one, read
@@ -29,10 +29,7 @@ impl ServerBuilder<'_> {
     ) -> (QueryLogStore, Router) {
         let recorder = executor.recorder().clone();
         recorder.register_metrics(&mut self.registry);
-        let others = OtherProcesses {
-            peers: storage.peers(),
-            view: storage.view.clone(),
-        };
+        let others = RemoteQueries(storage.other_processes());
 
         let flushed = others.clone();
         let log = QueryLogStore::new(
@@ -54,6 +51,7 @@ impl ServerBuilder<'_> {
             let reader = Arc::new(AdminQueryLog {
                 log: log.clone(),
                 others,
+                view: storage.view.clone(),
             });
             admin.services = admin.services.clone().with_query_log_reader(reader);
         }

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::routing::get;
+use axum::routing::post;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use takt_distributor::{AcceptedTraffic, Distributor};
-use takt_follower::{Role, ViewHandle};
+use takt_follower::Role;
 use takt_kit::Clock;
 use takt_model::TenantId;
-use takt_peers::Peers;
 use takt_recent::RejectionCounts;
 use takt_server::{RecentTraffic, TrafficReader};
 use takt_wire::takt::admin::v1 as wire;
 
-use super::{ControlPlaneHandles, SpanStorage, peer_http};
+use super::peer_http::OtherProcesses;
+use super::{ControlPlaneHandles, SpanStorage};
 
 const NODE_PATH: &str = "/takt/v1/traffic";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,9 +24,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone)]
 struct TrafficSource {
     distributor: Arc<Distributor>,
-    /// `None` for a single process.
-    peers: Option<Peers>,
-    view: ViewHandle,
+    others: OtherProcesses,
     clock: Arc<dyn Clock>,
 }
 
@@ -34,7 +32,6 @@ struct TrafficSource {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct NodeTraffic {
-    node: String,
     accepted: BTreeMap<String, AcceptedTraffic>,
     rejected: BTreeMap<String, BTreeMap<String, RejectionCounts>>,
 }
@@ -49,8 +46,7 @@ pub(super) fn share_traffic(
 ) -> Router {
     let source = TrafficSource {
         distributor: Arc::clone(distributor),
-        peers: storage.peers(),
-        view: storage.view.clone(),
+        others: storage.other_processes(),
         clock: Arc::clone(clock),
     };
     if let Some(admin) = &mut control.admin {
@@ -60,7 +56,7 @@ pub(super) fn share_traffic(
     }
 
     let local = move || std::future::ready(Json(source.local_traffic()));
-    Router::new().route(NODE_PATH, get(local))
+    Router::new().route(NODE_PATH, post(local))
 }
 
 impl TrafficSource {
@@ -68,29 +64,22 @@ impl TrafficSource {
         let now = self.clock.now();
         let accepted = self.distributor.traffic().by_tenant(now);
         let rejected = self.distributor.rejections().last_hour_by_tenant(now);
-        let node = self.peers.as_ref().map(|it| it.identity().node.clone());
 
         NodeTraffic {
-            node: node.unwrap_or_default(),
             accepted: by_name(accepted),
             rejected: by_name(rejected),
         }
     }
 
     async fn collect(self) -> RecentTraffic {
-        let mut nodes = vec![self.local_traffic()];
-        let mut missing_nodes = Vec::new();
-        if let Some(peers) = &self.peers {
-            let others = peer_http::get_from_all(peers, NODE_PATH, RESPONSE_TIMEOUT).await;
-            nodes.extend(others.into_iter().map(|(_, traffic)| traffic));
-
-            for member in self.view.load().nodes.iter() {
-                let has_responded = nodes.iter().any(|traffic| traffic.node == member.node);
-                if member.has_role(Role::Distributor) && !has_responded {
-                    missing_nodes.push(member.node.clone());
-                }
-            }
-        }
+        let roles = [Role::Distributor];
+        let responses = self
+            .others
+            .post(NODE_PATH, &(), &roles, RESPONSE_TIMEOUT)
+            .await;
+        let missing_nodes = responses.missing_nodes();
+        let mut nodes = responses.documents;
+        nodes.push(self.local_traffic());
 
         RecentTraffic {
             tenants: sum_by_tenant(nodes),

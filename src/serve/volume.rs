@@ -13,38 +13,36 @@ use http::HeaderMap;
 use serde::de::DeserializeOwned;
 use takt_compact::VolumeSaver;
 use takt_distributor::Distributor;
-use takt_follower::{Role, TenantState, ViewHandle};
+use takt_follower::{Role, TenantState};
 use takt_gateway::Gateway;
 use takt_http::Peer;
 use takt_kit::{ApiError, ErrorCode, ReadCaller, blocking};
 use takt_model::{TenantId, TimeRange};
-use takt_peers::Peers;
 use takt_policy::recommendation::KeptBytes;
-use takt_query::{Executor, ReadApi, ReadRequest, RequestContext, TrackedRead};
-use takt_server::{AttributeRates, CurrentVolume, VolumeQuery, VolumeReader};
+use takt_query::{Executor, QueryError, ReadRequest};
+use takt_sampling_ops::{compare_policy_sets, run_admin_query};
+use takt_server::{AttributeRates, CurrentVolume, MeasuredKeys, VolumeQuery, VolumeReader};
 use takt_volume::{Profile, ProfileStore, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-use super::peer_http::{self, PathNotServed};
+use super::peer_http::{OtherProcesses, Responses};
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
 
 const UNSAVED_PATH: &str = "/takt/v1/volume/unsaved";
 const SAVE_PATH: &str = "/takt/v1/volume/save";
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of analyses that run at once. One of two months needs about 150 MB.
+/// Number of analyses that run at once. Each has up to two months of profiles in memory.
 const CONCURRENT_ANALYSES: usize = 1;
 
 #[derive(Debug)]
 struct VolumeSource {
     recorder: VolumeRecorder,
     store: ProfileStore,
-    /// `None` for a single process.
-    peers: Option<Peers>,
-    view: ViewHandle,
+    others: OtherProcesses,
     gateway: Gateway,
     executor: Executor,
     permits: Arc<Semaphore>,
@@ -78,8 +76,7 @@ impl ServerBuilder<'_> {
         let source = Arc::new(VolumeSource {
             recorder: recorder.clone(),
             store,
-            peers: storage.peers(),
-            view: storage.view.clone(),
+            others: storage.other_processes(),
             gateway: gateway.clone(),
             executor: executor.clone(),
             permits: Arc::new(Semaphore::new(CONCURRENT_ANALYSES)),
@@ -128,14 +125,14 @@ impl VolumeSource {
         tenant: &TenantId,
         range: TimeRange,
         report: impl FnOnce(&VolumeAnalysis) -> T + Send + 'static,
-    ) -> Result<(T, Vec<String>), Status> {
+    ) -> Result<(T, Vec<String>), QueryError> {
         let permit = Arc::clone(&self.permits).acquire_owned().await;
 
         // Read the store last, so that a batch that is saved meanwhile is in one of the two places.
         let (mut profiles, mut missing) = self.collect_unsaved(tenant).await;
         let (saved, unreadable) = self.store.load(tenant, range).await.map_err(|error| {
             let message = format!("cannot read the volume of tenant `{tenant}`: {error}");
-            ApiError::new(ErrorCode::Unavailable, "STORE_UNAVAILABLE", message).to_grpc_status()
+            ApiError::new(ErrorCode::Unavailable, "STORE_UNAVAILABLE", message)
         })?;
         profiles.extend(saved);
         missing.extend(unreadable.iter().map(ToString::to_string));
@@ -148,77 +145,41 @@ impl VolumeSource {
         Ok((blocking(analyze).await, missing))
     }
 
-    /// Runs an analysis that shows names from spans, and records it in the query log.
-    async fn log_read<T>(
-        &self,
-        caller: ReadCaller,
-        tenant: &TenantId,
-        method: &str,
-        analysis: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, Status> {
-        let context = RequestContext::new(&self.executor).with_reader(caller, ReadApi::Admin);
-        let request = ReadRequest::new(&format!("VolumeService/{method}"));
-        let read = TrackedRead::begin(&context, vec![tenant.clone()], request);
-
-        let result = read.run(async { Ok(analysis.await) }).await;
-        if let Ok(Err(status)) = &result {
-            read.fail(status.message());
-        }
-        read.finish(result).map_err(|error| error.to_grpc())?
-    }
-
     async fn collect_unsaved(&self, tenant: &TenantId) -> (Vec<Profile>, Vec<String>) {
         let recorder = self.recorder.clone();
         let own_tenant = tenant.clone();
         let mut profiles = blocking(move || recorder.unsaved(&own_tenant)).await;
 
-        let (responses, mut is_complete) = self
-            .call_others::<Vec<String>>(UNSAVED_PATH, tenant, READ_TIMEOUT)
+        let responses: Responses<Vec<String>> = self
+            .call_distributors(UNSAVED_PATH, tenant, READ_TIMEOUT)
             .await;
-        for text in responses.into_iter().flatten() {
+        let mut is_complete = responses.failed_nodes.is_empty();
+        for text in responses.documents.into_iter().flatten() {
             let bytes = BASE64_STANDARD.decode(text).unwrap_or_default();
             match Profile::decode(&bytes) {
                 Ok(profile) => profiles.push(profile),
                 Err(_) => is_complete = false,
             }
         }
-        let reason = "at least one process did not respond, so its latest spans are not counted";
-        (
-            profiles,
-            Vec::from_iter((!is_complete).then(|| reason.to_owned())),
-        )
+
+        let mut missing = Vec::new();
+        if !is_complete {
+            let reason =
+                "at least one process did not respond, so its latest spans are not counted";
+            missing.push(reason.to_owned());
+        }
+        (profiles, missing)
     }
 
-    /// Sends a request about a tenant to the other processes. Returns their responses, and whether
-    /// all distributors are among them. A process of an earlier release has no samples.
-    async fn call_others<T: DeserializeOwned>(
+    /// Sends a request about a tenant to the other processes. An outdated one has no samples.
+    async fn call_distributors<T: DeserializeOwned>(
         &self,
         path: &str,
         tenant: &TenantId,
         within: Duration,
-    ) -> (Vec<T>, bool) {
-        let Some(peers) = &self.peers else {
-            return (Vec::new(), true);
-        };
-
-        let mut responses = Vec::new();
-        let mut reached = Vec::new();
-        for (peer, response) in peer_http::post_to_all(peers, path, tenant, within).await {
-            match response {
-                Ok(response) => responses.push(response),
-                Err(error) if error.is::<PathNotServed>() => {}
-                Err(_) => continue,
-            }
-            reached.push(peer.address);
-        }
-
-        let view = self.view.load();
-        let is_complete = view.nodes.iter().all(|member| {
-            !member.has_role(Role::Distributor)
-                || member.node == peers.identity().node
-                || reached.contains(&member.address.as_str().into())
-        });
-        (responses, is_complete)
+    ) -> Responses<T> {
+        let roles = [Role::Distributor];
+        self.others.post(path, tenant, &roles, within).await
     }
 
     async fn save_here(&self, tenant: &TenantId) -> bool {
@@ -233,8 +194,11 @@ impl VolumeSource {
 #[tonic::async_trait]
 impl VolumeSaver for VolumeSource {
     async fn save_everywhere(&self, tenant: &TenantId) -> bool {
-        let (saved, is_complete) = self.call_others(SAVE_PATH, tenant, SAVE_TIMEOUT).await;
-        self.save_here(tenant).await && is_complete && !saved.contains(&false)
+        let saved = self
+            .call_distributors(SAVE_PATH, tenant, SAVE_TIMEOUT)
+            .await;
+        let is_saved_here = self.save_here(tenant).await;
+        is_saved_here && saved.failed_nodes.is_empty() && !saved.documents.contains(&false)
     }
 }
 
@@ -260,9 +224,13 @@ impl VolumeReader for VolumeSource {
             analysis.report(now, query.utc_offset_minutes, query.with_names)
         };
         let analysis = self.analyze(tenant, query.range, report);
-        let (report, missing) = match query.with_names {
-            true => self.log_read(caller, tenant, "GetVolume", analysis).await?,
-            false => analysis.await?,
+
+        // A report without names reveals nothing about spans, so it is no query.
+        let (report, missing) = if query.with_names {
+            let request = ReadRequest::new("VolumeService/GetVolume");
+            run_admin_query(&self.executor, caller, tenant, request, |_| analysis).await?
+        } else {
+            analysis.await.map_err(|error| error.to_grpc())?
         };
         Ok(wire::GetVolumeResponse { missing, ..report })
     }
@@ -272,27 +240,14 @@ impl VolumeReader for VolumeSource {
         caller: ReadCaller,
         tenant: &TenantId,
         range: TimeRange,
-        attributes: Vec<String>,
+        keys: MeasuredKeys,
     ) -> Result<Option<CurrentVolume>, Status> {
-        let measure = move |analysis: &VolumeAnalysis| {
-            let volumes = attributes.iter().map(|key| analysis.attribute_volume(key));
-            let rates = volumes.map(|volume| AttributeRates {
-                bytes_per_second: volume.bytes_per_second,
-                tail_bytes_per_second: volume.tail_bytes_per_second,
-            });
-            (analysis.recent_volume(), rates.collect())
-        };
+        let measure = move |analysis: &VolumeAnalysis| current_volume(analysis, &keys);
         let analysis = self.analyze(tenant, range, measure);
-        let analysis = self.log_read(caller, tenant, "ListRemedies", analysis);
-        let ((recent, attributes), missing) = analysis.await?;
-        Ok(recent.map(|recent| CurrentVolume {
-            range: recent.range,
-            bytes_per_second: recent.bytes_per_second,
-            spans_per_second: recent.spans_per_second,
-            attributes,
-            truncated_bytes: TRUNCATED_BYTES,
-            missing,
-        }))
+        let request = ReadRequest::new("VolumeService/ListRemedies");
+        let (volume, missing) =
+            run_admin_query(&self.executor, caller, tenant, request, |_| analysis).await?;
+        Ok(volume.map(|volume| CurrentVolume { missing, ..volume }))
     }
 
     async fn backtest(
@@ -302,9 +257,30 @@ impl VolumeReader for VolumeSource {
         range: TimeRange,
         sets: Vec<Vec<PolicySpec>>,
         attribute: Option<String>,
-    ) -> Result<(KeptBytes, Option<f64>), Status> {
-        let executor = &self.executor;
-        takt_sampling_ops::compare_policy_sets(executor, caller, tenant, range, sets, attribute)
-            .await
+    ) -> Result<KeptBytes, Status> {
+        compare_policy_sets(&self.executor, caller, tenant, range, sets, attribute).await
     }
+}
+
+fn current_volume(analysis: &VolumeAnalysis, keys: &MeasuredKeys) -> Option<CurrentVolume> {
+    let recent = analysis.recent_volume()?;
+    let attribute = analysis.attribute_volume(&keys.attribute);
+    let dropped = keys
+        .dropped
+        .iter()
+        .map(|key| analysis.attribute_volume(key));
+
+    Some(CurrentVolume {
+        range: recent.range,
+        equivalent_duration: recent.equivalent_duration,
+        bytes_per_second: recent.bytes_per_second,
+        spans_per_second: recent.spans_per_second,
+        attribute: AttributeRates {
+            bytes_per_second: attribute.bytes_per_second,
+            tail_bytes_per_second: attribute.tail_bytes_per_second,
+        },
+        dropped_bytes_per_second: dropped.map(|volume| volume.bytes_per_second).sum(),
+        truncated_bytes: TRUNCATED_BYTES,
+        missing: Vec::new(),
+    })
 }

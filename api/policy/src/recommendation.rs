@@ -186,6 +186,9 @@ pub struct KeptBytes {
     pub by_set: Vec<f64>,
     /// The bytes that both a set and the first set keep.
     pub by_set_and_first: Vec<f64>,
+    /// The fraction of one attribute's bytes that the first set keeps. `None` if the backtest
+    /// measured no attribute, or no span or resource has it.
+    pub attribute_by_first: Option<f64>,
     /// The reasons why traces may be missing or incomplete.
     pub missing: Vec<String>,
 }

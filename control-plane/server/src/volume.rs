@@ -60,11 +60,11 @@ pub trait VolumeReader: Debug + Send + Sync {
         caller: ReadCaller,
         tenant: &TenantId,
         range: TimeRange,
-        attributes: Vec<String>,
+        keys: MeasuredKeys,
     ) -> Result<Option<CurrentVolume>, Status>;
 
-    /// Evaluates sets of sampling policies on the traces in `range`. Also returns the fraction of
-    /// the bytes of `attribute` that the first set keeps, if spans or resources have that attribute.
+    /// Evaluates sets of sampling policies on the traces in `range`, and measures how much of
+    /// `attribute` the first set keeps.
     async fn backtest(
         &self,
         caller: ReadCaller,
@@ -72,7 +72,7 @@ pub trait VolumeReader: Debug + Send + Sync {
         range: TimeRange,
         sets: Vec<Vec<Spec>>,
         attribute: Option<String>,
-    ) -> Result<(KeptBytes, Option<f64>), Status>;
+    ) -> Result<KeptBytes, Status>;
 }
 
 /// The parameters of a report.
@@ -83,38 +83,49 @@ pub struct VolumeQuery {
     pub with_names: bool,
 }
 
+/// The attribute keys whose volume is measured.
+#[derive(Debug, Clone)]
+pub struct MeasuredKeys {
+    /// The key for which remedies are proposed. Empty for the remedies of a service or a span.
+    pub attribute: String,
+    /// The keys that the tenant's rules drop. They may have been sent before there was a rule.
+    pub dropped: Vec<String>,
+}
+
 /// The rates at which a tenant currently sends spans.
 #[derive(Debug, Clone)]
 pub struct CurrentVolume {
     /// The time in which the rates were measured.
     pub range: TimeRange,
+    /// The time in which the tenant sends, on average, as much as was measured.
+    pub equivalent_duration: Duration,
     pub bytes_per_second: f64,
     pub spans_per_second: f64,
-    /// The volume of each of the requested attribute keys.
-    pub attributes: Vec<AttributeRates>,
+    /// The volume of [`MeasuredKeys::attribute`].
+    pub attribute: AttributeRates,
+    /// The volume of [`MeasuredKeys::dropped`].
+    pub dropped_bytes_per_second: f64,
     /// The length at which the tail of a value begins.
     pub truncated_bytes: usize,
-    /// Reasons why the rates may be too low.
+    /// Reasons why the rates may be inaccurate.
     pub missing: Vec<String>,
 }
 
 impl CurrentVolume {
-    /// Leaves out the attributes after the first, which rules have begun to drop since they were
-    /// measured. Notes why the result may be inaccurate.
+    /// Leaves out the attributes that rules have begun to drop since they were measured, and notes
+    /// why the result may be inaccurate.
     fn correct_and_qualify(&mut self) {
-        let dropped = self.attributes[1..].iter();
-        let dropped: f64 = dropped.map(|rates| rates.bytes_per_second).sum();
-        if dropped > NOTABLE_FRACTION * self.bytes_per_second {
+        if self.dropped_bytes_per_second > NOTABLE_FRACTION * self.bytes_per_second {
             let reason = "the traces that the savings are based on still have attributes that a rule now drops";
             self.missing.push(reason.to_owned());
         }
-        self.bytes_per_second -= dropped;
+        self.bytes_per_second -= self.dropped_bytes_per_second;
 
-        let period = self.range.end.since(self.range.start);
-        if period < MIN_RELIABLE_PERIOD {
-            let seconds = period.as_secs();
-            let reason = format!("the savings are extrapolated from only {seconds} seconds");
-            self.missing.push(reason);
+        if self.equivalent_duration < MIN_RELIABLE_PERIOD {
+            let seconds = self.equivalent_duration.as_secs();
+            self.missing.push(format!(
+                "the savings are extrapolated from only {seconds} seconds of average traffic"
+            ));
         }
     }
 }
@@ -191,8 +202,10 @@ async fn list_remedies(
     let reader = volume_reader(&call)?;
     let limits = effective_limits(&state, &call.shared.base_limits, &tenant);
     let rules = limits.attribute_rules.to_vec();
-    let dropped_keys = attribute_remedies::dropped_keys(&rules);
-    let keys = [vec![request.attribute.clone()], dropped_keys].concat();
+    let keys = MeasuredKeys {
+        attribute: request.attribute.clone(),
+        dropped: attribute_remedies::dropped_keys(&rules),
+    };
     let measured = reader.measure(call.read_caller(), &tenant, range, keys);
     let Some(mut volume) = measured.await? else {
         return Ok(wire::ListRemediesResponse {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use takt_follower::ViewHandle;
 use takt_model::{TenantId, UnixNano};
 use takt_query_log::{
     EntryFilter, EntryKey, QueryLogEntry, ReadApi, ReadOutcome, apply_attribute_rules,
@@ -11,7 +12,7 @@ use takt_server::{QueryLogError, QueryLogReader};
 use takt_wire::takt::admin::v1 as wire;
 use uuid::Uuid;
 
-use super::cluster::{CancelRequest, OtherProcesses, running_here};
+use super::cluster::{CancelRequest, RemoteQueries, running_here};
 
 const MAX_RUNNING: usize = 1000;
 /// Maximum size of the listed running queries. gRPC clients accept 4 MiB by default.
@@ -31,13 +32,14 @@ const OUTCOMES: [(ReadOutcome, wire::QueryOutcome); 8] = [
 #[derive(Debug)]
 pub(super) struct AdminQueryLog {
     pub(super) log: QueryLogStore,
-    pub(super) others: OtherProcesses,
+    pub(super) others: RemoteQueries,
+    pub(super) view: ViewHandle,
 }
 
 impl AdminQueryLog {
     /// Converts an entry that may be older than its tenant's attribute rules.
     fn mask_to_wire(&self, mut entry: QueryLogEntry, tenant: &TenantId) -> wire::QueryRecord {
-        apply_attribute_rules(&mut entry, &self.others.view.load());
+        apply_attribute_rules(&mut entry, &self.view.load());
         entry_to_wire(entry, tenant)
     }
 }

@@ -6,19 +6,21 @@ use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
-use takt_follower::{Role, ViewHandle};
+use takt_follower::Role;
 use takt_model::TenantId;
-use takt_peers::Peers;
 use takt_query_log::{EntryFilter, QueryLogEntry};
 use takt_query_log_store::QueryLogStore;
 use uuid::Uuid;
 
-use crate::serve::peer_http::{self, PathNotServed};
+use crate::serve::peer_http::{OtherProcesses, Responses};
 
 const RUNNING_PATH: &str = "/takt/v1/queries/running";
 const UNFLUSHED_PATH: &str = "/takt/v1/queries/unflushed";
 const CANCEL_PATH: &str = "/takt/v1/queries/cancel";
 const FLUSH_PATH: &str = "/takt/v1/queries/flush";
+
+/// The roles that run queries. The admin API reads spans too.
+const READERS: &[Role] = &[Role::QueryFrontend, Role::Control];
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A process waits for its running queries before it flushes.
@@ -88,87 +90,45 @@ async fn flush(
     }
 }
 
-/// The other processes of the cluster.
+/// The queries of the other processes.
 #[derive(Debug, Clone)]
-pub(super) struct OtherProcesses {
-    /// `None` for a single process.
-    pub(super) peers: Option<Peers>,
-    pub(super) view: ViewHandle,
-}
+pub(super) struct RemoteQueries(pub(super) OtherProcesses);
 
 /// The combined responses of the other processes.
-#[derive(Default)]
 pub(super) struct RemoteEntries {
     pub(super) entries: Entries,
     /// The processes that run queries and did not respond.
     pub(super) missing_nodes: Vec<String>,
-    /// The missing processes whose version has no query log.
-    outdated_nodes: Vec<String>,
 }
 
-impl OtherProcesses {
+impl RemoteQueries {
     pub(super) async fn running(&self, tenant: Option<&TenantId>) -> RemoteEntries {
-        self.send(RUNNING_PATH, &tenant, RESPONSE_TIMEOUT).await
+        self.collect(RUNNING_PATH, &tenant).await
     }
 
     pub(super) async fn unflushed(&self, filter: &EntryFilter) -> RemoteEntries {
-        self.send(UNFLUSHED_PATH, filter, RESPONSE_TIMEOUT).await
+        self.collect(UNFLUSHED_PATH, filter).await
     }
 
     pub(super) async fn cancel(&self, request: &CancelRequest) -> RemoteEntries {
-        self.send(CANCEL_PATH, request, RESPONSE_TIMEOUT).await
+        self.collect(CANCEL_PATH, request).await
     }
 
     /// Makes all processes store a tenant's entries. Returns those that may still have some.
     pub(super) async fn flush(self, tenant: TenantId) -> Vec<String> {
-        let mut flushed = self.send(FLUSH_PATH, &tenant, FLUSH_TIMEOUT).await;
-        let outdated = flushed.outdated_nodes;
-        flushed
-            .missing_nodes
-            .retain(|node| !outdated.contains(node));
-        flushed.missing_nodes
+        let flushed: Responses<Entries> = self
+            .0
+            .post(FLUSH_PATH, &tenant, READERS, FLUSH_TIMEOUT)
+            .await;
+        flushed.failed_nodes
     }
 
-    async fn send(
-        &self,
-        path: &str,
-        request: &(impl Serialize + Sync),
-        within: Duration,
-    ) -> RemoteEntries {
-        let mut remote = RemoteEntries::default();
-        let Some(peers) = &self.peers else {
-            return remote;
-        };
-
-        let mut responded = Vec::new();
-        let mut outdated = Vec::new();
-        for (peer, response) in
-            peer_http::post_to_all::<Entries>(peers, path, request, within).await
-        {
-            match response {
-                Ok(entries) => {
-                    remote.entries.extend(entries);
-                    responded.push(peer.address);
-                }
-                Err(error) if error.is::<PathNotServed>() => outdated.push(peer.address),
-                Err(error) => tracing::debug!(peer = %peer.address, %error, path, "no response"),
-            }
+    async fn collect(&self, path: &str, request: &(impl Serialize + Sync)) -> RemoteEntries {
+        let responses: Responses<Entries> =
+            self.0.post(path, request, READERS, RESPONSE_TIMEOUT).await;
+        RemoteEntries {
+            missing_nodes: responses.missing_nodes(),
+            entries: responses.documents.into_iter().flatten().collect(),
         }
-
-        for member in self.view.load().nodes.iter() {
-            // The admin API reads spans too.
-            let runs_queries =
-                member.has_role(Role::QueryFrontend) || member.has_role(Role::Control);
-            let address = member.address.as_str().into();
-            if !runs_queries || member.node == peers.identity().node || responded.contains(&address)
-            {
-                continue;
-            }
-            remote.missing_nodes.push(member.node.clone());
-            if outdated.contains(&address) {
-                remote.outdated_nodes.push(member.node.clone());
-            }
-        }
-        remote
     }
 }

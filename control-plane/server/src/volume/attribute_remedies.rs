@@ -32,15 +32,12 @@ pub(super) async fn list(
     let kept_fraction = kept_fraction_of(estimator, key).await;
 
     let volume = &estimator.volume;
-    let rates = volume.attributes[0];
+    let rates = volume.attribute;
     let remedy = |description, rule: AttributeRule, received: f64| {
         let is_covered_by = |other: &AttributeRule| {
             let removes_as_much = other.action == AttributeAction::Drop
                 || (other.action == rule.action && other.max_bytes <= rule.max_bytes);
-            removes_as_much
-                && other.applies_to_whole_values()
-                && other.keys.iter().any(|it| it == key)
-                && other.except_keys.is_empty()
+            removes_as_much && is_unconditional(other) && other.keys.iter().any(|it| it == key)
         };
         let kept = received * kept_fraction;
         wire::Remedy {
@@ -66,13 +63,16 @@ pub(super) async fn list(
 
 /// Returns the keys that `rules` drop.
 pub(super) fn dropped_keys(rules: &[AttributeRule]) -> Vec<String> {
-    let dropping = rules.iter().filter(|rule| {
-        rule.action == AttributeAction::Drop
-            && rule.applies_to_whole_values()
-            && rule.except_keys.is_empty()
-    });
+    let is_dropping =
+        |rule: &&AttributeRule| rule.action == AttributeAction::Drop && is_unconditional(rule);
+    let dropping = rules.iter().filter(is_dropping);
     let keys: BTreeSet<&String> = dropping.flat_map(|rule| &rule.keys).collect();
     keys.into_iter().cloned().collect()
+}
+
+/// Returns whether a rule applies to every value of its keys.
+fn is_unconditional(rule: &AttributeRule) -> bool {
+    rule.applies_to_whole_values() && rule.except_keys.is_empty()
 }
 
 fn new_rule(
@@ -126,10 +126,12 @@ async fn kept_fraction_of(estimator: &mut SavingEstimator<'_>, key: &str) -> f64
 
     let backtest = estimator.backtest(vec![vec![has_attribute]], Some(key.to_owned()));
     match backtest.await {
-        Ok((_, Some(fraction))) => fraction,
-        // The attribute is in events, so its traces stand in for it.
-        Ok((kept, None)) if kept.by_set[1] > 0.0 => kept.by_set_and_first[1] / kept.by_set[1],
-        Ok((kept, None)) => kept.by_set[0],
+        Ok(kept) => match kept.attribute_by_first {
+            Some(fraction) => fraction,
+            // The attribute is in events, so its traces stand in for it.
+            None if kept.by_set[1] > 0.0 => kept.by_set_and_first[1] / kept.by_set[1],
+            None => kept.by_set[0],
+        },
         Err(status) => {
             estimator.volume.missing.push(format!(
                 "the kept bytes assume this month's average sample rate, because the backtest failed: {}",

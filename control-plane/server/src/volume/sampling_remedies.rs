@@ -168,7 +168,7 @@ pub(super) async fn list(
         .into_iter()
         .filter_map(|action| Some((action, selection.add_remedy(action, current.clone())?)))
         .unzip();
-    let (kept, _) = estimator.backtest(sets.clone(), None).await?;
+    let kept = estimator.backtest(sets.clone(), None).await?;
 
     let remedy = |(index, action): (usize, Action)| {
         let removed_fraction = (kept.by_set[0] - kept.by_set[index + 1]).max(0.0);

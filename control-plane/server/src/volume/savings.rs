@@ -56,12 +56,12 @@ impl<'a> SavingEstimator<'a> {
     }
 
     /// Runs a backtest of the tenant's policies and of the `proposed` sets. The results for the
-    /// tenant's policies come first. Also returns the fraction of `attribute` that those keep.
+    /// tenant's policies come first.
     pub(super) async fn backtest(
         &mut self,
         proposed: Vec<Vec<Spec>>,
         attribute: Option<String>,
-    ) -> Result<(KeptBytes, Option<f64>), Status> {
+    ) -> Result<KeptBytes, Status> {
         let mut sets = [vec![self.policies()], proposed].concat();
         for set in &mut sets {
             set.retain(affects_tail_sampling);
@@ -69,11 +69,11 @@ impl<'a> SavingEstimator<'a> {
         let reader = volume_reader(self.call)?;
         let caller = self.call.read_caller();
         let kept = reader.backtest(caller, self.tenant, self.volume.range, sets, attribute);
-        let (kept, of_attribute) = kept.await?;
+        let kept = kept.await?;
 
         self.kept_fraction = kept.by_set[0];
         self.volume.missing.extend(kept.missing.iter().cloned());
-        Ok((kept, of_attribute))
+        Ok(kept)
     }
 
     /// Takes the fraction of kept bytes from this month's usage, instead of from a backtest.
@@ -130,7 +130,9 @@ impl<'a> SavingEstimator<'a> {
         let volume = &self.volume;
         let now = self.call.now();
         let this_month = BillingPeriod::containing(now);
-        let seconds_so_far = now.since(this_month.start()).as_secs_f64().max(3600.0);
+        let created_at = self.state.tenants.get(self.tenant).map(|it| it.created_at);
+        let billed_since = this_month.start().max(created_at.unwrap_or_default());
+        let seconds_so_far = now.since(billed_since).as_secs_f64().max(3600.0);
         let rate_so_far = |dimension| self.usage_this_month(dimension) / seconds_so_far;
 
         let remaining = 1.0 - removed_kept;

@@ -19,8 +19,7 @@ const MAX_SPANS: u64 = 1_000_000;
 
 /// Evaluates policy sets on a tenant's traces in `range`. An empty set keeps every trace.
 ///
-/// Also returns the fraction of the bytes of `attribute` that the first set keeps, if spans or
-/// resources have that attribute. One of the sets must read it.
+/// To measure the kept bytes of an `attribute` as well, one of the sets must read it.
 ///
 /// # Errors
 /// Fails if the backtest fails or finds no traces, or if a policy uses an unsupported feature.
@@ -31,8 +30,8 @@ pub async fn compare_policy_sets(
     range: TimeRange,
     sets: Vec<Vec<PolicySpec>>,
     attribute: Option<String>,
-) -> Result<(KeptBytes, Option<f64>), Status> {
-    let request = ReadRequest::new("VolumeService/ListRemedies");
+) -> Result<KeptBytes, Status> {
+    let request = ReadRequest::new("VolumeService/ListRemedies").with_parameter("step", "backtest");
     let work = |context: RequestContext| async move {
         Box::pin(measure_kept_bytes(&context, tenant, range, sets, attribute)).await
     };
@@ -45,7 +44,7 @@ async fn measure_kept_bytes(
     range: TimeRange,
     sets: Vec<Vec<PolicySpec>>,
     attribute: Option<String>,
-) -> Result<(KeptBytes, Option<f64>), QueryError> {
+) -> Result<KeptBytes, QueryError> {
     let count = sets.len();
     let compile = |specs: &Vec<PolicySpec>| {
         let set = TailPolicySet::for_backtest((1..).map(PolicyId).zip(specs));
@@ -55,12 +54,7 @@ async fn measure_kept_bytes(
     let compile_all = move || sets.iter().map(compile).collect::<Result<Vec<_>, _>>();
     let sets = takt_kit::blocking(compile_all).await?;
 
-    let report = move |backtest: &BacktestResult| {
-        Some((
-            summarize(backtest, count)?,
-            kept_fraction_of_attribute(backtest),
-        ))
-    };
+    let report = move |backtest: &BacktestResult| summarize(backtest, count);
     let kept = run_backtest(context, tenant, (range, MAX_SPANS), sets, attribute, report).await?;
     let no_traces = "a backtest needs recent traces, but none are stored; send some, or raise `sampling.dropped_retention`";
     Ok(kept.ok_or_else(|| InvalidRequest::message(no_traces))?)
@@ -78,6 +72,7 @@ fn summarize(backtest: &BacktestResult, sets: usize) -> Option<KeptBytes> {
     (all > 0.0).then(|| KeptBytes {
         by_set: (0..sets).map(|set| kept_by(set, set)).collect(),
         by_set_and_first: (0..sets).map(|set| kept_by(set, 0)).collect(),
+        attribute_by_first: kept_fraction_of_attribute(backtest),
         missing: backtest.missing.clone(),
     })
 }
