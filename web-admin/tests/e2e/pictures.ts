@@ -308,6 +308,13 @@ test("pictures of a platform team", async ({ page, start }) => {
     await sendBatch(takt, "payments", token, 12);
     await page.getByText("are arriving").waitFor();
   });
+  await take("deleted", "tenants/delta-retail", async () => {
+    await click("Delete tenant");
+    await page.getByLabel("Type delta-retail to confirm").fill("delta-retail");
+    await page.getByRole("dialog").getByRole("button", { name: "Delete tenant" }).click();
+    await page.getByText("You can restore the tenant until").waitFor();
+  });
+  await take("restore", "tenants/delta-retail", () => click("Restore tenant"));
 });
 
 test("pictures of a team lead", async ({ page, start }) => {

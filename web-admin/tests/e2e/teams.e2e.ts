@@ -123,7 +123,8 @@ test("an admin without access to traces runs thirty teams", async ({ page, start
     await dialog.getByLabel("Type delta-retail to confirm").fill("delta-retail");
     expect(await accessibilityViolations(page)).toEqual([]);
     await dialog.getByRole("button", { name: "Delete tenant" }).click();
-    await expect(page.getByText("You can restore the tenant until")).toBeVisible();
+    await expect(page.getByRole("heading", { name: "You can restore the tenant until" })).toBeVisible();
+    await expect(page.getByRole("link", { name: "View traces" })).toBeHidden();
 
     const tenants = createClient(TenantService, adminTransport(takt.url, takt.token));
     const { startsAt = 0n, deletedAt = 0n } = (await tenants.getTenant({ tenant: "delta-retail" })).tenant?.purge ?? {};

@@ -40,11 +40,12 @@ export function DeleteTenantForm({ tenant: { tenant, version }, onClose }: Props
 export const RestoreTenantForm = ({ tenant: { tenant, version }, onClose }: Props) => (
   <ChangeForm
     title={`Restore tenant ${tenant}`}
-    warning="The tenant keeps its limits and sampling policies. If it was suspended, it stays suspended."
     method={TenantService.method.undeleteTenant}
     request={{ tenant }}
     ifMatch={version}
     action="Restore tenant"
     onClose={onClose}
-  />
+  >
+    <p>The tenant keeps its limits and sampling policies. If it was suspended, it stays suspended.</p>
+  </ChangeForm>
 );

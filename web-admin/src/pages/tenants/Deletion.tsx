@@ -9,15 +9,20 @@ import css from "./Overview.module.css";
 export function DeletionProgress({ tenant }: { tenant: Tenant }) {
   const { deletedAt = 0n, startsAt = 0n, blocksPurged = 0n, bytesPurged = 0n, lastFailure = "" } = tenant.purge ?? {};
   const gone = tenant.state === TenantState.DELETED;
+  const hasGracePeriod = !gone && startsAt > 0n && blocksPurged === 0n;
+
+  let headline = "The tenant's data is being deleted.";
+  if (gone) headline = "The tenant's data is deleted, and its ID cannot be reused.";
+  if (hasGracePeriod) headline = `You can restore the tenant until ${formatDateTime(startsAt)}.`;
+
   return (
     <section className={css.next}>
-      <h2>{gone ? "Deleted" : "Being deleted"}</h2>
+      <h2>{headline}</h2>
       <p>
-        {gone ? "All of the tenant's data is deleted. Its ID cannot be reused." : `Since ${formatDateTime(deletedAt)}.`}{" "}
+        {!gone && `It has had no access since ${formatDateTime(deletedAt)}. `}
         {blocksPurged > 0n
-          ? `Deleted so far: ${pluralize(blocksPurged, "block")} with ${formatBytes(Number(bytesPurged))}.`
-          : !gone && "No blocks have been deleted yet."}
-        {startsAt > 0n && ` You can restore the tenant until ${formatDateTime(startsAt)}.`}
+          ? `Takt has deleted ${pluralize(blocksPurged, "block")} with ${formatBytes(Number(bytesPurged))}.`
+          : !gone && "None of its data has been deleted yet."}
       </p>
       {!gone && startsAt === 0n && blocksPurged === 0n && (
         <p>No grace period protects the data. To keep it, restore the tenant now.</p>
