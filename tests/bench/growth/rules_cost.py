@@ -2,8 +2,8 @@
 
 Each run starts a new process for each variant, sends all requests, and stops the processes, which
 write their blocks. The variants take turns for every request, so that changes in the machine's speed
-affect them equally. With --before, an earlier binary is the reference. Otherwise, the reference is
-the same binary without rules.
+affect them equally. With --one-at-a-time, they take turns for whole runs, which needs an idle machine.
+With --before, an earlier binary is the reference. Otherwise, it is the same binary without rules.
 
 The exit status is 1 if the median without rules is more than 5% above the reference, or the one with
 the three ready-made rules more than 60%.
@@ -67,6 +67,11 @@ def ingestion_seconds(variants: list[Variant], requests: list[bytes]) -> list[fl
         return [takt.stop() - startup for takt, startup in zip(servers, startup_seconds, strict=True)]
 
 
+def measure_groups(groups: list[list[Variant]], requests: list[bytes]) -> list[float]:
+    """Runs one group of variants after the other, and returns the CPU time of each variant."""
+    return [seconds for group in groups for seconds in ingestion_seconds(group, requests)]
+
+
 def parse_arguments() -> argparse.Namespace:
     formatter = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser("bench-rules", description=__doc__, formatter_class=formatter)
@@ -75,6 +80,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--before", type=executable, metavar="BINARY", help="earlier binary to compare with")
     add("--spans", type=int, default=1_000_000, metavar="N", help="spans in each run (default: 1000000)")
     add("--runs", type=int, default=5, metavar="N", help="runs of each variant (default: 5)")
+    add("--one-at-a-time", action="store_true", help="alternates whole runs instead of requests")
     return parser.parse_args()
 
 
@@ -90,8 +96,9 @@ def main() -> None:
     variants.append(Variant("without rules", arguments.takt, has_rules=False, max_ratio=1.05))
     variants.append(Variant("ready-made rules", arguments.takt, has_rules=True, max_ratio=1.6))
 
+    groups = [[variant] for variant in variants] if arguments.one_at_a_time else [variants]
     try:
-        runs = [ingestion_seconds(variants, requests) for _ in range(arguments.runs)]
+        runs = [measure_groups(groups, requests) for _ in range(arguments.runs)]
     except BenchmarkError as error:
         sys.exit(str(error))
 
