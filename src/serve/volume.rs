@@ -21,7 +21,7 @@ use takt_model::{TenantId, TimeRange};
 use takt_policy::recommendation::KeptBytes;
 use takt_query::{Executor, QueryError, ReadRequest};
 use takt_sampling_ops::{compare_policy_sets, run_admin_query};
-use takt_server::{AttributeRates, CurrentVolume, MeasuredKeys, VolumeQuery, VolumeReader};
+use takt_server::{AttributeRates, CurrentVolume, MeasuredNames, VolumeQuery, VolumeReader};
 use takt_volume::{Profile, ProfileStore, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
@@ -130,7 +130,8 @@ impl VolumeSource {
 
         // Read the store last, so that a batch that is saved meanwhile is in one of the two places.
         let (mut profiles, mut missing) = self.collect_unsaved(tenant).await;
-        let (saved, unreadable) = self.store.load(tenant, range).await.map_err(|error| {
+        let input = VolumeAnalysis::input_range(range);
+        let (saved, unreadable) = self.store.load(tenant, input).await.map_err(|error| {
             let message = format!("cannot read the volume of tenant `{tenant}`: {error}");
             ApiError::new(ErrorCode::Unavailable, "STORE_UNAVAILABLE", message)
         })?;
@@ -240,9 +241,9 @@ impl VolumeReader for VolumeSource {
         caller: ReadCaller,
         tenant: &TenantId,
         range: TimeRange,
-        keys: MeasuredKeys,
+        names: MeasuredNames,
     ) -> Result<Option<CurrentVolume>, Status> {
-        let measure = move |analysis: &VolumeAnalysis| current_volume(analysis, &keys);
+        let measure = move |analysis: &VolumeAnalysis| current_volume(analysis, &names);
         let analysis = self.analyze(tenant, range, measure);
         let request = ReadRequest::new("VolumeService/ListRemedies");
         let (volume, missing) =
@@ -262,13 +263,9 @@ impl VolumeReader for VolumeSource {
     }
 }
 
-fn current_volume(analysis: &VolumeAnalysis, keys: &MeasuredKeys) -> Option<CurrentVolume> {
+fn current_volume(analysis: &VolumeAnalysis, names: &MeasuredNames) -> Option<CurrentVolume> {
     let recent = analysis.recent_volume()?;
-    let attribute = analysis.attribute_volume(&keys.attribute);
-    let dropped = keys
-        .dropped
-        .iter()
-        .map(|key| analysis.attribute_volume(key));
+    let attribute = analysis.attribute_volume(&names.attribute);
 
     Some(CurrentVolume {
         range: recent.range,
@@ -279,7 +276,8 @@ fn current_volume(analysis: &VolumeAnalysis, keys: &MeasuredKeys) -> Option<Curr
             bytes_per_second: attribute.bytes_per_second,
             tail_bytes_per_second: attribute.tail_bytes_per_second,
         },
-        dropped_bytes_per_second: dropped.map(|volume| volume.bytes_per_second).sum(),
+        dropped_bytes_per_second: analysis.bytes_per_second_of(&names.dropped_keys),
+        cycle_correction: analysis.cycle_correction(&names.service, &names.span_name),
         truncated_bytes: TRUNCATED_BYTES,
         missing: Vec::new(),
     })

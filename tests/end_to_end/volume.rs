@@ -115,6 +115,13 @@ async fn a_single_process_explains_its_volume_also_after_a_restart() {
     assert!(text.starts_with(&before.summary), "{text}");
     assert!(text.contains("web: GET /healthz"), "{text}");
 
+    let this_century = ["--start=2000-01-01T00:00:00Z", "--end=2100-01-01T00:00:00Z"];
+    let text = ctl(
+        &server,
+        &[&["volume", "get", "shop"], &this_century[..]].concat(),
+    );
+    assert!(text.starts_with(&before.summary), "{text}");
+
     // Only a rule that removes as much makes a remedy unnecessary.
     let set = [
         "attribute-rules",

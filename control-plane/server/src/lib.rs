@@ -63,5 +63,5 @@ pub use scheduler::TempoRedactionService;
 pub use services::{CLUSTER_NAME, ControlServices, SubscriptionServer};
 pub use takt_wire::DESCRIPTORS;
 pub use traffic::{RecentTraffic, TrafficReader};
-pub use volume::{AttributeRates, CurrentVolume, MeasuredKeys, VolumeQuery, VolumeReader};
+pub use volume::{AttributeRates, CurrentVolume, MeasuredNames, VolumeQuery, VolumeReader};
 pub use voters::{VoterAllowlist, client_certificate};

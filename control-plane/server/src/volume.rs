@@ -60,7 +60,7 @@ pub trait VolumeReader: Debug + Send + Sync {
         caller: ReadCaller,
         tenant: &TenantId,
         range: TimeRange,
-        keys: MeasuredKeys,
+        names: MeasuredNames,
     ) -> Result<Option<CurrentVolume>, Status>;
 
     /// Evaluates sets of sampling policies on the traces in `range`, and measures how much of
@@ -83,13 +83,14 @@ pub struct VolumeQuery {
     pub with_names: bool,
 }
 
-/// The attribute keys whose volume is measured.
+/// The names whose volume is measured. A name that the request does not set is empty.
 #[derive(Debug, Clone)]
-pub struct MeasuredKeys {
-    /// The key for which remedies are proposed. Empty for the remedies of a service or a span.
+pub struct MeasuredNames {
+    pub service: String,
+    pub span_name: String,
     pub attribute: String,
     /// The keys that the tenant's rules drop. They may have been sent before there was a rule.
-    pub dropped: Vec<String>,
+    pub dropped_keys: Vec<String>,
 }
 
 /// The rates at which a tenant currently sends spans.
@@ -101,10 +102,13 @@ pub struct CurrentVolume {
     pub equivalent_duration: Duration,
     pub bytes_per_second: f64,
     pub spans_per_second: f64,
-    /// The volume of [`MeasuredKeys::attribute`].
+    /// The volume of [`MeasuredNames::attribute`].
     pub attribute: AttributeRates,
-    /// The volume of [`MeasuredKeys::dropped`].
+    /// The volume of [`MeasuredNames::dropped_keys`].
     pub dropped_bytes_per_second: f64,
+    /// The average share of the selected service and span name in the volume, divided by their
+    /// share in `range`.
+    pub cycle_correction: f64,
     /// The length at which the tail of a value begins.
     pub truncated_bytes: usize,
     /// Reasons why the rates may be inaccurate.
@@ -149,7 +153,8 @@ async fn get_volume(
     request: wire::GetVolumeRequest,
 ) -> Result<wire::GetVolumeResponse, Status> {
     let tenant = parse_tenant(&request.tenant)?;
-    let end = request.end.map_or_else(|| call.now(), UnixNano);
+    let now = call.now();
+    let end = request.end.map_or(now, UnixNano);
     let start = request.start.map(UnixNano);
     let start = start.unwrap_or_else(|| end.minus(DEFAULT_PERIOD));
     if start > end {
@@ -164,8 +169,13 @@ async fn get_volume(
     }
     require_tenant(&*call.read_state().await?, &tenant)?;
 
+    // The future has no spans, and must not look like a silence.
+    let range = TimeRange {
+        start: start.min(now),
+        end: end.min(now),
+    };
     let query = VolumeQuery {
-        range: TimeRange { start, end },
+        range,
         utc_offset_minutes,
         with_names: may_read_all_spans(&call, &tenant).await?,
     };
@@ -202,11 +212,13 @@ async fn list_remedies(
     let reader = volume_reader(&call)?;
     let limits = effective_limits(&state, &call.shared.base_limits, &tenant);
     let rules = limits.attribute_rules.to_vec();
-    let keys = MeasuredKeys {
+    let names = MeasuredNames {
+        service: request.service.clone(),
+        span_name: request.span_name.clone(),
         attribute: request.attribute.clone(),
-        dropped: attribute_remedies::dropped_keys(&rules),
+        dropped_keys: attribute_remedies::dropped_keys(&rules),
     };
-    let measured = reader.measure(call.read_caller(), &tenant, range, keys);
+    let measured = reader.measure(call.read_caller(), &tenant, range, names);
     let Some(mut volume) = measured.await? else {
         return Ok(wire::ListRemediesResponse {
             remedies: Vec::new(),

@@ -172,6 +172,7 @@ pub(super) async fn list(
 
     let remedy = |(index, action): (usize, Action)| {
         let removed_fraction = (kept.by_set[0] - kept.by_set[index + 1]).max(0.0);
+        let removed_fraction = removed_fraction * estimator.volume.cycle_correction;
         let removed = RemovedBytes {
             received: 0.0,
             kept: removed_fraction * estimator.volume.bytes_per_second,

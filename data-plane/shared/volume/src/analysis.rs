@@ -1,6 +1,6 @@
 //! Computes the admin API's report from a tenant's profiles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -9,14 +9,15 @@ use takt_model::{TimeRange, UnixNano};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::VolumeCauseKind;
 
-use crate::cause::{Cause, find_causes};
-use crate::change::{Change, Dip, Direction, Series};
-use crate::current::{CurrentPeriod, Transition};
+use crate::cause::Cause;
+use crate::change::Direction;
+use crate::current::{CurrentPeriod, History, Transition};
 use crate::profile::{
     NO_NAME, NameCode, Profile, Row, TICKS_PER_DAY, TICKS_PER_HOUR, TICKS_PER_MINUTE, seconds_of,
     tick_of,
 };
 use crate::summary::{ReaderClock, describe_change, describe_silence};
+use crate::timeline::{ExplainedChange, Timeline};
 
 /// Number of rows in each table of a report.
 const MAX_TABLE_ROWS: usize = 50;
@@ -26,6 +27,9 @@ const STRAY_FRACTION: f64 = 0.0002;
 /// Number of ticks that are left out at each end of the traffic, because senders batch their spans.
 const INCOMPLETE_TICKS: u32 = 2;
 
+/// The history before a time range with which its first days are compared.
+const BASELINE_PERIOD: Duration = Duration::from_hours(8 * 24);
+
 /// Traffic must last this long to be called steady.
 const MIN_STEADY_TICKS: u32 = 2 * TICKS_PER_MINUTE;
 
@@ -33,19 +37,12 @@ const MIN_STEADY_TICKS: u32 = 2 * TICKS_PER_MINUTE;
 #[derive(Debug)]
 pub struct VolumeAnalysis {
     profile: Profile,
+    /// The start of the time range. Earlier rows are only a baseline.
+    first_tick: u32,
     change: Option<ExplainedChange>,
     current: CurrentPeriod,
     /// Whether the last spans are more than a day before the end of the time range.
     has_stopped: bool,
-}
-
-#[derive(Debug)]
-struct ExplainedChange {
-    direction: Direction,
-    since: u32,
-    until: Option<u32>,
-    ratio: f64,
-    causes: Vec<Cause>,
 }
 
 /// The current volume of a tenant, as an average over its daily and weekly cycle.
@@ -68,25 +65,44 @@ pub struct AttributeVolume {
 }
 
 impl VolumeAnalysis {
+    /// Returns the time whose profiles an analysis of `range` needs.
+    #[must_use]
+    pub fn input_range(range: TimeRange) -> TimeRange {
+        TimeRange {
+            start: range.start.minus(BASELINE_PERIOD),
+            end: range.end,
+        }
+    }
+
     /// Analyzes the part of `profile` that is in `range`.
     #[must_use]
     pub fn new(mut profile: Profile, range: TimeRange) -> Self {
-        let ticks = tick_of(range.start.as_secs())..=tick_of(range.end.as_secs());
-        profile.rows.retain(|row| ticks.contains(&row.origin.tick));
+        let first_tick = tick_of(range.start.as_secs());
+        let last_tick = tick_of(range.end.as_secs());
+        let input = tick_of(Self::input_range(range).start.as_secs())..=last_tick;
+        profile.rows.retain(|row| input.contains(&row.origin.tick));
 
-        let traffic = ticks_with_traffic(&profile);
+        let mut traffic = ticks_with_traffic(&profile);
+        if traffic.end <= first_tick {
+            traffic = first_tick..first_tick;
+        }
         let timeline = Timeline::new(&profile, traffic.clone());
-        let change = timeline.series.largest_change();
-        let change = change.map(|change| timeline.explain(&profile, &change));
+        let change = timeline.largest_change(&profile, first_tick);
 
         let transition = change.as_ref().map(|change| Transition {
             start: change.since,
             end: change.until.unwrap_or(change.since),
         });
+        let history = History {
+            traffic,
+            transition,
+            dips: timeline.dips(),
+        };
         Self {
-            has_stopped: traffic.end + TICKS_PER_DAY < *ticks.end(),
-            current: CurrentPeriod::new(&profile, traffic, transition, timeline.dips()),
+            has_stopped: history.traffic.end + TICKS_PER_DAY < last_tick,
+            current: CurrentPeriod::new(&profile, history, first_tick),
             profile,
+            first_tick,
             change,
         }
     }
@@ -143,21 +159,48 @@ impl VolumeAnalysis {
     #[must_use]
     pub fn attribute_volume(&self, key: &str) -> AttributeVolume {
         let code = self.profile.names.find(key.as_bytes());
-        let rate = |is_counted: fn(&Row) -> bool| {
-            let bytes = |row: &Row| match Some(row.origin.key) == code && is_counted(row) {
-                true => row.bytes,
-                false => 0.0,
-            };
-            self.current.rate(&self.profile, bytes)
-        };
+        let has_key = |row: &Row| Some(row.origin.key) == code;
+        let correction = self.current.cycle_correction(&self.profile, has_key);
+
         AttributeVolume {
-            bytes_per_second: rate(|_| true),
-            tail_bytes_per_second: rate(|row| row.origin.is_tail),
+            bytes_per_second: correction * self.byte_rate(has_key),
+            tail_bytes_per_second: correction
+                * self.byte_rate(|row| has_key(row) && row.origin.is_tail),
         }
     }
 
+    /// Returns the part of [`RecentVolume::bytes_per_second`] that has one of the attribute `keys`.
+    #[must_use]
+    pub fn bytes_per_second_of(&self, keys: &[String]) -> f64 {
+        let codes = keys
+            .iter()
+            .filter_map(|key| self.profile.names.find(key.as_bytes()));
+        let codes = BTreeSet::from_iter(codes);
+        self.byte_rate(|row| codes.contains(&row.origin.key))
+    }
+
+    /// Returns the average share of some spans in the volume, divided by their share in
+    /// [`RecentVolume::range`]. An empty name selects all services or spans.
+    #[must_use]
+    pub fn cycle_correction(&self, service: &str, span_name: &str) -> f64 {
+        let matcher = |name: &str| {
+            let code = self.profile.names.find(name.as_bytes());
+            move |other: NameCode| code.is_some_and(|code| code == NO_NAME || code == other)
+        };
+        let is_service = matcher(service);
+        let is_span = matcher(span_name);
+
+        let is_selected = |row: &Row| is_service(row.origin.service) && is_span(row.origin.span);
+        self.current.cycle_correction(&self.profile, is_selected)
+    }
+
+    fn byte_rate(&self, is_counted: impl Fn(&Row) -> bool) -> f64 {
+        let bytes = |row: &Row| if is_counted(row) { row.bytes } else { 0.0 };
+        self.current.rate(&self.profile, bytes)
+    }
+
     fn hours(&self) -> Vec<wire::HourlyVolume> {
-        let hours = sum_rows(self.profile.rows.iter(), |row| {
+        let hours = sum_rows(self.profile.rows_in(self.first_tick..u32::MAX), |row| {
             Some(row.origin.tick / TICKS_PER_HOUR)
         });
         let to_wire = |(hour, totals): (u32, Totals)| wire::HourlyVolume {
@@ -271,77 +314,6 @@ fn ticks_with_traffic(profile: &Profile) -> Range<u32> {
     match last - first >= 2 * TICKS_PER_MINUTE {
         true => first + INCOMPLETE_TICKS..last + 1 - INCOMPLETE_TICKS,
         false => first..last + 1,
-    }
-}
-
-/// A profile's bytes in equal steps, and the ticks of those steps.
-struct Timeline {
-    series: Series,
-    ticks: Range<u32>,
-    step: u32,
-}
-
-impl Timeline {
-    fn new(profile: &Profile, traffic: Range<u32>) -> Self {
-        let step = match traffic.end - traffic.start > TICKS_PER_HOUR {
-            true => TICKS_PER_MINUTE,
-            false => 1,
-        };
-        let first = traffic.start.next_multiple_of(step);
-        let count = traffic.end.saturating_sub(first) / step;
-        let ticks = first..first + count * step;
-
-        let mut values = vec![0.0; count as usize];
-        for row in profile.rows_in(ticks.clone()) {
-            values[((row.origin.tick - first) / step) as usize] += f64::from(row.bytes);
-        }
-        Self {
-            series: Series::new(&values, (TICKS_PER_DAY / step) as usize),
-            ticks,
-            step,
-        }
-    }
-
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "a series has no more steps than ticks"
-    )]
-    fn to_ticks(&self, steps: usize) -> u32 {
-        steps as u32 * self.step
-    }
-
-    fn ticks_of(&self, window: &Range<usize>) -> Range<u32> {
-        let first = self.ticks.start;
-        first + self.to_ticks(window.start)..first + self.to_ticks(window.end)
-    }
-
-    fn dips(&self) -> Vec<Dip<u32>> {
-        let convert = |dip: &Dip<usize>| Dip {
-            period: self.ticks_of(&dip.period),
-            baseline_age: self.to_ticks(dip.baseline_age),
-        };
-        self.series.dips().iter().map(convert).collect()
-    }
-
-    fn explain(&self, profile: &Profile, change: &Change) -> ExplainedChange {
-        let period = self.ticks_of(&change.period);
-        let before = self.ticks_of(&change.comparison.before);
-        let after = self.ticks_of(&change.comparison.after);
-        let rate = |window: &Range<u32>| {
-            let rows = profile.rows_in(window.clone());
-            rows.map(|row| f64::from(row.bytes)).sum::<f64>() / window.len() as f64
-        };
-
-        ExplainedChange {
-            direction: change.direction,
-            since: period.start,
-            until: (period.end < self.ticks.end).then_some(period.end),
-            ratio: rate(&after) / rate(&before),
-            causes: match change.direction {
-                Direction::Up => find_causes(profile, before, after),
-                Direction::Down => find_causes(profile, after, before),
-            },
-        }
     }
 }
 

@@ -9,6 +9,7 @@
 //! this away from the periods that it has found, and keeps the largest. Outages and holidays are
 //! found first, and count neither for nor against a change.
 
+mod calendar;
 mod daily;
 mod dips;
 mod trend;
@@ -75,11 +76,13 @@ pub(crate) struct Series {
     squares: Vec<f64>,
     /// The number of steps in a day.
     day: usize,
+    /// The number of steps from the start of the week, Monday 00:00 UTC, to the first value.
+    week_offset: usize,
     dips: Vec<Dip<usize>>,
 }
 
 impl Series {
-    pub(crate) fn new(values: &[f64], steps_per_day: usize) -> Self {
+    pub(crate) fn new(values: &[f64], steps_per_day: usize, week_offset: usize) -> Self {
         let running_sums = |power| {
             let sums = values.iter().scan(0.0, |sum, value| {
                 *sum += value.powi(power);
@@ -91,24 +94,27 @@ impl Series {
             sums: running_sums(1),
             squares: running_sums(2),
             day: steps_per_day,
+            week_offset,
             dips: Vec::new(),
         };
         series.dips = series.find_dips();
         series
     }
 
-    /// Returns the largest increase or, if there is none, the largest decrease that lasts.
-    pub(crate) fn largest_change(&self) -> Option<Change> {
-        self.largest_increase().or_else(|| {
+    /// Returns the largest increase or, if there is none, the largest decrease that lasts. Ignores
+    /// sudden changes that began before the position `from`.
+    pub(crate) fn largest_change(&self, from: usize) -> Option<Change> {
+        self.largest_increase(from).or_else(|| {
             let decreases = self.find_changes(Direction::Down).into_iter();
-            self.largest(decreases.filter(|change| change.period.end == self.len()))
+            let lasting = decreases.filter(|change| change.period.end == self.len());
+            self.largest(lasting, from)
         })
     }
 
-    fn largest_increase(&self) -> Option<Change> {
+    fn largest_increase(&self, from: usize) -> Option<Change> {
         let sudden = self.find_changes(Direction::Up);
         let Some(mut trend) = self.find_trend() else {
-            return self.largest(sudden);
+            return self.largest(sudden, from);
         };
 
         let ratio = |change: &Change| self.ratio(&change.comparison, Direction::Up);
@@ -116,19 +122,19 @@ impl Series {
             change.period.end == self.len() && TREND_ADVANTAGE * ratio(change) > ratio(&trend)
         };
         if sudden.iter().any(explains_trend) {
-            return self.largest(sudden);
+            return self.largest(sudden, from);
         }
 
         // A trend's start is known only to a day, unless a sudden change is its first step.
         let starts = sudden.iter().map(|change| change.period.start);
         let first_step = starts.filter(|start| start.abs_diff(trend.period.start) <= self.day);
-        trend.period.start = first_step.min().unwrap_or(trend.period.start);
+        trend.period.start = first_step.min().unwrap_or(trend.period.start).max(from);
         let ended = sudden.into_iter().filter(|it| it.period.end < self.len());
-        self.largest(ended.chain([trend]))
+        self.largest(ended.chain([trend]), from)
     }
 
-    fn largest(&self, changes: impl IntoIterator<Item = Change>) -> Option<Change> {
-        let changes = changes.into_iter();
+    fn largest(&self, changes: impl IntoIterator<Item = Change>, from: usize) -> Option<Change> {
+        let changes = changes.into_iter().filter(|it| it.period.start >= from);
         changes.max_by(|a, b| self.size_of(a).total_cmp(&self.size_of(b)))
     }
 
@@ -276,35 +282,11 @@ impl Series {
             return Some(Comparison { before, after });
         }
 
-        let ages = self.ages_of_like_days(&after).iter();
-        let baselines = ages.filter_map(|days| self.days_before(&after, *days));
+        let ages = self.ages_of_like_days(&after, direction);
+        let baselines = ages.filter_map(|days| self.days_before(&after, days));
         let level = |window: &Range<usize>| direction.sign() * self.mean(window);
         let before = baselines.max_by(|a, b| level(a).total_cmp(&level(b)))?;
         Some(Comparison { before, after })
-    }
-
-    /// Returns the ages, in days, of the windows that should have the volume of `window`.
-    fn ages_of_like_days(&self, window: &Range<usize>) -> &'static [usize] {
-        // Any day of the first week may be the one that is like this day.
-        if window.start < DAYS_PER_WEEK * self.day {
-            return &[1, 2, 3, 4, 5, 6];
-        }
-
-        // The day before a Saturday or a Monday often has a different volume in every week.
-        let differed_from_day_before = |age: usize| {
-            let windows = self
-                .days_before(window, age)
-                .zip(self.days_before(window, age + 1));
-            windows.is_some_and(|(later, earlier)| {
-                let ratio = self.mean(&later) / self.mean(&earlier);
-                ratio.max(1.0 / ratio) >= MIN_RATIO
-            })
-        };
-        match differed_from_day_before(DAYS_PER_WEEK) && differed_from_day_before(2 * DAYS_PER_WEEK)
-        {
-            true => &[DAYS_PER_WEEK, 2 * DAYS_PER_WEEK],
-            false => &[1, DAYS_PER_WEEK],
-        }
     }
 
     fn days_before(&self, window: &Range<usize>, days: usize) -> Option<Range<usize>> {

@@ -19,6 +19,7 @@ mod store;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod timeline;
 
 pub use analysis::{AttributeVolume, RecentVolume, VolumeAnalysis};
 pub use format::FormatError;

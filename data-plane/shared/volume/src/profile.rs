@@ -10,6 +10,7 @@ pub(crate) const TICK_SECONDS: u32 = 10;
 pub(crate) const TICKS_PER_MINUTE: u32 = 60 / TICK_SECONDS;
 pub(crate) const TICKS_PER_HOUR: u32 = 60 * TICKS_PER_MINUTE;
 pub(crate) const TICKS_PER_DAY: u32 = 24 * TICKS_PER_HOUR;
+pub(crate) const TICKS_PER_WEEK: u32 = 7 * TICKS_PER_DAY;
 
 /// Thinning preserves the total of each period of this length.
 const STRATUM_TICKS: u32 = 10 * TICKS_PER_MINUTE;

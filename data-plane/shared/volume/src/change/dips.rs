@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{Change, DAYS_PER_WEEK, Direction, Series};
+use super::{Change, Direction, Series};
 
 /// A decrease from which the volume has recovered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,17 +41,13 @@ impl Series {
             return Vec::new();
         }
 
-        let is_dip = |Change { period, .. }: &Change| {
-            let may_be_weekend =
-                period.start < DAYS_PER_WEEK * self.day && period.len() >= self.day;
-            period.end < self.len() && !may_be_weekend
-        };
+        let has_ended = |change: &Change| change.period.end < self.len();
         let to_dip = |change: Change| Dip {
             period: change.period,
             baseline_age: change.comparison.after.start - change.comparison.before.start,
         };
 
         let decreases = self.fit_candidates(Direction::Down).into_iter();
-        decreases.filter(is_dip).map(to_dip).collect()
+        decreases.filter(has_ended).map(to_dip).collect()
     }
 }

@@ -8,7 +8,7 @@ const DAY: usize = 1440;
 const HOUR: usize = 60;
 
 fn find(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Option<Change> {
-    noisy_series(minutes, weekday, factor).largest_change()
+    noisy_series(minutes, weekday, factor).largest_change(0)
 }
 
 /// Returns minutes of noisy traffic that is low at night and on weekends. `factor`
@@ -23,7 +23,7 @@ fn noisy_series(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -
         1000.0 * daily * weekly * burst * (0.7 + 0.6 * random()) * factor(minute)
     };
     let values: Vec<f64> = (0..minutes).map(value).collect();
-    Series::new(&values, DAY)
+    Series::new(&values, DAY, weekday * DAY)
 }
 
 fn from(start: usize, factor: f64) -> impl Fn(usize) -> f64 {
@@ -62,13 +62,23 @@ fn early_holidays_and_a_recovered_outage_are_no_change() {
 }
 
 #[test]
+fn a_holiday_on_any_day_is_no_change_in_the_following_weeks() {
+    for holiday in 7..14 {
+        let factor = |minute| if minute / DAY == holiday { 0.3 } else { 1.0 };
+        for days in [holiday + 8, holiday + 22] {
+            assert_eq!(find(days * DAY, 0, factor), None, "{holiday} {days}");
+        }
+    }
+}
+
+#[test]
 fn an_outage_on_any_day_of_the_week_is_a_dip_as_soon_as_it_ends() {
     let outage = 16 * DAY + 7 * HOUR..17 * DAY + HOUR;
     let factor = |minute| if outage.contains(&minute) { 0.0 } else { 1.0 };
     for weekday in 0..7 {
         let series = noisy_series(outage.end + HOUR, weekday, factor);
 
-        assert_eq!(series.largest_change(), None, "{weekday}");
+        assert_eq!(series.largest_change(0), None, "{weekday}");
         let dip = series.dips().first().expect("a dip");
         assert_about(dip.period.start, outage.start);
         assert_about(dip.period.end, outage.end);
@@ -112,7 +122,7 @@ fn a_lasting_increase_is_found_with_its_start() {
         // This series ends on a Sunday, when even the tripled volume is below a weekday's.
         (28 * DAY, 22 * DAY + 14 * HOUR, 3.0),
         // This increase begins on a Saturday, and stays below the volume of the Friday.
-        (20 * DAY + 15 * HOUR, 19 * DAY + 10 * HOUR, 3.0),
+        (13 * DAY + 15 * HOUR, 12 * DAY + 10 * HOUR, 3.0),
         (31 * DAY, 15 * DAY + 10 * HOUR, 1.5),
         (3 * DAY + 15 * HOUR, 3 * DAY + 14 * HOUR, 9.0),
         (3 * DAY, DAY + 14 * HOUR, 2.0),
@@ -171,7 +181,7 @@ fn a_new_job_at_a_time_without_traffic_is_found() {
         _ => 0.0,
     };
     let values: Vec<f64> = (0..5 * DAY).map(value).collect();
-    let change = Series::new(&values, DAY).largest_change().unwrap();
+    let change = Series::new(&values, DAY, 0).largest_change(0).unwrap();
     assert_eq!(change.period, 4 * DAY + HOUR..4 * DAY + 5 * HOUR);
 }
 
@@ -183,7 +193,7 @@ fn an_increase_that_began_in_a_quiet_night_is_found_before_the_day() {
         _ => from(start, 4.0)(minute),
     };
     let values: Vec<f64> = (0..start + 3 * HOUR).map(value).collect();
-    let change = Series::new(&values, DAY).largest_change().unwrap();
+    let change = Series::new(&values, DAY, 0).largest_change(0).unwrap();
     assert_eq!(change.period, start..values.len());
 }
 
@@ -198,6 +208,6 @@ fn a_decrease_is_found_if_there_is_no_increase() {
 #[test]
 fn short_and_empty_series_have_no_change() {
     for values in [&[][..], &[5.0], &[0.0; 100], &[1.0, 100.0, 100.0]] {
-        assert_eq!(Series::new(values, DAY).largest_change(), None);
+        assert_eq!(Series::new(values, DAY, 0).largest_change(0), None);
     }
 }

@@ -2,14 +2,19 @@
 
 use std::ops::Range;
 
+use takt_model::TimeRange;
+use takt_test_spans::{SpanExt as _, WithAttributes as _, encode, service, span};
+
 use super::causes::{USUAL, WITH_BODY, request};
 use super::{HOUR, MONDAY, analyze, assert_near, at, shop};
-use crate::{VolumeAnalysis, VolumeRecorder};
+use crate::{Profile, VolumeAnalysis, VolumeRecorder};
 
 const BODY: &str = "http.request.body";
 /// The encoded size of the attribute [`BODY`] in [`WITH_BODY`].
 const BODY_BYTES: f64 = 1428.0;
 const STEP_SECONDS: u32 = 60;
+/// Some of the rates rest on a few hundred samples.
+const TOLERANCE: f64 = 0.08;
 
 /// Returns the number of requests in each minute of an hour, which is counted from [`MONDAY`].
 fn usual_requests(hour: u64) -> u32 {
@@ -19,9 +24,16 @@ fn usual_requests(hour: u64) -> u32 {
     }
 }
 
-/// Analyzes `hours` of traffic, with the attribute [`BODY`] from the hour `deployed`. No spans
-/// arrive in the hours of `outage`.
 fn analyze_hours(hours: u64, deployed: u64, outage: &Range<u64>) -> VolumeAnalysis {
+    analyze(
+        &record_hours(hours, deployed, outage),
+        MONDAY + hours * HOUR,
+    )
+}
+
+/// Records `hours` of traffic, with the attribute [`BODY`] from the hour `deployed`. No spans
+/// arrive in the hours of `outage`.
+fn record_hours(hours: u64, deployed: u64, outage: &Range<u64>) -> VolumeRecorder {
     let recorder = VolumeRecorder::default();
     let now = MONDAY + hours * HOUR;
     for second in (MONDAY..now).step_by(STEP_SECONDS as usize) {
@@ -34,7 +46,7 @@ fn analyze_hours(hours: u64, deployed: u64, outage: &Range<u64>) -> VolumeAnalys
         let requests = request(traffic, second).repeat(usual_requests(hour) as usize);
         recorder.record(&shop(), true, at(now), &requests);
     }
-    analyze(&recorder, now)
+    recorder
 }
 
 #[track_caller]
@@ -44,7 +56,7 @@ fn assert_weekly_average(analysis: &VolumeAnalysis) {
     assert_near(
         analysis.attribute_volume(BODY).bytes_per_second,
         expected,
-        0.05,
+        TOLERANCE,
     );
 }
 
@@ -76,6 +88,65 @@ fn an_outage_in_the_week_before_a_change_is_no_part_of_the_cycle() {
     let now = 16 * 24 + 15;
     let outage = 9 * 24 + 9..9 * 24 + 14;
     assert_weekly_average(&analyze_hours(now, now - 4, &outage));
+}
+
+#[test]
+fn a_long_outage_in_the_first_week_is_left_out() {
+    let now = 4 * 24 + 20;
+    let analysis = analyze_hours(now, 0, &(now - 30..now - 3));
+
+    let expected = BODY_BYTES * 2.0 / f64::from(STEP_SECONDS);
+    assert_near(
+        analysis.attribute_volume(BODY).bytes_per_second,
+        expected,
+        TOLERANCE,
+    );
+}
+
+#[test]
+fn constant_traffic_does_not_follow_the_cycle_of_the_tenant() {
+    // The traffic ends on a Wednesday afternoon, and on a Sunday night.
+    for hours in [16 * 24 + 15, 20 * 24 + 23] {
+        let recorder = VolumeRecorder::default();
+        let now = MONDAY + hours * HOUR;
+        for second in (MONDAY..now).step_by(STEP_SECONDS as usize) {
+            let count = usual_requests((second - MONDAY) / HOUR) as usize;
+            let probe = span(1, 2).named("GET /healthz").starting_at(at(second).0);
+            let probe = probe.with_attribute(BODY, "x".repeat(1400));
+            let requests = [
+                request(USUAL, second).repeat(8 * count),
+                encode([service("web", [probe])]),
+            ];
+            recorder.record(&shop(), true, at(now), &requests.concat());
+        }
+
+        let analysis = analyze(&recorder, now);
+
+        let expected = BODY_BYTES / f64::from(STEP_SECONDS);
+        assert_near(
+            analysis.attribute_volume(BODY).bytes_per_second,
+            expected,
+            TOLERANCE,
+        );
+        let uncorrected = analysis.bytes_per_second_of(&[BODY.to_owned()]);
+        let correction = analysis.cycle_correction("web", "GET /healthz");
+        assert_near(uncorrected * correction, expected, 0.05);
+    }
+}
+
+#[test]
+fn a_range_that_begins_on_a_weekend_is_compared_with_the_week_before() {
+    let recorder = record_hours(14 * 24 + 18, 0, &(0..0));
+    let range = TimeRange {
+        start: at(MONDAY + 12 * 24 * HOUR),
+        end: at(MONDAY + (14 * 24 + 18) * HOUR),
+    };
+
+    let analysis = VolumeAnalysis::new(Profile::combine(recorder.unsaved(&shop())), range);
+
+    let report = analysis.report(range.end, None, true);
+    assert_eq!(report.summary, "Volume is steady.");
+    assert_eq!(report.hours[0].start, range.start.0);
 }
 
 #[test]
