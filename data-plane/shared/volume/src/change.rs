@@ -76,12 +76,13 @@ pub(crate) struct Series {
     squares: Vec<f64>,
     /// The number of steps in a day.
     day: usize,
-    /// The number of steps from the start of the week, Monday 00:00 UTC, to the first value.
+    /// The number of steps from the end of a weekend to the first value.
     week_offset: usize,
     dips: Vec<Dip<usize>>,
 }
 
 impl Series {
+    /// `week_offset` applies unless the values show when the weekend is.
     pub(crate) fn new(values: &[f64], steps_per_day: usize, week_offset: usize) -> Self {
         let running_sums = |power| {
             let sums = values.iter().scan(0.0, |sum, value| {
@@ -97,6 +98,7 @@ impl Series {
             week_offset,
             dips: Vec::new(),
         };
+        series.week_offset = series.find_week_offset().unwrap_or(week_offset);
         series.dips = series.find_dips();
         series
     }
@@ -215,7 +217,7 @@ impl Series {
                 .end
                 .min(start + self.day)
                 .min(self.next_dip(start + MIN_STEPS));
-            comparison = self.compare(start..end, direction)?;
+            comparison = self.compare_like_days(start..end, direction)?;
         }
         self.additional_bytes(&comparison, direction)?;
 
@@ -311,22 +313,24 @@ impl Series {
         let is_change = difference > MIN_SIGNIFICANCE * variance.sqrt()
             && self.ratio(comparison, direction) >= MIN_RATIO
             && bytes >= MIN_LASTING_SIZE * usual_bytes
-            && !self.repeats_next_week(comparison, direction);
+            && !self.repeats_weekly(comparison, direction);
         is_change.then_some(bytes)
     }
 
-    /// Returns whether the same difference occurs a week later. This recognizes a weekly cycle in the
-    /// first week of the series, which has no earlier week.
-    fn repeats_next_week(&self, comparison: &Comparison, direction: Direction) -> bool {
+    /// Returns whether the same difference occurs in one of the next two weeks. This recognizes a
+    /// weekly cycle in the first week of the series, which has no earlier week.
+    fn repeats_weekly(&self, comparison: &Comparison, direction: Direction) -> bool {
         let week = DAYS_PER_WEEK * self.day;
-        let shift = |window: &Range<usize>| window.start + week..window.end + week;
-        let later = Comparison {
-            before: shift(&comparison.before),
-            after: shift(&comparison.after),
+        let repeats_after = |steps: usize| {
+            let shift = |window: &Range<usize>| window.start + steps..window.end + steps;
+            let later = Comparison {
+                before: shift(&comparison.before),
+                after: shift(&comparison.after),
+            };
+            later.after.end <= self.len()
+                && self.ratio(&later, direction) >= self.ratio(comparison, direction).sqrt()
         };
-        comparison.after.start < week
-            && later.after.end <= self.len()
-            && self.ratio(&later, direction) >= self.ratio(comparison, direction).sqrt()
+        comparison.after.start < week && (repeats_after(week) || repeats_after(2 * week))
     }
 
     /// Returns the period near `start` in which the volume is closer to the changed level than to

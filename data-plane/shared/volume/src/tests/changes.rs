@@ -11,9 +11,13 @@ fn find(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Option
     noisy_series(minutes, weekday, factor).largest_change(0)
 }
 
+fn noisy_series(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Series {
+    Series::new(&noisy_values(minutes, weekday, factor), DAY, weekday * DAY)
+}
+
 /// Returns minutes of noisy traffic that is low at night and on weekends. `factor`
 /// scales each minute, and `weekday` is the first day of the series, counted from Monday.
-fn noisy_series(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Series {
+fn noisy_values(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -> Vec<f64> {
     let mut random = random_numbers((minutes + weekday) as u64);
     let value = |minute: usize| {
         let daily = 1.0 - 0.6 * (TAU * minute as f64 / DAY as f64).cos();
@@ -22,8 +26,7 @@ fn noisy_series(minutes: usize, weekday: usize, factor: impl Fn(usize) -> f64) -
         let burst = if random() < 0.002 { 20.0 } else { 1.0 };
         1000.0 * daily * weekly * burst * (0.7 + 0.6 * random()) * factor(minute)
     };
-    let values: Vec<f64> = (0..minutes).map(value).collect();
-    Series::new(&values, DAY, weekday * DAY)
+    (0..minutes).map(value).collect()
 }
 
 fn from(start: usize, factor: f64) -> impl Fn(usize) -> f64 {
@@ -68,6 +71,19 @@ fn a_holiday_on_any_day_is_no_change_in_the_following_weeks() {
         for days in [holiday + 8, holiday + 22] {
             assert_eq!(find(days * DAY, 0, factor), None, "{holiday} {days}");
         }
+    }
+}
+
+#[test]
+fn the_weekend_may_be_on_any_days() {
+    // The volume triples on the first day of a weekend that the calendar knows nothing about.
+    for weekday in 1..7 {
+        let start = (19 - weekday) * DAY + 9 * HOUR;
+        let values = noisy_values(start + 30 * HOUR, weekday, from(start, 3.0));
+
+        let change = Series::new(&values, DAY, 0).largest_change(0);
+
+        assert_about(change.expect("a change").period.start, start);
     }
 }
 
