@@ -187,7 +187,7 @@ pub struct KeptBytes {
     /// The bytes that both a set and the first set keep.
     pub by_set_and_first: Vec<f64>,
     /// The fraction of one attribute's bytes that the first set keeps. `None` if the backtest
-    /// measured no attribute, or no span or resource has it.
+    /// measured no attribute, or no span has it.
     pub attribute_by_first: Option<f64>,
     /// The reasons why traces may be missing or incomplete.
     pub missing: Vec<String>,

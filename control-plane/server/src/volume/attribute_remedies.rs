@@ -128,7 +128,7 @@ async fn kept_fraction_of(estimator: &mut SavingEstimator<'_>, key: &str) -> f64
     match backtest.await {
         Ok(kept) => match kept.attribute_by_first {
             Some(fraction) => fraction,
-            // The attribute is in events, so its traces stand in for it.
+            // The attribute is in events or resources, so its traces stand in for it.
             None if kept.by_set[1] > 0.0 => kept.by_set_and_first[1] / kept.by_set[1],
             None => kept.by_set[0],
         },

@@ -483,14 +483,12 @@ fn bytes_as_sent(columns: &SpanColumns, trace: u32) -> u64 {
     columns.traces.bytes[trace as usize].saturating_sub(written.sum())
 }
 
-/// Returns the size of an attribute in the spans of a trace and in their resources.
+/// Returns the size of an attribute in the spans of a trace. Resources do not count, because their
+/// bytes are billed by the kept fraction of the whole request.
 fn attribute_bytes(columns: &SpanColumns, trace: u32, key: &str) -> u64 {
-    let values = columns.trace_rows(trace).flat_map(|row| {
-        let resource = columns.resource.get(row as usize);
-        let in_resource = resource.and_then(|it| columns.resources.attrs.get(*it, key));
-        [columns.attrs.get(row, key), in_resource]
-    });
-    let sizes = values.flatten().map(|value| match value {
+    let rows = columns.trace_rows(trace);
+    let values = rows.filter_map(|row| columns.attrs.get(row, key));
+    let sizes = values.map(|value| match value {
         ValueRef::String(text) => text.len(),
         ValueRef::Other(bytes) => bytes.len(),
         ValueRef::Int(_) | ValueRef::Float(_) | ValueRef::Bool(_) => 0,
