@@ -166,7 +166,7 @@ start_foreign_process() {
 fill_live_store() {
 	interrupt
 	use full 1
-	serve 'ingest: { max_block_age: 1h, trace_idle: 100ms, max_live_bytes: 2MiB }'
+	serve 'ingest: { max_block_age: 1h, trace_idle: 100ms, max_live_bytes: 64KiB }'
 	takt ctl tenant create single-tenant
 	takt send ../tests/golden/shop-3k/shop-3k.otlp.zst --now --rate 5000 &
 	await 'crossed its limit' cat .server.log

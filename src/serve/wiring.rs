@@ -189,6 +189,7 @@ fn live_store_settings(settings: &Settings) -> takt_live::Settings {
     let ingest = &settings.ingest;
     takt_live::Settings {
         max_bytes: ingest.max_live_bytes.as_usize(),
+        max_journal_bytes: open_segments_journal_share(settings, &settings.journal),
         batch_bytes: LIVE_BATCH_BYTES,
         max_record_bytes: settings.journal.max_record_bytes,
         max_segment_spans: ingest.max_block_spans,
@@ -201,6 +202,16 @@ fn live_store_settings(settings: &Settings) -> takt_live::Settings {
             .saturating_sub(Duration::from_secs(1))
             .max(ingest.trace_idle),
     }
+}
+
+/// Returns how much of a local journal's size limit may wait for segments that are still open. The
+/// rest is for the blocks that are being written. The journals of a cluster have no size limit.
+fn open_segments_journal_share(
+    settings: &Settings,
+    journal: &takt_journal::Settings,
+) -> Option<u64> {
+    let max_bytes = journal.max_bytes.filter(|_| settings.cluster.is_none())?;
+    Some(max_bytes / 2)
 }
 
 fn block_builder_settings(settings: &Settings) -> builder::Settings {
@@ -236,6 +247,10 @@ fn dropped_lane_settings(settings: &Settings) -> LiveAndBuilderSettings {
     );
     let live = takt_live::Settings {
         max_bytes: live.max_bytes / 4,
+        max_journal_bytes: open_segments_journal_share(
+            settings,
+            &dropped_journal_settings(settings),
+        ),
         max_segment_bytes: live.max_segment_bytes / 4,
         max_trace_age: live.max_trace_age * DROPPED_BLOCK_AGES,
         ..live

@@ -97,9 +97,6 @@ multitenancy: { enabled: true }
         .search("{ }", 1, 1)
         .await;
     assert_eq!(traces.unwrap().len(), 1);
-    assert!(
-        server.log().contains("crossed its limit"),
-        "{}",
-        server.log()
-    );
+    let sealed = server.metric("tempo_live_store_blocks_cut_total").await;
+    assert!(sealed.unwrap() > 0, "{}", server.log());
 }

@@ -16,6 +16,7 @@
 //! builder writes its spans to a quarantine file.
 
 pub mod metrics;
+mod write_budget;
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -27,6 +28,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{self, FuturesUnordered, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use takt_block::{BlockSpec, JournalRange, write};
 use takt_follower::ViewHandle;
 use takt_journal::faults::JournalFault;
@@ -36,9 +38,9 @@ use takt_live::{LiveStore, SealedSegment};
 use takt_meter::Meter;
 use takt_model::{BlockId, TenantId};
 use takt_store::Catalogue;
-use tokio::sync::Semaphore;
 
 use self::metrics::Metrics;
+use self::write_budget::WriteBudget;
 use crate::quarantine::QuarantineDir;
 
 /// When and how segments become blocks.
@@ -64,9 +66,6 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from
 /// The estimated memory for writing a block, as a multiple of the segment's memory. It covers the sorted copy of the
 /// spans, the column arrays and the encoded block.
 const WRITE_MEMORY_FACTOR: usize = 3;
-/// Maximum number of blocks that are written at the same time.
-const MAX_CONCURRENT_WRITES: usize = 16;
-const PERMIT_BYTES: usize = 64 << 10;
 
 /// Why one attempt to store a block failed.
 #[derive(Debug, thiserror::Error)]
@@ -100,8 +99,10 @@ pub struct BlockBuilder {
     settings: Settings,
     deps: BuilderDeps,
     quarantine: QuarantineDir,
-    permits: Arc<Semaphore>,
+    write_budget: WriteBudget,
     is_store_unavailable: Arc<AtomicBool>,
+    /// The tenants whose last attempt to store a block has failed.
+    stuck_tenants: Mutex<BTreeSet<TenantId>>,
 }
 
 /// The dependencies of a block builder.
@@ -119,13 +120,13 @@ pub struct BuilderDeps {
 impl BlockBuilder {
     #[must_use]
     pub fn new(settings: Settings, deps: BuilderDeps) -> Self {
-        let permits = (settings.write_bytes / PERMIT_BYTES).clamp(MAX_CONCURRENT_WRITES, 1 << 20);
         Self {
             quarantine: QuarantineDir::new(settings.quarantine_dir.clone()),
+            write_budget: WriteBudget::new(settings.write_bytes),
             settings,
             deps,
-            permits: Arc::new(Semaphore::new(permits)),
             is_store_unavailable: Arc::default(),
+            stuck_tenants: Mutex::default(),
         }
     }
 
@@ -298,16 +299,14 @@ impl BlockBuilder {
         writing.count().await;
     }
 
-    /// Seals (closes to new spans) the segments that have reached `max_block_age`, or segments of any age if the live
-    /// store is full. Returns the tenants that have sealed segments to write.
+    /// Seals (closes to new spans) the segments that have reached `max_block_age`, and those that
+    /// would fill the memory or the journal. Returns the tenants that have sealed segments to write.
     async fn seal_due_segments(&self) -> Vec<TenantId> {
-        let (live, mut max_age) = (self.deps.live.clone(), self.settings.max_block_age);
-        // A full live store reads no more of the journal, so acknowledged spans are not found until a block frees
-        // memory.
-        if live.is_over_memory_limit() {
-            max_age = Duration::ZERO;
-        }
+        let (live, max_age) = (self.deps.live.clone(), self.settings.max_block_age);
+        let stuck = self.stuck_tenants.lock().clone();
         takt_kit::blocking(move || {
+            live.seal_largest(&stuck);
+            live.seal_to_free_journal();
             let mut tenants = live.tenants();
             tenants.retain(|tenant| {
                 live.seal_if_old(tenant, max_age);
@@ -327,6 +326,7 @@ impl BlockBuilder {
             let mut attempts = self.deps.catalogue.store().track_write_attempts();
             while let Err(error) = self.write(&tenant, &sealed, &mut is_begun, tasks).await {
                 self.deps.metrics.failures.inc();
+                self.stuck_tenants.lock().insert(tenant.clone());
                 attempts.record_failure(&error);
                 let pause = backoff.next_delay();
                 tracing::warn!(%tenant, block = %sealed.range.block, %error, retry_in = ?pause, "block not stored; Takt will retry, and until then the block's spans stay in memory in the live store");
@@ -334,6 +334,7 @@ impl BlockBuilder {
                     return tenant;
                 }
             }
+            self.stuck_tenants.lock().remove(&tenant);
         }
         tenant
     }
@@ -400,8 +401,8 @@ impl BlockBuilder {
     ) -> Result<(), WriteError> {
         let columns = sealed.segment.columns();
         let spans = columns.len();
-        let permits = (WRITE_MEMORY_FACTOR * columns.memory() / PERMIT_BYTES).max(1);
-        let _reserved = self.reserve_memory(permits).await;
+        let memory = WRITE_MEMORY_FACTOR * columns.memory();
+        let _reserved = self.write_budget.reserve(memory).await;
         let formats = self.deps.formats.as_ref();
         let spec = BlockSpec {
             format: formats
@@ -431,17 +432,6 @@ impl BlockBuilder {
         self.deps.metrics.count_stored_block(spans, bytes);
         self.deps.catalogue.add_block(encoded.meta);
         Ok(())
-    }
-
-    /// Waits until the memory for writing one block is available, and reserves it as semaphore permits.
-    ///
-    /// Reserves at least `1 / MAX_CONCURRENT_WRITES` of all permits, which limits the number of concurrent writes.
-    /// Reserves at most all permits, so that a very large block can still be written.
-    async fn reserve_memory(&self, permits: usize) -> Option<tokio::sync::SemaphorePermit<'_>> {
-        let all = (self.settings.write_bytes / PERMIT_BYTES).clamp(MAX_CONCURRENT_WRITES, 1 << 20);
-        let permits = permits.clamp(all / MAX_CONCURRENT_WRITES, all);
-        let permits = u32::try_from(permits).unwrap_or(u32::MAX);
-        self.permits.acquire_many(permits).await.ok()
     }
 
     /// Runs a request to the object store, and sets `is_store_unavailable` to whether the request failed.

@@ -138,6 +138,7 @@ impl LiveStore {
         }
         let consumed = consumed.max(batch.next);
         self.inner.consumed.send_replace(Some(consumed));
+        self.count_journal_bytes(&batch.records[first_new..], consumed);
     }
 
     /// Seals a tenant's open segment (closes it to new spans) if it has reached a size limit. `last` is the record that

@@ -10,6 +10,7 @@
 //!   [`LiveStore::release_sealed_segment`] frees the segment.
 //! - If another process writes the blocks of the same journal, [`LiveStore::release_spans_in_blocks`] frees the spans
 //!   in those blocks.
+//! - Before memory or the journal fills up, the tenants that cause it are sealed early (see the module `pressure`).
 //! - When memory runs out, the consumer waits and newer records stay in the journal. The store drops acknowledged spans
 //!   only if they come from Kafka and their trace exceeds its size limit (see the module `size_limiter`).
 //!
@@ -19,6 +20,7 @@ mod consumer;
 mod metrics;
 mod open;
 mod oversized;
+mod pressure;
 mod size_limiter;
 mod tenant;
 
@@ -42,6 +44,7 @@ pub use metrics::{DiscardedSpansMetric, Metrics, TenantReasonLabels};
 pub use takt_trace::Segment;
 pub use tenant::{SealedSegment, SegmentSize};
 
+use pressure::JournalRetention;
 use tenant::{SealPolicy, TenantSegments};
 
 /// Size and time limits of a live store.
@@ -49,6 +52,9 @@ use tenant::{SealPolicy, TenantSegments};
 pub struct Settings {
     /// Memory limit for spans, in bytes. Above it, newer records stay in the journal.
     pub max_bytes: usize,
+    /// Bytes of the journal that open segments may keep from being discarded. `None` if the journal
+    /// has no size limit.
+    pub max_journal_bytes: Option<u64>,
     /// Bytes of the journal to read and decode in one batch.
     pub batch_bytes: usize,
     /// Maximum size of a journal record, in bytes.
@@ -68,6 +74,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             max_bytes: 1 << 30,
+            max_journal_bytes: None,
             batch_bytes: 8 << 20,
             max_record_bytes: 64 << 20,
             max_segment_spans: 100_000,
@@ -108,6 +115,7 @@ struct Inner {
     consumed: watch::Sender<Option<Offset>>,
     max_bytes: AtomicUsize,
     saturated: AtomicBool,
+    retention: Mutex<JournalRetention>,
 }
 
 impl Drop for Inner {
@@ -130,6 +138,7 @@ impl LiveStore {
                 consumed: watch::Sender::new(None),
                 max_bytes: AtomicUsize::new(settings.max_bytes),
                 saturated: AtomicBool::new(false),
+                retention: Mutex::default(),
             }),
         }
     }

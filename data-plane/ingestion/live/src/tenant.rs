@@ -333,6 +333,13 @@ impl TenantSegments {
         sealed.chain(published.first_offset).min()
     }
 
+    /// Returns the memory of the open and sealed segments.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let published = self.published.read();
+        let sealed = published.sealed.iter().map(|waiting| waiting.memory_bytes);
+        published.open.memory_bytes + sealed.sum::<usize>()
+    }
+
     pub(crate) fn has_sealed_segments(&self) -> bool {
         !self.published.read().sealed.is_empty()
     }

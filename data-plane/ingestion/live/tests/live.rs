@@ -2,6 +2,7 @@
 //! duplicates no span.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail loudly")]
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -551,4 +552,151 @@ async fn spans_keep_their_time_when_the_clock_is_far_behind_the_control_log() {
         assert_eq!(UnixNano(end).as_secs(), filed_under);
         tasks.stop();
     }
+}
+
+/// Appends a trace that needs about `kilobytes` of memory, and waits until it is read.
+async fn append_large(journal: &LocalLog, world: &World, tenant: &str, trace: u64, kilobytes: u64) {
+    let spans = (1..=kilobytes).map(|id| span(trace, id).named(format!("{trace}-{id:01000}")));
+    let body = encode([resource(spans)]).into();
+    let tenant = TenantId::new(tenant).unwrap();
+    let appended = journal.append(&tenant, UnixNano::from_secs(100), body);
+    appended.await.unwrap();
+    assert!(world.live.catch_up(WAIT).await);
+}
+
+/// Frees all sealed segments and records their blocks in `checkpoints`, as a block builder does.
+/// Returns the tenant and the number of spans of each block.
+fn store_sealed(live: &LiveStore, checkpoints: &mut CheckpointState) -> Vec<(String, usize)> {
+    let mut blocks = Vec::new();
+    for tenant in live.tenants() {
+        while let Some(sealed) = live.oldest_sealed_segment(&tenant) {
+            checkpoints.apply(&Checkpoint::Begun(tenant.clone(), sealed.range.clone()));
+            checkpoints.apply(&Checkpoint::Stored(tenant.clone(), sealed.range.block));
+            live.release_sealed_segment(&tenant, sealed.range.block);
+            blocks.push((tenant.to_string(), sealed.segment.columns().len()));
+        }
+    }
+    checkpoints.apply(&Checkpoint::Mark(live.low_watermark()));
+    blocks
+}
+
+fn span_counts(live: &LiveStore) -> Vec<(TenantId, usize)> {
+    let count = |tenant: TenantId| {
+        let segments = live.segments(&tenant);
+        (tenant, segments.iter().map(|it| it.columns().len()).sum())
+    };
+    live.tenants().into_iter().map(count).collect()
+}
+
+#[tokio::test]
+async fn a_large_tenant_is_sealed_alone_before_memory_is_full_and_a_restart_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let (journal, tasks) = (journal(dir.path()), Tasks::default());
+    let settings = Settings {
+        max_bytes: 4 << 20,
+        ..Settings::default()
+    };
+    let mut checkpoints = CheckpointState::default();
+    let world = start(&journal, &checkpoints, settings, &tasks);
+    for small in 0..20 {
+        append_large(&journal, &world, &format!("small-{small}"), 1, 1).await;
+    }
+
+    let mut blocks = Vec::new();
+    for trace in 1..=100 {
+        append_large(&journal, &world, "large", trace, 100).await;
+        assert!(!world.live.is_over_memory_limit());
+        world.live.seal_largest(&BTreeSet::new());
+        // The blocks take a while to write.
+        if trace % 3 == 0 {
+            blocks.extend(store_sealed(&world.live, &mut checkpoints));
+        }
+    }
+    blocks.extend(store_sealed(&world.live, &mut checkpoints));
+    assert!((3..=20).contains(&blocks.len()), "{blocks:?}");
+    assert!(blocks.iter().all(|(tenant, _)| tenant == "large"));
+
+    assert_eq!(checkpoints.low_watermark(), Offset(0));
+    let restarted = start(&journal, &checkpoints, settings, &tasks);
+    assert!(restarted.live.catch_up(WAIT).await);
+    let in_memory = span_counts(&restarted.live);
+    assert_eq!(in_memory, span_counts(&world.live));
+    let stored: usize = blocks.iter().map(|(_, spans)| spans).sum();
+    let unstored: usize = in_memory.iter().map(|(_, spans)| spans).sum();
+    assert_eq!(stored + unstored, 20 + 100 * 100);
+    tasks.stop();
+    tasks.drain(WAIT).await;
+}
+
+#[tokio::test]
+async fn equal_tenants_are_sealed_a_few_at_a_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let (journal, tasks) = (journal(dir.path()), Tasks::default());
+    let settings = Settings {
+        max_bytes: 4 << 20,
+        ..Settings::default()
+    };
+    let mut checkpoints = CheckpointState::default();
+    let world = start(&journal, &checkpoints, settings, &tasks);
+    let mut blocks = 0;
+    for trace in 1..=200 {
+        append_large(&journal, &world, &format!("t-{}", trace % 20), trace, 30).await;
+        assert!(!world.live.is_over_memory_limit());
+        world.live.seal_largest(&BTreeSet::new());
+        let stored = store_sealed(&world.live, &mut checkpoints).len();
+        assert!(stored <= 2, "{stored}");
+        blocks += stored;
+    }
+    assert!(blocks > 0);
+    tasks.stop();
+    tasks.drain(WAIT).await;
+}
+
+#[tokio::test]
+async fn other_tenants_are_sealed_if_the_largest_cannot_be_stored() {
+    let dir = tempfile::tempdir().unwrap();
+    let (journal, tasks) = (journal(dir.path()), Tasks::default());
+    let world = start(
+        &journal,
+        &CheckpointState::default(),
+        Settings::default(),
+        &tasks,
+    );
+    let [stuck, other] = ["stuck", "other"].map(|name| TenantId::new(name).unwrap());
+    append_large(&journal, &world, "stuck", 1, 1000).await;
+    append_large(&journal, &world, "other", 1, 100).await;
+    world.live.seal_all(&stuck);
+    let sealed = world.live.oldest_sealed_segment(&stuck).unwrap();
+    let stuck_bytes = sealed.segment.columns().memory();
+    world.live.set_max_bytes(stuck_bytes + 50_000);
+
+    world.live.seal_largest(&BTreeSet::new());
+    assert!(world.live.oldest_sealed_segment(&other).is_none());
+    world.live.seal_largest(&[stuck].into());
+    assert!(world.live.oldest_sealed_segment(&other).is_some());
+    tasks.stop();
+    tasks.drain(WAIT).await;
+}
+
+#[tokio::test]
+async fn a_small_tenant_is_sealed_before_it_keeps_a_limited_journal_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let (journal, tasks) = (journal(dir.path()), Tasks::default());
+    let settings = Settings {
+        max_journal_bytes: Some(1_000_000),
+        ..Settings::default()
+    };
+    let mut checkpoints = CheckpointState::default();
+    let world = start(&journal, &checkpoints, settings, &tasks);
+    append_large(&journal, &world, "small", 1, 1).await;
+    for trace in 1..=30 {
+        append_large(&journal, &world, "large", trace, 100).await;
+        world.live.seal_to_free_journal();
+        let blocks = store_sealed(&world.live, &mut checkpoints);
+        assert!(blocks.is_empty() || trace >= 10, "{trace}");
+        let records = world.live.consumed_offset().0 - checkpoints.low_watermark().0;
+        assert!(records <= 10, "{records} records of 100 kB");
+    }
+    tasks.stop();
+    tasks.drain(WAIT).await;
 }
