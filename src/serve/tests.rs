@@ -9,4 +9,5 @@ mod freshness;
 mod hidden_traces;
 mod partial_results;
 mod queues;
+mod sampler;
 mod server;

@@ -74,6 +74,14 @@ const WORK_QUEUES: &[WorkQueue] = &[
         test: "a_full_producer_buffer_rejects_an_append_as_busy",
     },
     WorkQueue {
+        name: "backlog of a sampler",
+        file: "data-plane/ingestion/lane/src/sampler/admission.rs",
+        uses: 2,
+        limit: "MIN_BACKLOG_BYTES",
+        metric: "takt_sampler_backlog_bytes",
+        test: "a_stalled_sampler_rejects_only_the_tenant_with_the_large_backlog",
+    },
+    WorkQueue {
         name: "queries",
         file: "data-plane/queries/query/src/base/work/admission.rs",
         uses: 0,
@@ -177,7 +185,8 @@ const OTHER_USES: &[(&str, usize)] = &[
     ("data-plane/queries/trace-view/src/filter.rs", 1),
     ("data-plane/storage/store-reader/src/groups.rs", 1),
     // The order of data that a live store or sampler holds. Further spans wait in the journal.
-    ("data-plane/ingestion/lane/src/sampler.rs", 1),
+    ("data-plane/ingestion/lane/src/sampler/backlog.rs", 1),
+    ("data-plane/ingestion/journal/src/bucket/snapshot.rs", 1),
     ("data-plane/ingestion/live/src/tenant.rs", 1),
     ("data-plane/sampling/sampling/src/window.rs", 1),
     ("data-plane/sampling/sampling/src/window/waiting.rs", 1),

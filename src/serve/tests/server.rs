@@ -76,7 +76,7 @@ pub(super) struct SimulatedServer {
     pub(super) following: FollowerHandle,
     /// `None` if the control plane is remote.
     pub(super) control: Option<LocalControlPlane>,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     distributor: Arc<Distributor>,
     api: Router,
     _dir: TempDir,

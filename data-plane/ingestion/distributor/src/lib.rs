@@ -638,7 +638,7 @@ fn journal_api_error(error: &AppendError) -> ApiError {
         | AppendError::Repetitive => {
             return ApiError::new(ErrorCode::Invalid, "REQUEST_TOO_LARGE", error.to_string());
         }
-        AppendError::Busy => (ErrorCode::Exhausted, "JOURNAL_BUSY"),
+        AppendError::Busy | AppendError::SamplerBehind => (ErrorCode::Exhausted, "JOURNAL_BUSY"),
         AppendError::Full => (ErrorCode::Unavailable, "JOURNAL_FULL"),
         AppendError::Failed(_) | AppendError::Fenced => (ErrorCode::Unavailable, "JOURNAL_FAILED"),
         AppendError::Closed => (ErrorCode::Unavailable, "STOPPING"),

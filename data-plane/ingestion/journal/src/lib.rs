@@ -176,6 +176,8 @@ pub enum AppendError {
     Repetitive,
     #[error("the journal's write queue is full; retry later")]
     Busy,
+    #[error("tail sampling is too far behind with this tenant's spans; retry later")]
+    SamplerBehind,
     #[error("no space is left for the journal")]
     Full,
     #[error("the journal cannot be written: {0}")]

@@ -18,7 +18,7 @@ use takt_peers::{JournalEpoch, Peers};
 use takt_trace::Segment;
 
 pub use rejections::{MAX_TRACES_PER_REQUEST, RejectedSpanLog, RejectionCounts};
-pub use sampler::{JournalEndReader, SamplerProgress, SamplerReader};
+pub use sampler::{JournalEndReader, MAX_SAMPLER_LAG, SamplerLag, SamplerProgress, SamplerReader};
 
 /// Tells a query where to find the spans that are not yet in blocks. The default methods suit a single process.
 #[async_trait]

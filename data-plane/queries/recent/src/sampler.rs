@@ -13,6 +13,9 @@ use takt_sampling::{
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+/// Maximum lag of a sampler before results are marked as partial. Sampling always adds some delay.
+pub const MAX_SAMPLER_LAG: Duration = Duration::from_secs(15);
+
 /// Reports where a sampler's input journal ends, and how far the sampler is behind that end.
 #[async_trait]
 pub trait JournalEndReader: std::fmt::Debug + Send + Sync {
@@ -30,8 +33,40 @@ pub struct SamplerProgress {
     pub read: watch::Receiver<Offset>,
     /// The offsets in the sampler's input journal up to which it has copied spans to its output.
     pub copied: watch::Receiver<SpanCopyOffsets>,
-    /// The time up to which the sampler has read the arrivals, saved its decisions and copied the decided traces.
-    pub idle_at: watch::Receiver<Instant>,
+    pub lag: watch::Receiver<SamplerLag>,
+}
+
+/// How much later than normal a sampler writes its copies. The lag grows until the next update.
+#[derive(Debug, Clone, Copy)]
+pub struct SamplerLag {
+    /// `None` while a new sampler does not know the age of its backlog.
+    measured: Option<Duration>,
+    measured_at: Instant,
+    /// The time of the last update that replaced a lag above [`MAX_SAMPLER_LAG`].
+    excessive_at: Option<Instant>,
+}
+
+impl SamplerLag {
+    #[must_use]
+    pub fn new(measured: Option<Duration>) -> Self {
+        Self {
+            measured,
+            measured_at: Instant::now(),
+            excessive_at: None,
+        }
+    }
+
+    pub fn update(&mut self, measured: Option<Duration>) {
+        if self.current().is_some_and(|lag| lag > MAX_SAMPLER_LAG) {
+            self.excessive_at = Some(Instant::now());
+        }
+        self.measured = measured;
+        self.measured_at = Instant::now();
+    }
+
+    fn current(&self) -> Option<Duration> {
+        Some(self.measured? + self.measured_at.elapsed())
+    }
 }
 
 /// Reads the progress and the decisions of a sampler. Clones refer to the same sampler.
@@ -63,11 +98,34 @@ impl SamplerReader {
         &self.progress
     }
 
-    /// Returns how far the sampler is behind: its delay in reading its input journal, or the time since it last had no
-    /// work left, whichever is longer.
+    /// Returns how far the sampler is behind in reading its input journal or in writing its copies,
+    /// whichever is longer. For a new sampler, this is a lower limit until its
+    /// [lag is known](Self::wait_until_lag_is_known).
     #[must_use]
     pub fn lag(&self) -> Duration {
-        self.log.lag().max(self.progress.idle_at.borrow().elapsed())
+        let lag = *self.progress.lag.borrow();
+        self.log.lag().max(lag.current().unwrap_or_default())
+    }
+
+    /// Waits until the sampler knows the age of the backlog with which it started. Returns false if
+    /// `max_wait` passes first, or the sampler stops.
+    pub async fn wait_until_lag_is_known(&self, max_wait: Duration) -> bool {
+        let mut lag = self.progress.lag.clone();
+        let known = lag.wait_for(|lag| lag.measured.is_some());
+        matches!(timeout(max_wait, known).await, Ok(Ok(_)))
+    }
+
+    /// Returns whether the sampler's copies were over [`MAX_SAMPLER_LAG`] late in the last `period`.
+    #[must_use]
+    pub fn has_lagged_within(&self, period: Duration) -> bool {
+        let excessive_at = self.progress.lag.borrow().excessive_at;
+        excessive_at.is_some_and(|at| at.elapsed() < period)
+    }
+
+    /// Returns whether the sampler has copied all spans that were acknowledged before this call.
+    pub async fn has_copied_all_spans(&self) -> bool {
+        let end = self.log.end().await;
+        self.progress.copied.borrow().held >= end.0
     }
 
     /// Waits until the sampler has read the spans that were acknowledged before this call, or has stopped. Returns

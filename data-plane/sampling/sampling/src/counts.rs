@@ -44,11 +44,23 @@ pub struct SamplerCounts {
     pub day: DailySamplingCounts,
 }
 
+/// The counts of decisions that are not durable yet, by tenant and start of the day. After a
+/// restart, the sampler makes these decisions again.
+#[derive(Debug, Default)]
+pub struct PendingCounts(BTreeMap<(TenantId, u64), DailySamplingCounts>);
+
+impl PendingCounts {
+    pub fn merge(&mut self, other: Self) {
+        for (key, day) in other.0 {
+            self.0.entry(key).or_default().merge(day);
+        }
+    }
+}
+
 /// A sampler's counts, by tenant and start of the day.
 #[derive(Debug, Default)]
 pub struct DecisionCounts {
-    /// The counts of decisions that are not durable yet. After a restart, the sampler makes these decisions again.
-    pending: BTreeMap<(TenantId, u64), DailySamplingCounts>,
+    pending: PendingCounts,
     committed: BTreeMap<(TenantId, u64), SamplerCounts>,
     /// The counts that an earlier release has made. They do not change.
     imported: Vec<(TenantId, SamplerCounts)>,
@@ -58,7 +70,7 @@ impl DecisionCounts {
     /// Returns the pending counts for the day that contains `second`.
     pub(crate) fn day_mut(&mut self, tenant: &TenantId, second: u64) -> &mut DailySamplingCounts {
         let start = second - second % DAY;
-        let day = self.pending.entry((tenant.clone(), start)).or_default();
+        let day = self.pending.0.entry((tenant.clone(), start)).or_default();
         day.start = start;
         day
     }
@@ -75,9 +87,14 @@ impl DecisionCounts {
         self.imported.push((tenant.clone(), counts));
     }
 
-    /// Includes the decisions since the last call, which must be durable by now. `new_id` returns a random ID.
-    pub fn commit(&mut self, new_id: impl Fn() -> u64) {
-        for (key, day) in std::mem::take(&mut self.pending) {
+    /// Returns the counts of the decisions since the last call.
+    pub fn take_pending(&mut self) -> PendingCounts {
+        std::mem::take(&mut self.pending)
+    }
+
+    /// Includes `pending`, whose decisions must be durable by now. `new_id` returns a random ID.
+    pub fn commit(&mut self, pending: PendingCounts, new_id: impl Fn() -> u64) {
+        for (key, day) in pending.0 {
             let counts = self.committed.entry(key).or_insert_with(|| SamplerCounts {
                 id: new_id(),
                 ..SamplerCounts::default()
@@ -144,7 +161,8 @@ mod tests {
         );
         for second in [7 * DAY, 8 * DAY - 1, 9 * DAY] {
             counts.day_mut(&tenant, second).traces += 1;
-            counts.commit(|| second);
+            let pending = counts.take_pending();
+            counts.commit(pending, || second);
         }
         counts.day_mut(&tenant, 9 * DAY).traces += 1;
         let found = counts.for_tenant(&tenant).into_iter();

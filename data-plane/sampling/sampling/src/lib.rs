@@ -29,7 +29,9 @@ mod traffic;
 mod window;
 
 pub use backtest::{Backtest, BacktestOutcome};
-pub use counts::{DailySamplingCounts, DecisionCounts, PolicyEffectCount, SamplerCounts};
+pub use counts::{
+    DailySamplingCounts, DecisionCounts, PendingCounts, PolicyEffectCount, SamplerCounts,
+};
 pub use decision::{
     DecisionTiming, END_OF_DECISIONS, PolicyEffect, SamplingDecision, SamplingWeightMode,
     SpanCopyOffsets, SpanToCopy, decode, encode,

@@ -438,10 +438,17 @@ impl SamplingWindow {
         self.cache.load(tenant, decisions);
     }
 
+    /// Returns whether the records from the offset `copied` on may need the older of the two
+    /// generations in which decisions are cached.
+    #[must_use]
+    pub fn needs_older_decisions(&self, copied: u64) -> bool {
+        Some(copied) < self.cache.recent.read
+    }
+
     /// Discards the older of the two generations in which decisions are cached, and starts a new one. Does so only if
     /// the newer generation is full or older than `decision_ttl`, and no waiting record needs the older generation.
     ///
-    /// Call it only after all records before [`Self::fully_decided_offset`] have been copied.
+    /// Do not call it while the uncopied records [need the older generation](Self::needs_older_decisions).
     ///
     /// `next` is the offset at which the next decision will be written to the log of decisions. Returns the offset
     /// before which that log is no longer needed, or `None` if nothing was discarded.

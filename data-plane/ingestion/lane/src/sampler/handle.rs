@@ -26,7 +26,8 @@ pub struct SamplerHandle {
     pub reader: SamplerReader,
     /// The journal of arrivals, in which spans wait for their decision.
     pub log: Arc<dyn Log>,
-    pub(crate) appender: Arc<dyn Appender>,
+    /// Appends to `log`, unless the sampler is too far behind.
+    pub appender: Arc<dyn Appender>,
     pub(crate) meter: Option<Meter>,
     pub(super) completed: watch::Receiver<CompletedOffsets>,
     pub(super) truncated_to: watch::Receiver<Offset>,

@@ -56,6 +56,11 @@ takt_kit::metrics! {
             "Memory used by traces waiting for a sampling decision; at the memory limit, the sampler decides early for the tenant that uses the most memory"
         )]
         waiting_bytes: Gauge,
+        #[metric(
+            "takt_sampler_backlog_bytes",
+            "Size of the accepted requests that the sampler has not finished; not counted with Kafka"
+        )]
+        backlog_bytes: Gauge,
         #[metric("takt_sampler_decisions_remembered", "Sampling decisions remembered so that they can be applied to late spans")]
         remembered: Gauge,
         #[metric(
@@ -143,6 +148,16 @@ impl Metrics {
 
     pub(super) fn count_unstored_dropped_records(&self, records: usize) {
         self.dropped_lost.inc_by(records as u64);
+    }
+
+    pub(super) fn grow_backlog(&self, bytes: usize) {
+        self.backlog_bytes
+            .inc_by(i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+
+    pub(super) fn shrink_backlog(&self, bytes: usize) {
+        self.backlog_bytes
+            .dec_by(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
     pub(super) fn update_from_window(&self, window: &mut SamplingWindow) {

@@ -277,7 +277,7 @@ async fn lane_progress(
             .iter()
             .any(|tenant| view.sampling.may_have_weighted_spans(tenant))
     };
-    let sampler = excessive_sampler_lag(lane, is_sampled).await;
+    let sampler = excessive_sampler_lag(lane, is_sampled, context.journal_wait()).await;
     let live = lane.live_store_for(context.kept_or_dropped().topic());
     let (is_caught_up, lag) = match (sampler, live) {
         (Some(lag), _) => (false, lag),

@@ -76,7 +76,8 @@ fn the_counts_record_only_the_minutes_whose_ids_are_not_random() {
     let mut window = sample(share(30), spans.collect());
 
     let counts = window.counts_mut();
-    counts.commit(|| 1);
+    let pending = counts.take_pending();
+    counts.commit(pending, || 1);
     let counts = counts.for_tenant(&TenantId::for_single_tenant_mode());
     let minutes = &counts[0].day.non_random_ids;
     assert!(minutes.overlaps(&(300..301)), "{minutes:?}");

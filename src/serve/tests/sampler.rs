@@ -1,0 +1,356 @@
+//! Tests the sampler's pipeline on journals in a slow bucket, with crashes and takeovers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use object_store::memory::InMemory;
+use takt_journal::bucket::{self, BucketJournals, JournalName};
+use takt_journal::{AppendError, JournalEngine as _, Offset, OpenedLog, Topic};
+use takt_kit::Tasks;
+use takt_lane::JournalTopics;
+use takt_lane::sampler::{Sampler, SamplerDeps, SamplerHandle};
+use takt_model::{TenantId, TraceId};
+use takt_recent::MAX_SAMPLER_LAG;
+use takt_test_spans::prelude::*;
+use takt_testkit::StoreProxy;
+use takt_wire::takt::admin::v1::CreatePolicyRequest;
+use takt_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
+use takt_wire::takt::control::log::v1::policy_rule::Rule;
+use takt_wire::takt::control::log::v1::{
+    PolicyRule, PolicySpec, ProbabilisticRule, SpanStatus, StatusCodeRule,
+};
+use tokio::time::{Instant, sleep};
+
+use super::server::{SimulatedServer, time_until};
+use crate::serve::wiring;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A bucket for journals, and a server that provides the settings, policies and clock of samplers.
+struct Cluster {
+    server: SimulatedServer,
+    store: StoreProxy,
+    journals: BucketJournals,
+}
+
+/// A running sampler with its journal.
+struct Process {
+    name: JournalName,
+    sampler: SamplerHandle,
+    kept: OpenedLog,
+    dropped: OpenedLog,
+    tasks: Tasks,
+}
+
+impl Cluster {
+    /// Starts a cluster whose policies keep failed traces at once, and half of the others.
+    async fn start(latency: Duration) -> Self {
+        let server = SimulatedServer::cluster("").await;
+        server.create_tenant().await;
+        let errors = Rule::StatusCode(StatusCodeRule {
+            status_codes: vec![SpanStatus::Error.into()],
+        });
+        let half = Rule::Probabilistic(ProbabilisticRule {
+            share: 500_000_000,
+            hash_salt: None,
+        });
+        for (name, rule) in [("errors", errors), ("half", half)] {
+            let policy = CreatePolicyRequest {
+                tenant: TenantId::SINGLE.to_owned(),
+                spec: Some(PolicySpec {
+                    name: name.to_owned(),
+                    rule: Some(PolicyRule { rule: Some(rule) }),
+                    ..PolicySpec::default()
+                }),
+                change: None,
+            };
+            let mut policies = PolicyServiceClient::new(server.admin());
+            policies.create_policy(policy).await.unwrap();
+        }
+        server.apply_changes().await;
+
+        let (store, journals) = new_bucket(latency);
+        Self {
+            server,
+            store,
+            journals,
+        }
+    }
+
+    /// Starts a sampler on a new journal, or on the journal of a `crashed` process.
+    async fn start_sampler(&self, crashed: Option<&Process>) -> Process {
+        self.start_sampler_with(crashed, None).await
+    }
+
+    /// Starts a sampler that saves its `decisions` in another journal than its own.
+    async fn start_sampler_with(
+        &self,
+        crashed: Option<&Process>,
+        decisions: Option<OpenedLog>,
+    ) -> Process {
+        let tasks = Tasks::default();
+        let now = self.server.clock.now();
+        let journal = match crashed {
+            Some(crashed) => self.journals.take_over(crashed.name.clone(), "b", &tasks),
+            None => {
+                let created = self.journals.create_journal("a", now, &tasks);
+                created.await.unwrap()
+            }
+        };
+        let topics = Box::pin(JournalTopics::open(&journal, &journal));
+        let topics = topics.await.unwrap();
+        let deps = SamplerDeps {
+            arrivals: topics.arrivals,
+            decisions: decisions.unwrap_or(topics.decisions),
+            spans: topics.spans.clone(),
+            dropped: topics.dropped.clone(),
+            learned: None,
+            view: self.server.following.view().clone(),
+            clock: Arc::clone(&self.server.clock),
+            meter: None,
+            samplers: |_, _| 1,
+            metrics: takt_lane::sampler::Metrics::default(),
+            warnings: takt_lane::sampler::SamplingWarnings::default(),
+        };
+        let settings = wiring::ingestion_lane_settings(&self.server.settings).sampler;
+        let (sampler, handle) = Sampler::new(settings, deps);
+
+        // The sampler does not learn that `tasks` stop, so stopping them is a crash.
+        let sampling = Box::pin(sampler.run(Tasks::default()));
+        tasks.spawn_until_stopped("sampler", async move { sampling.await.unwrap() });
+        Process {
+            name: journal.name().clone(),
+            sampler: handle,
+            kept: topics.spans,
+            dropped: topics.dropped,
+            tasks,
+        }
+    }
+
+    async fn send(&self, process: &Process, spans: impl IntoIterator<Item = Span>) {
+        let tenant = TenantId::for_single_tenant_mode();
+        let body = encode([service("shop", spans)]).into();
+        let now = self.server.clock.now();
+        let appended = process.sampler.appender.append(&tenant, now, body);
+        appended.await.unwrap();
+    }
+}
+
+impl Process {
+    async fn crash(&self) {
+        self.tasks.stop();
+        assert!(self.tasks.drain(SECOND).await.is_empty());
+    }
+}
+
+fn new_bucket(latency: Duration) -> (StoreProxy, BucketJournals) {
+    let store = StoreProxy::new(Arc::new(InMemory::new()), latency);
+    let journals = BucketJournals::new(
+        Arc::new(store.clone()),
+        "journals".into(),
+        bucket::Settings::default(),
+        takt_journal::Metrics::default(),
+    );
+    (store, journals)
+}
+
+/// Returns the number of spans of each trace in a journal.
+async fn span_counts(journal: &OpenedLog) -> BTreeMap<TraceId, usize> {
+    let mut counts = BTreeMap::new();
+    let mut next = Offset(0);
+    while next < journal.log.end_offset().await {
+        let batch = journal.log.read(next, 1 << 20).await.unwrap();
+        for record in batch.records {
+            let scanned = takt_trace::scan::scan(&record.body, |span| {
+                *counts.entry(span.trace_id.unwrap()).or_default() += 1;
+                true
+            });
+            scanned.unwrap();
+        }
+        next = batch.next;
+    }
+    counts
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_sampler_lags_until_it_has_copied_its_overdue_backlog() {
+    let cluster = Cluster::start(Duration::from_millis(30)).await;
+    let first = cluster.start_sampler(None).await;
+    cluster.send(&first, [span(1, 1)]).await;
+    first.crash().await;
+    sleep(30 * SECOND).await;
+
+    let second = cluster.start_sampler(Some(&first)).await;
+    let reader = &second.sampler.reader;
+    assert!(reader.wait_until_lag_is_known(SECOND).await);
+    assert!(reader.catch_up(SECOND).await);
+    let copying = time_until(async || {
+        let is_copied = reader.has_copied_all_spans().await;
+        assert_eq!(reader.lag() > MAX_SAMPLER_LAG, !is_copied);
+        is_copied
+    });
+    assert!(copying.await > SECOND, "the trace waits for its decision");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sampler_does_not_lag_after_a_quick_handover() {
+    let cluster = Cluster::start(Duration::from_millis(30)).await;
+    let first = cluster.start_sampler(None).await;
+    for trace in 1..=60 {
+        cluster.send(&first, [span(trace, 1)]).await;
+    }
+    first.crash().await;
+
+    let second = cluster.start_sampler(Some(&first)).await;
+    let reader = &second.sampler.reader;
+    assert!(reader.wait_until_lag_is_known(SECOND).await);
+    time_until(async || {
+        assert!(reader.lag() < MAX_SAMPLER_LAG / 2, "{:?}", reader.lag());
+        reader.has_copied_all_spans().await
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sampler_lags_during_an_outage_until_its_spans_are_copied() {
+    let cluster = Cluster::start(Duration::from_millis(30)).await;
+    let process = cluster.start_sampler(None).await;
+    cluster.send(&process, [span(1, 1)]).await;
+    cluster.store.set_unavailable(true);
+    sleep(40 * SECOND).await;
+
+    cluster.store.set_unavailable(false);
+    let reader = &process.sampler.reader;
+    time_until(async || {
+        let is_copied = reader.has_copied_all_spans().await;
+        assert!(is_copied || reader.lag() > MAX_SAMPLER_LAG);
+        is_copied
+    })
+    .await;
+    time_until(async || reader.lag() < SECOND).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_writer_whose_clock_is_behind_does_not_make_the_sampler_lag() {
+    let cluster = Cluster::start(Duration::from_millis(30)).await;
+    let process = cluster.start_sampler(None).await;
+    let tenant = TenantId::for_single_tenant_mode();
+    for trace in 1..=60 {
+        let received = cluster.server.clock.now().minus(300 * SECOND);
+        let body = encode([service("shop", [span(trace, 1)])]).into();
+        let appended = process.sampler.appender.append(&tenant, received, body);
+        appended.await.unwrap();
+        sleep(SECOND / 2).await;
+        assert!(process.sampler.reader.lag() < MAX_SAMPLER_LAG / 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sampler_keeps_up_with_a_slow_bucket() {
+    let cluster = Cluster::start(Duration::from_millis(2500)).await;
+    let process = cluster.start_sampler(None).await;
+    let reader = &process.sampler.reader;
+    let sends = (0..240_u32).map(async |tick| {
+        sleep(SECOND / 4 * tick).await;
+        let first = 3 * u64::from(tick) + 1;
+        let spans = [
+            span(first, 1).failed(""),
+            span(first + 1, 1),
+            span(first + 2, 1),
+        ];
+        cluster.send(&process, spans).await;
+        assert!(reader.catch_up(SECOND).await, "reading waits for a write");
+        assert!(reader.lag() < MAX_SAMPLER_LAG, "{:?}", reader.lag());
+    });
+    futures::future::join_all(sends).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn crashes_at_any_stage_of_the_pipeline_copy_each_span_once() {
+    const STEPS: u64 = 400;
+    const LATE_STEPS: u64 = 50;
+    let cluster = Cluster::start(Duration::from_millis(300)).await;
+    let mut process = cluster.start_sampler(None).await;
+
+    // Each step begins three traces of two spans: one fails, one does not, and one has a root so
+    // late that the sampler learns to hold such traces.
+    let child = |trace: u64| span(trace, 2).child_of(1);
+    let mut was_held = false;
+    for step in 1..=STEPS + LATE_STEPS {
+        let mut spans = Vec::new();
+        if step <= STEPS {
+            spans.push(child(3 * step));
+            spans.push(child(3 * step + 1));
+            spans.push(child(3 * step + 2).named("slow"));
+        }
+        if (2..=STEPS + 1).contains(&step) {
+            spans.push(span(3 * (step - 1), 1).failed(""));
+            spans.push(span(3 * (step - 1) + 1, 1));
+        }
+        if step > LATE_STEPS {
+            spans.push(span(3 * (step - LATE_STEPS) + 2, 1));
+        }
+        cluster.send(&process, spans).await;
+
+        let copied = *process.sampler.reader.progress().copied.borrow();
+        was_held |= copied.held < copied.due;
+        if step % 23 == 0 {
+            sleep(Duration::from_millis(step * 37 % 900)).await;
+            process.crash().await;
+            process = cluster.start_sampler(Some(&process)).await;
+        }
+    }
+    time_until(async || process.sampler.reader.has_copied_all_spans().await).await;
+
+    assert!(was_held);
+    let kept = span_counts(&process.kept).await;
+    let dropped = span_counts(&process.dropped).await;
+    assert!(dropped.len() > 200, "{}", dropped.len());
+    for trace in 3..3 * (STEPS + 1) {
+        let id = TraceId(u128::from(trace).to_be_bytes());
+        let counts = (kept.get(&id), dropped.get(&id));
+        let is_dropped = counts == (None, Some(&2)) && trace % 3 != 0;
+        assert!(
+            counts == (Some(&2), None) || is_dropped,
+            "trace {trace}: {counts:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_sampler_rejects_only_the_tenant_with_the_large_backlog() {
+    let cluster = Cluster::start(Duration::ZERO).await;
+    let clock = &cluster.server.clock;
+    let (decision_store, journals) = new_bucket(Duration::ZERO);
+    let tasks = Tasks::default();
+    let journal = journals.create_journal("a", clock.now(), &tasks).await;
+    let journal = journal.unwrap();
+    let decisions = journal.open(Topic::DECISIONS).await.unwrap();
+    let process = cluster.start_sampler_with(None, Some(decisions)).await;
+    decision_store.set_unavailable(true);
+
+    let request = |bytes: usize| -> Bytes {
+        let span = span(1, 1).with_attribute("text", "x".repeat(bytes));
+        encode([service("shop", [span])]).into()
+    };
+    let send = async |tenant: &str, body: &Bytes| {
+        let tenant = TenantId::new(tenant).unwrap();
+        let appender = &process.sampler.appender;
+        appender.append(&tenant, clock.now(), body.clone()).await
+    };
+    let (large, small) = (request(4 << 20), request(10));
+    let began = Instant::now();
+    let mut accepted = 0;
+    while send("large", &large).await != Err(AppendError::SamplerBehind) {
+        assert!(began.elapsed() < 60 * SECOND, "the backlog has no limit");
+        accepted += 1;
+        sleep(SECOND).await;
+    }
+    assert_eq!(accepted, 16);
+    assert_eq!(send("small", &small).await, Ok(()));
+
+    decision_store.set_unavailable(false);
+    time_until(async || send("large", &small).await.is_ok()).await;
+}
