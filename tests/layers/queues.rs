@@ -132,9 +132,9 @@ const WORK_QUEUES: &[WorkQueue] = &[
     },
     WorkQueue {
         name: "samples of recording rules",
-        file: "data-plane/queries/rules/src/deliver/samples.rs",
+        file: "data-plane/queries/rules/src/deliver/sample_backlog.rs",
         uses: 1,
-        limit: "queue_capacity",
+        limit: "capacity",
         metric: "takt_rules_queue_length",
         test: "a_full_queue_refuses_and_has_room_again",
     },
@@ -173,15 +173,12 @@ const OTHER_USES: &[(&str, usize)] = &[
     ("data-plane/shared/follower/src/follower.rs", 1),
     ("src/send/replay.rs", 1),
     // Lists that belong to one request, and end with it.
+    ("api/kit/src/fair_semaphore.rs", 2),
     ("control-plane/server/src/log.rs", 1),
     ("control-plane/server/src/rows/messages.rs", 2),
     ("data-plane/queries/query-api/src/streaming.rs", 3),
     ("data-plane/queries/query/src/merge.rs", 1),
     ("data-plane/queries/query/src/jobs/schedule.rs", 1),
-    (
-        "data-plane/queries/query/src/base/work/fair_semaphore.rs",
-        2,
-    ),
     ("data-plane/queries/trace-view/src/filter.rs", 1),
     ("data-plane/storage/store-reader/src/groups.rs", 1),
     // The order of data that a live store or sampler holds. Further spans wait in the journal.

@@ -31,7 +31,7 @@ pub(super) fn read_section(
             evaluation_interval: fields.value("evaluation_interval", "1m", "How often a rule group is evaluated, unless the group sets `interval`. Evaluation times are whole multiples of the interval."),
             query_offset: fields.value("query_offset", "10s", "How far evaluation lags behind the current time, unless the group sets `query_offset`. The lag gives spans time to arrive."),
             evaluation_timeout: fields.value("evaluation_timeout", "30s", "Timeout for a rule's query. On timeout, the evaluation fails and the rule's alerts keep their state."),
-            concurrency: fields.value("concurrency", "4", "Maximum number of rule groups evaluated at the same time."),
+            concurrency: fields.value("concurrency", "4", "Maximum number of rule queries that run at the same time. Tenants take turns. Tenants without a running query may exceed the limit, up to twice this number."),
             resend_delay: fields.value("resend_delay", "1m", "How often a firing alert is resent to Alertmanager. If Alertmanager does not receive the alert again within four intervals, it treats the alert as resolved."),
             external_url: fields.value_or("external_url", own_url, "the URL of `server.http_listen_address`, with the host name in place of `0.0.0.0`", "URL at which users reach this server. Alerts use its scheme, host and port to link to the console. In a cluster, set it to the load balancer's URL."),
             alertmanagers: read_endpoint(fields, "alertmanager_url", "alertmanager_authorization", "none: alerts are visible but not sent", "URL of an Alertmanager or a compatible service. Takt appends `/api/v2/alerts` and sends the tenant in `X-Scope-OrgID`. To send alerts to several Alertmanagers, list them under `alertmanagers`.")
@@ -41,7 +41,7 @@ pub(super) fn read_section(
             remote_write: read_endpoint(fields, "remote_write_url", "remote_write_authorization", "none: recording rules fail with an error", "Prometheus remote write URL for recorded series, such as `http://prometheus:9090/api/v1/write`. The tenant is sent in `X-Scope-OrgID`."),
             request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to an Alertmanager, a webhook or the remote write endpoint."),
             retry_for: fields.value("retry_for", "1m", "How long recorded samples are retried, and a notification whose content the receiver rejects. Other notifications are retried until they are delivered."),
-            queue_capacity: fields.value("queue_capacity", "20000", "Size of each delivery queue. There is one queue for each Alertmanager and webhook, and one for recorded samples. Samples that do not fit are dropped. Alerts that do not fit are offered again with their next resend."),
+            queue_capacity: fields.value("queue_capacity", "20000", "Size of each delivery queue. There is one queue for each Alertmanager and webhook, and one for recorded samples. A full queue rejects the tenant with the most entries. Samples that do not fit are dropped. Alerts that do not fit are offered again with their next resend."),
         };
         settings.alertmanagers.extend(read_alertmanagers(fields));
         settings.webhooks = read_webhooks(fields);

@@ -6,10 +6,13 @@ mod alertmanager;
 mod failure;
 mod outbox;
 mod remote_write;
+mod sample_backlog;
 mod samples;
 mod webhook;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ops::Bound;
 use std::time::Duration;
 
 use http::HeaderMap;
@@ -27,11 +30,12 @@ use crate::settings::{Endpoint, Settings};
 use crate::state_store::RuleGroupKey;
 use failure::{DeliveryFailure, FailingReceivers};
 pub(crate) use outbox::{Outbox, ReceiverKind};
-#[cfg(test)]
-pub(crate) use samples::SampleBatch;
 pub(crate) use samples::SampleQueue;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+/// Minimum time between a failed request and the next one. It limits the load on a failing
+/// receiver, however many items are waiting.
+const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of items in one request.
 const REQUEST_ITEMS_MAX: usize = 500;
 /// Minimum time between two warnings that a queue has no room for an item.
@@ -109,6 +113,16 @@ impl Deliveries {
             }
         }
     }
+}
+
+/// Returns the entries of `tenants` in round-robin order, starting after `last_served`.
+fn in_turn_order<'a, T>(
+    tenants: &'a BTreeMap<TenantId, T>,
+    last_served: Option<&TenantId>,
+) -> impl Iterator<Item = (&'a TenantId, &'a T)> + use<'a, T> {
+    let after = last_served.map_or(Bound::Unbounded, Bound::Excluded);
+    let later = tenants.range::<TenantId, _>((after, Bound::Unbounded));
+    later.chain(tenants).take(tenants.len())
 }
 
 /// An endpoint, with the headers and the body encoder for its requests.

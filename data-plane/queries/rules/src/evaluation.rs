@@ -1,7 +1,7 @@
 //! Evaluates one rule group: runs its queries, applies the results to the rules, and queues alerts and samples.
 
-use takt_kit::Tasks;
-use takt_model::rules::{Rule, RuleKind};
+use takt_kit::{FairPermit, FairSemaphore, Tasks};
+use takt_model::rules::{Rule, RuleGroup, RuleKind};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use tokio::time::{Instant, timeout};
 
@@ -27,6 +27,9 @@ pub(crate) struct EvaluationContext<E> {
     pub(crate) settings: Settings,
     pub(crate) deps: RulerDeps<E>,
     pub(crate) deliveries: Deliveries,
+    /// Limits the number of concurrent queries. A permit covers one query rather than a group, so
+    /// that tenants take turns however many rules their groups have.
+    pub(crate) query_permits: FairSemaphore,
 }
 
 impl<E: QueryEvaluator> EvaluationContext<E> {
@@ -37,6 +40,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
     ) -> Result<Self, reqwest::Error> {
         Ok(Self {
             deliveries: Deliveries::spawn(&settings, &deps.metrics.queues, &deps.problems, tasks)?,
+            query_permits: FairSemaphore::new(settings.concurrency),
             settings,
             deps,
         })
@@ -72,9 +76,14 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
             if standing.applied_until >= Some(at) {
                 continue;
             }
+            let permit = self.query_permits.acquire(&key.0, None).await;
+            if !self.is_rule_defined(&key.0, shown.group.spec(), rule) {
+                continue;
+            }
+
             let began = Instant::now();
             let outcome = self
-                .evaluate_rule(key, (index, rule), standing, timing, at)
+                .evaluate_rule(key, (index, rule), standing, timing, at, permit)
                 .await;
             self.deps.board.update_with_contents(key, |update| {
                 let mut skipped = update.group().skipped_resolutions(index, &standing.state, at);
@@ -101,6 +110,14 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         }
         let took = began.elapsed().as_secs_f64();
         self.deps.metrics.group_seconds.observe(took);
+    }
+
+    /// Whether `tenant` still has `rule` in `group`. The queries of deleted rules must not keep its
+    /// other rules waiting.
+    fn is_rule_defined(&self, tenant: &TenantId, group: &RuleGroup, rule: &Rule) -> bool {
+        let view = self.deps.view.load();
+        let mut groups = view.limits(tenant).rules.iter();
+        groups.any(|it| it.name == group.name && it.rules.contains(rule))
     }
 
     /// Queues the notifications that are due for a group's alerts, without evaluating the group.
@@ -148,6 +165,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         before: &RuleStatus,
         timing: GroupSchedule,
         at: UnixNano,
+        mut permit: FairPermit,
     ) -> Result<(), RuleEvaluationError> {
         if matches!(rule.kind, RuleKind::Record(_)) && self.deliveries.samples.is_none() {
             return Err(RuleEvaluationError::NoRemoteWrite);
@@ -157,6 +175,8 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
                 if Some(moment) > before.applied_until {
                     self.query_and_update_rule(key, (index, rule), timing, moment)
                         .await?;
+                    drop(permit);
+                    permit = self.query_permits.acquire(&key.0, None).await;
                 }
             }
             let replayed = |group: &mut RuleGroupState| group.status_mut(index).replayed = true;
@@ -165,6 +185,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         let points = self
             .query_and_update_rule(key, (index, rule), timing, at)
             .await?;
+        drop(permit);
         if let Some(queue) = &self.deliveries.samples {
             queue.try_push(&key.0, points)?;
         }

@@ -14,7 +14,7 @@ takt_kit::metrics! {
         pub(crate) groups: Gauge,
         #[metric("takt_rules_evaluations", "Rule evaluations by outcome")]
         pub(crate) evaluations: Family<EvaluationOutcomeLabel, Counter>,
-        #[metric("takt_rules_group_duration_seconds", "Time taken to evaluate a rule group")]
+        #[metric("takt_rules_group_duration_seconds", "Time taken to evaluate a rule group, including waiting for other groups")]
         pub(crate) group_seconds: Histogram,
         #[metric("takt_rules_iterations_missed", "Scheduled rule group evaluations that were skipped because the previous one was still running")]
         pub(crate) missed: Counter,

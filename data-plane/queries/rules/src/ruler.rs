@@ -102,8 +102,7 @@ impl<E: QueryEvaluator> Ruler<E> {
             let now = self.context.now();
             term.reload_rules_from_view(now);
             term.handle_clock_rollback(now);
-            let free_slots = self.context.settings.concurrency - running.len();
-            for (key, timing, at) in term.start_due_groups(now, free_slots) {
+            for (key, timing, at) in term.start_due_groups(now) {
                 running.push(self.evaluate(key, timing, at));
             }
             term.resend_overdue_group_alerts(now);
@@ -264,25 +263,20 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         }
     }
 
-    /// Marks at most `free_slots` due groups as running, the most overdue first. Returns them with their scheduled
-    /// time.
-    fn start_due_groups(
-        &mut self,
-        now: UnixNano,
-        free_slots: usize,
-    ) -> Vec<(RuleGroupKey, GroupSchedule, UnixNano)> {
+    /// Marks the due groups as running. Returns them with their scheduled time, the most overdue first.
+    fn start_due_groups(&mut self, now: UnixNano) -> Vec<(RuleGroupKey, GroupSchedule, UnixNano)> {
         let slots = self.slots.iter_mut();
         let due = slots.filter(|(_, slot)| !slot.is_running && slot.due <= now);
         let mut due: Vec<_> = due.collect();
         due.sort_by_key(|(_, slot)| slot.due);
-        let started = due.into_iter().take(free_slots).map(|(key, slot)| {
+        let started = due.into_iter().map(|(key, slot)| {
             slot.is_running = true;
             (key.clone(), slot.timing, slot.due)
         });
         started.collect()
     }
 
-    /// Resends the alerts of each group whose evaluation is overdue, because it is still running or has not started.
+    /// Resends the alerts of each group whose evaluation is overdue, because its queries are running or waiting.
     /// Resends a group's alerts at most once per evaluation interval.
     fn resend_overdue_group_alerts(&mut self, now: UnixNano) {
         for (key, slot) in &mut self.slots {

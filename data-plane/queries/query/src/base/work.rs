@@ -3,7 +3,6 @@
 //! A query stops when its client disconnects. CPU time is measured on the worker threads.
 
 mod admission;
-mod fair_semaphore;
 mod memory;
 mod partial_reasons;
 mod threads;
@@ -20,6 +19,7 @@ use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
 use takt_engine::{Bitmap, EvalAborted, EvalContext};
 use takt_kit::clock::thread_cpu_time;
+use takt_kit::{FairPermit, FairSemaphore};
 use takt_model::TimeRange;
 use takt_recent::ReadUsage;
 use takt_trace::{Segment, SpanColumns};
@@ -31,7 +31,6 @@ use tokio::time::Instant;
 use super::bill::UsageRecorder;
 use super::error::QueryError;
 pub(crate) use admission::{AdmissionControl, QueryPermit};
-use fair_semaphore::{FairSemaphore, WorkerPermit};
 pub use memory::MemoryLease;
 use memory::MemoryWait;
 pub(crate) use memory::QueryMemory;
@@ -47,8 +46,9 @@ impl WorkerPool {
     }
 
     /// Waits for a permit of the pool, without starting a thread.
-    pub(crate) async fn acquire_permit(&self, handle: &QueryHandle) -> WorkerPermit {
-        self.0.acquire(handle.query.memory.budget_handle()).await
+    pub(crate) async fn acquire_permit(&self, handle: &QueryHandle) -> FairPermit {
+        let budget = handle.query.memory.budget_handle();
+        self.0.acquire(budget.tenant(), budget.credential()).await
     }
 
     /// Runs `work` on a worker thread once a permit is free, and counts its CPU time. Dropping the future before then cancels `work`.
@@ -63,7 +63,7 @@ impl WorkerPool {
         let (budget, handle) = (handle.query.memory.budget_handle(), handle.clone());
         let (finish, finished) = oneshot::channel();
         let runtime = Handle::current();
-        let _request = self.0.acquire_with_callback(budget, move |turn| {
+        let start = move |turn: FairPermit| {
             threads::run(&runtime, move || {
                 let began = thread_cpu_time();
                 let result = catch_unwind(AssertUnwindSafe(work));
@@ -73,7 +73,10 @@ impl WorkerPool {
                 threads::release_to_same_thread(turn);
                 let _cancelled = finish.send(result);
             });
-        });
+        };
+        let _request = self
+            .0
+            .acquire_with_callback(budget.tenant(), budget.credential(), start);
         let failure = match finished.await {
             Ok(Ok(result)) => return Ok(result),
             Ok(Err(panic)) => panic,

@@ -3,8 +3,10 @@
 //! An outbox stores a few notifications per alert, and a resend replaces the one that it repeats.
 //! An outage therefore uses memory for each alert, however long it lasts. The notifications of one
 //! alert are sent in order. Different alerts are retried independently, so that a rejected
-//! notification blocks no other alert.
+//! notification blocks no other alert. Tenants take turns, and a full outbox makes room at the
+//! expense of the tenant with the most alerts.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +19,9 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::failure::DeliveryFailure;
-use super::{BACKOFF, LOSS_WARNING_INTERVAL, QueueFull, REQUEST_ITEMS_MAX};
+use super::{
+    BACKOFF, LOSS_WARNING_INTERVAL, MIN_PAUSE, QueueFull, REQUEST_ITEMS_MAX, in_turn_order,
+};
 use crate::alert::AlertNotification;
 use crate::labels::Labels;
 use crate::metrics::{QueueCounters, QueueMetrics};
@@ -26,9 +30,6 @@ use crate::settings::Settings;
 /// Time until a webhook gets an unchanged alert again. It equals the default `repeat_interval` of
 /// Alertmanager.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
-/// Minimum time between a failed request and the next one. It limits the load on a failing
-/// receiver, however many alerts are waiting.
-const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// Limit for the pause that a receiver requests with `Retry-After`.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
@@ -64,6 +65,10 @@ type NotifiedState = (UnixNano, bool);
 #[derive(Debug, Default)]
 struct OutboxState {
     alerts: BTreeMap<AlertKey, WaitingAlert>,
+    /// The number of `alerts` of each tenant that has any.
+    alert_counts: BTreeMap<TenantId, usize>,
+    /// The tenant of the latest request.
+    last_served: Option<TenantId>,
     /// The time at which a webhook accepted each recent state.
     accepted_at: BTreeMap<(AlertKey, NotifiedState), Instant>,
     paused_until: Option<Instant>,
@@ -154,7 +159,7 @@ impl Outbox {
 
             let fits = state.alerts.len() < self.capacity
                 || state.alerts.contains_key(&key)
-                || (notification.is_resolved && state.evict_firing_alert());
+                || self.make_room(&mut state, tenant, notification);
             if !fits {
                 let lost = usize::from(notification.is_resolved);
                 self.record_loss(tenant, notification, lost, "the queue is full");
@@ -162,13 +167,47 @@ impl Outbox {
                 continue;
             }
 
-            let dropped = state.alerts.entry(key).or_default().add(notification);
+            let dropped = state.get_or_insert_alert(key).add(notification);
             self.record_loss(tenant, notification, dropped, "the alert fired again");
             state.has_unsaved_resolutions |= notification.is_resolved || dropped > 0;
         }
         self.update_length(&state);
         self.wake_worker.notify_one();
         result
+    }
+
+    /// Drops a waiting alert in favour of the notification `new` of `tenant`, and returns whether it
+    /// did. It prefers alerts that still fire, because the ruler will resend them.
+    fn make_room(
+        &self,
+        state: &mut OutboxState,
+        tenant: &TenantId,
+        new: &AlertNotification,
+    ) -> bool {
+        let own_count = state.alert_counts.get(tenant).copied().unwrap_or(0);
+        let is_larger = |count: usize| count > own_count + 1;
+        let mut tenants = Vec::from_iter(&state.alert_counts);
+        tenants.retain(|(_, count)| new.is_resolved || is_larger(**count));
+        tenants.sort_by_key(|(_, count)| Reverse(**count));
+
+        let firing = tenants
+            .iter()
+            .flat_map(|(tenant, _)| state.tenant_entries(tenant))
+            .find(|(_, alert)| alert.resolution_count() == 0);
+        let of_largest = tenants
+            .first()
+            .filter(|(_, count)| new.is_resolved && is_larger(**count))
+            .and_then(|(tenant, _)| state.tenant_entries(tenant).next());
+        let Some((key, alert)) = firing.or(of_largest) else {
+            return false;
+        };
+
+        let key = key.clone();
+        let lost = alert.resolution_count();
+        self.record_loss(&key.0, alert.first(), lost, "the queue is full");
+        state.has_unsaved_resolutions |= lost > 0;
+        state.remove_alert(&key);
+        true
     }
 
     /// Drops all notifications, because another ruler has taken them over.
@@ -213,32 +252,37 @@ impl Outbox {
         state.alerts.values().find_map(WaitingAlert::failure)
     }
 
-    /// Returns the notifications to send now. New notifications come before retries.
+    /// Returns the notifications to send now. A tenant's new notifications come before its retries.
     pub(super) fn next_batch(&self) -> Option<NotificationBatch> {
         let now = Instant::now();
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         if state.paused_until.is_some_and(|until| until > now) {
             return None;
         }
 
         let is_due = |alert: &WaitingAlert| alert.retry_due().is_none_or(|due| due <= now);
-        let due = state.alerts.iter().filter(|(_, alert)| is_due(alert));
-        let ((tenant, _), next) = due.min_by_key(|(_, alert)| alert.retry_due())?;
+        let last_served = state.last_served.as_ref();
+        let (tenant, next) =
+            in_turn_order(&state.alert_counts, last_served).find_map(|(tenant, _)| {
+                let due = state.tenant_alerts(tenant).filter(|alert| is_due(alert));
+                Some((tenant.clone(), due.min_by_key(|alert| alert.retry_due())?))
+            })?;
         let is_retry = next.retry.is_some();
 
         let notifications = if self.is_webhook() || next.needs_own_request() {
             vec![next.first().clone()]
         } else {
             state
-                .tenant_alerts(tenant)
+                .tenant_alerts(&tenant)
                 .filter(|alert| alert.retry.is_some() == is_retry)
                 .filter(|alert| is_due(alert) && !alert.needs_own_request())
                 .take(REQUEST_ITEMS_MAX)
                 .map(|alert| alert.first().clone())
                 .collect()
         };
+        state.last_served = Some(tenant.clone());
         Some(NotificationBatch {
-            tenant: tenant.clone(),
+            tenant,
             notifications,
             is_retry,
         })
@@ -317,14 +361,20 @@ impl Outbox {
         self.update_length(&state);
     }
 
-    /// Counts and logs the `count` notifications that were lost when `new` was pushed.
-    fn record_loss(&self, tenant: &TenantId, new: &AlertNotification, count: usize, reason: &str) {
+    /// Counts and logs `count` lost notifications of the same rule group as `example`.
+    fn record_loss(
+        &self,
+        tenant: &TenantId,
+        example: &AlertNotification,
+        count: usize,
+        reason: &str,
+    ) {
         self.counters.lost.inc_by(count as u64);
         if count > 0 && self.loss_warnings.allow() {
             tracing::warn!(
                 queue = self.name,
                 %tenant,
-                group = new.group,
+                group = example.group,
                 count,
                 reason,
                 "dropping undelivered alert notifications"
@@ -339,11 +389,38 @@ impl Outbox {
 }
 
 impl OutboxState {
-    fn tenant_alerts(&self, tenant: &TenantId) -> impl Iterator<Item = &WaitingAlert> {
-        self.alerts
-            .range((tenant.clone(), Labels::default())..)
-            .take_while(move |((owner, _), _)| owner == tenant)
-            .map(|(_, alert)| alert)
+    fn tenant_entries<'a>(
+        &'a self,
+        tenant: &TenantId,
+    ) -> impl Iterator<Item = (&'a AlertKey, &'a WaitingAlert)> + use<'a> {
+        let count = self.alert_counts.get(tenant).copied().unwrap_or(0);
+        let first = (tenant.clone(), Labels::default());
+        self.alerts.range(first..).take(count)
+    }
+
+    fn tenant_alerts<'a>(
+        &'a self,
+        tenant: &TenantId,
+    ) -> impl Iterator<Item = &'a WaitingAlert> + use<'a> {
+        self.tenant_entries(tenant).map(|(_, alert)| alert)
+    }
+
+    fn get_or_insert_alert(&mut self, key: AlertKey) -> &mut WaitingAlert {
+        if !self.alerts.contains_key(&key) {
+            *self.alert_counts.entry(key.0.clone()).or_default() += 1;
+        }
+        self.alerts.entry(key).or_default()
+    }
+
+    fn remove_alert(&mut self, key: &AlertKey) {
+        if self.alerts.remove(key).is_some()
+            && let Some(count) = self.alert_counts.get_mut(&key.0)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.alert_counts.remove(&key.0);
+            }
+        }
     }
 
     /// Returns the time of the next request, or `None` if the outbox is empty.
@@ -370,18 +447,8 @@ impl OutboxState {
         alert.notifications.remove(0);
         alert.retry = None;
         if alert.notifications.is_empty() {
-            self.alerts.remove(key);
+            self.remove_alert(key);
         }
-    }
-
-    /// Makes room for a resolution by dropping an alert that still fires, because the ruler will
-    /// resend it. Returns whether there was such an alert.
-    fn evict_firing_alert(&mut self) -> bool {
-        let has_no_resolution =
-            |alert: &WaitingAlert| alert.notifications.iter().all(|it| !it.is_resolved);
-        let found = self.alerts.iter().find(|(_, it)| has_no_resolution(it));
-        let key = found.map(|(key, _)| key.clone());
-        key.is_some_and(|key| self.alerts.remove(&key).is_some())
     }
 }
 
@@ -392,6 +459,13 @@ impl WaitingAlert {
 
     fn failure(&self) -> Option<DeliveryFailure> {
         self.retry.as_ref().map(|retry| retry.failure)
+    }
+
+    fn resolution_count(&self) -> usize {
+        self.notifications
+            .iter()
+            .filter(|it| it.is_resolved)
+            .count()
     }
 
     fn retry_due(&self) -> Option<Instant> {

@@ -6,16 +6,18 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::StatusCode;
 use parking_lot::Mutex;
 use takt_kit::Tasks;
 use takt_kit::rate::Throttle;
 use takt_model::TenantId;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::failure::{DeliveryFailure, FailingReceivers};
 use super::remote_write::NAME;
-use super::{BACKOFF, DeliveryClient, LOSS_WARNING_INTERVAL, QueueFull, REQUEST_ITEMS_MAX};
+use super::sample_backlog::{SampleBacklog, SampleRequest};
+use super::{DeliveryClient, LOSS_WARNING_INTERVAL, MIN_PAUSE, QueueFull};
 use crate::labels::METRIC;
 use crate::metrics::{QueueCounters, QueueMetrics};
 use crate::record::RecordedSample;
@@ -30,24 +32,16 @@ const FAILURE_RETENTION: Duration = Duration::from_secs(25 * 3600);
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The failure and its time for each tenant and metric name whose latest request failed.
-type MetricFailures = Arc<Mutex<BTreeMap<(TenantId, String), (DeliveryFailure, Instant)>>>;
+type MetricFailures = BTreeMap<(TenantId, String), (DeliveryFailure, Instant)>;
 
-/// The producer side of the queue.
-#[derive(Debug)]
+/// The queue that the ruler fills and a worker empties. Clones share it.
+#[derive(Debug, Clone)]
 pub(crate) struct SampleQueue {
-    capacity: Arc<Semaphore>,
-    sender: mpsc::Sender<SampleBatch>,
+    backlog: Arc<Mutex<SampleBacklog>>,
+    wake_worker: Arc<Notify>,
     counters: QueueCounters,
-    loss_warnings: Throttle,
-    failures: MetricFailures,
-}
-
-#[derive(Debug)]
-pub(crate) struct SampleBatch {
-    tenant: TenantId,
-    pub(crate) samples: Vec<RecordedSample>,
-    /// Reserves queue capacity for the samples until they are delivered or lost.
-    _permit: OwnedSemaphorePermit,
+    loss_warnings: Arc<Throttle>,
+    failures: Arc<Mutex<MetricFailures>>,
 }
 
 impl SampleQueue {
@@ -60,39 +54,34 @@ impl SampleQueue {
         failing: FailingReceivers,
         tasks: &Tasks,
     ) -> Self {
-        let (queue, batches) = Self::channel(settings.queue_capacity, metrics);
+        let queue = Self::new(settings.queue_capacity, metrics);
         let worker = SampleWorker {
             client,
             retry_for: settings.retry_for,
-            counters: queue.counters.clone(),
-            failures: Arc::clone(&queue.failures),
+            queue: queue.clone(),
             failing,
             tasks: tasks.clone(),
         };
-        tasks.spawn("rules_courier", worker.run(batches));
+        tasks.spawn("rules_courier", worker.run());
         queue
     }
 
-    /// Creates a queue and its receiver, without a worker that sends the samples.
-    pub(crate) fn channel(
-        capacity: usize,
-        metrics: &QueueMetrics,
-    ) -> (Self, mpsc::Receiver<SampleBatch>) {
-        let (sender, batches) = mpsc::channel(capacity);
-        let queue = Self {
-            capacity: Arc::new(Semaphore::new(capacity)),
-            sender,
+    /// Creates a queue without a worker that sends the samples.
+    pub(crate) fn new(capacity: usize, metrics: &QueueMetrics) -> Self {
+        Self {
+            backlog: Arc::new(Mutex::new(SampleBacklog::new(capacity))),
+            wake_worker: Arc::default(),
             counters: metrics.counters(NAME),
-            loss_warnings: Throttle::once_per(LOSS_WARNING_INTERVAL),
+            loss_warnings: Arc::new(Throttle::once_per(LOSS_WARNING_INTERVAL)),
             failures: Arc::default(),
-        };
-        (queue, batches)
+        }
     }
 
-    /// Queues all of `samples`, or none of them.
+    /// Queues all of `samples`, or none of them. If the queue is full, they displace the samples of
+    /// a tenant that has more.
     ///
     /// # Errors
-    /// Fails if the queue does not have enough free capacity. The samples then count as lost.
+    /// Fails if the samples do not fit. They then count as lost.
     pub(crate) fn try_push(
         &self,
         tenant: &TenantId,
@@ -101,30 +90,46 @@ impl SampleQueue {
         if samples.is_empty() {
             return Ok(());
         }
-        let count = u32::try_from(samples.len()).unwrap_or(u32::MAX);
-        let permit = Arc::clone(&self.capacity).try_acquire_many_owned(count);
-        let queued = permit.ok().and_then(|permit| {
-            let batch = SampleBatch {
-                tenant: tenant.clone(),
-                samples,
-                _permit: permit,
-            };
-            self.sender.try_send(batch).ok()
-        });
-        if queued.is_none() {
-            self.counters.lost.inc_by(u64::from(count));
-            if self.loss_warnings.allow() {
-                tracing::warn!(
-                    queue = NAME,
-                    %tenant,
-                    count,
-                    "the queue is full; dropping recorded samples"
-                );
-            }
+        let dropped = self.update_backlog(|backlog| backlog.push(tenant, &samples));
+        self.wake_worker.notify_one();
+        let Some(dropped) = dropped else {
+            return Ok(());
+        };
+
+        self.counters.lost.inc_by(dropped.count as u64);
+        if self.loss_warnings.allow() {
+            tracing::warn!(
+                queue = NAME,
+                tenant = %dropped.tenant,
+                count = dropped.count,
+                "the queue is full; dropping recorded samples"
+            );
+        }
+        if dropped.tenant == *tenant {
             return Err(QueueFull(NAME.to_owned()));
         }
-        self.counters.waiting.inc_by(i64::from(count));
         Ok(())
+    }
+
+    /// Changes the backlog, and updates the metric of its length.
+    fn update_backlog<T>(&self, change: impl FnOnce(&mut SampleBacklog) -> T) -> T {
+        let mut backlog = self.backlog.lock();
+        let output = change(&mut backlog);
+        let length = i64::try_from(backlog.len()).unwrap_or(i64::MAX);
+        self.counters.waiting.set(length);
+        output
+    }
+
+    /// Empties the queue, and returns its samples.
+    #[cfg(test)]
+    pub(crate) fn accept_all(&self) -> Vec<RecordedSample> {
+        let mut accepted = Vec::new();
+        let mut backlog = self.backlog.lock();
+        while let Some(request) = backlog.take_due(Instant::now()) {
+            backlog.finish(&request);
+            accepted.extend(request.samples);
+        }
+        accepted
     }
 
     /// Returns the failure of the latest request with samples of `metric`, if it failed.
@@ -138,66 +143,78 @@ impl SampleQueue {
 struct SampleWorker {
     client: DeliveryClient<RecordedSample>,
     retry_for: Duration,
-    counters: QueueCounters,
-    failures: MetricFailures,
+    queue: SampleQueue,
     failing: FailingReceivers,
     tasks: Tasks,
 }
 
 impl SampleWorker {
-    async fn run(self, mut batches: mpsc::Receiver<SampleBatch>) -> Result<(), Infallible> {
+    async fn run(self) -> Result<(), Infallible> {
         loop {
-            let batch = tokio::select! {
-                biased;
-                batch = batches.recv() => batch,
-                () = self.tasks.stopped() => batches.try_recv().ok(),
-                () = sleep(EXPIRY_CHECK_INTERVAL) => {
-                    self.report_problem();
-                    continue;
-                }
+            let is_stopped = self.tasks.is_stopped();
+            let next_due = self.queue.backlog.lock().next_due();
+            // Shutdown ends the wait for a retry early, for one last attempt.
+            let now = match next_due {
+                Some(due) if is_stopped => due,
+                None if is_stopped => return Ok(()),
+                _ => Instant::now(),
             };
-            let Some(batch) = batch else { return Ok(()) };
-
-            for part in batch.samples.chunks(REQUEST_ITEMS_MAX) {
-                self.send_with_retries(&batch.tenant, part).await;
+            let request = self.queue.backlog.lock().take_due(now);
+            if let Some(request) = request {
+                self.send(request).await;
+                continue;
             }
-            let count = i64::try_from(batch.samples.len()).unwrap_or(i64::MAX);
-            self.counters.waiting.dec_by(count);
+
+            let expiry_check = now + EXPIRY_CHECK_INTERVAL;
+            tokio::select! {
+                () = self.queue.wake_worker.notified() => {}
+                () = self.tasks.stopped() => {}
+                () = sleep_until(next_due.unwrap_or(expiry_check)) => self.report_problem(),
+            }
         }
     }
 
-    /// Sends `samples` in one request, and retries temporary failures for up to `retry_for`, but
-    /// not during shutdown. Counts the samples as delivered or lost.
-    async fn send_with_retries(&self, tenant: &TenantId, samples: &[RecordedSample]) {
-        let count = samples.len() as u64;
-        let deadline = Instant::now() + self.retry_for;
-        let mut backoff = BACKOFF;
-        loop {
-            let Err(error) = self.client.send(tenant, samples).await else {
-                self.record_outcome(tenant, samples, None);
-                self.counters.delivered.inc_by(count);
-                return;
-            };
-            let failure = DeliveryFailure::from(&error);
-            self.record_outcome(tenant, samples, Some(failure));
+    /// Makes one attempt to send `request`. After a temporary failure, it schedules a retry for up
+    /// to `retry_for`, but not during shutdown. Otherwise it counts the samples as delivered or lost.
+    async fn send(&self, mut request: SampleRequest) {
+        let counters = &self.queue.counters;
+        let count = request.samples.len() as u64;
+        let deadline = *request.first_attempt.get_or_insert_with(Instant::now) + self.retry_for;
 
-            let requested = failure.retry_after.unwrap_or_default();
-            let wait = requested.max(backoff.next_delay());
-            let has_time = wait < deadline.saturating_duration_since(Instant::now());
-            if !failure.is_temporary() || !has_time || self.tasks.is_stopped() {
-                self.counters.lost.inc_by(count);
-                tracing::warn!(
-                    error = takt_kit::root_cause(&error),
-                    queue = NAME,
-                    %tenant,
-                    count,
-                    "cannot deliver recorded samples; dropping them"
-                );
-                return;
-            }
-            self.counters.retries.inc();
-            // Shutdown ends the wait early, for one last attempt.
-            let _stopped_or_waited = timeout_at(Instant::now() + wait, self.tasks.stopped()).await;
+        let Err(error) = self.client.send(&request.tenant, &request.samples).await else {
+            self.record_outcome(&request.tenant, &request.samples, None);
+            self.queue
+                .update_backlog(|backlog| backlog.finish(&request));
+            counters.delivered.inc_by(count);
+            return;
+        };
+        let failure = DeliveryFailure::from(&error);
+        self.record_outcome(&request.tenant, &request.samples, Some(failure));
+
+        let requested = failure.retry_after.unwrap_or_default();
+        let wait = requested.max(request.backoff.next_delay());
+        let has_time = wait < deadline.saturating_duration_since(Instant::now());
+        if !failure.is_temporary() || !has_time || self.tasks.is_stopped() {
+            self.queue
+                .update_backlog(|backlog| backlog.finish(&request));
+            counters.lost.inc_by(count);
+            tracing::warn!(
+                error = takt_kit::root_cause(&error),
+                queue = NAME,
+                tenant = %request.tenant,
+                count,
+                "cannot deliver recorded samples; dropping them"
+            );
+            return;
+        }
+
+        request.due = Instant::now() + wait;
+        self.queue.update_backlog(|backlog| backlog.retry(request));
+        counters.retries.inc();
+        // A rate limit usually applies to one tenant. Other failures may be an outage of the receiver.
+        if failure.status != Some(StatusCode::TOO_MANY_REQUESTS) {
+            let _stopped_or_waited =
+                timeout_at(Instant::now() + MIN_PAUSE, self.tasks.stopped()).await;
         }
     }
 
@@ -209,7 +226,7 @@ impl SampleWorker {
         failure: Option<DeliveryFailure>,
     ) {
         let names = samples.iter().filter_map(|it| it.labels.get(METRIC));
-        let mut failures = self.failures.lock();
+        let mut failures = self.queue.failures.lock();
         for name in BTreeSet::from_iter(names) {
             let key = (tenant.clone(), name.to_owned());
             match failure {
@@ -222,7 +239,7 @@ impl SampleWorker {
     }
 
     fn report_problem(&self) {
-        let mut failures = self.failures.lock();
+        let mut failures = self.queue.failures.lock();
         failures.retain(|_, (_, at)| at.elapsed() < FAILURE_RETENTION);
         let mut all = failures.values();
         let recent = all.find(|(_, at)| at.elapsed() < PROBLEM_LASTS);

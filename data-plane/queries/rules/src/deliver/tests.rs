@@ -234,6 +234,18 @@ async fn what_may_pass_is_tried_again() {
 }
 
 #[tokio::test]
+async fn a_rate_limited_tenant_does_not_delay_the_samples_of_another() {
+    let world = World::new(&[(429, Some("300"))], PATIENT).await;
+    let other_tenant = TenantId::new("team-2").unwrap();
+    world.queue.try_push(&tenant(), points(1)).unwrap();
+    world.queue.try_push(&other_tenant, points(1)).unwrap();
+    world.requests(2).await;
+
+    assert_eq!(world.server.seen.lock()[1].0["x-scope-orgid"], "team-2");
+    assert_eq!(world.end().await, (3, 2, 0, 1));
+}
+
+#[tokio::test]
 async fn a_refusal_is_final_and_the_next_parcel_goes_on() {
     let world = World::new(&[(400, None)], PATIENT).await;
     world.queue.try_push(&tenant(), points(1)).unwrap();

@@ -5,16 +5,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use takt_follower::Tenant;
+use takt_kit::FairSemaphore;
 use takt_model::{Limits, RuleGroups, TimeRange};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 mod alertmanagers;
+mod fairness;
 mod takeover;
 mod webhooks;
 
 use super::*;
-use crate::deliver::{Deliveries, Outbox, ReceiverKind, SampleBatch, SampleQueue};
+use crate::deliver::{Deliveries, Outbox, ReceiverKind, SampleQueue};
 use crate::evaluator::{InstantSample, RuleQueryError};
 use crate::group::RuleState;
 use crate::record::STALE;
@@ -100,7 +102,7 @@ struct World {
     notices: Outbox,
     /// An outbox for each Alertmanager and webhook in the settings.
     other_notices: Vec<Outbox>,
-    points: mpsc::Receiver<SampleBatch>,
+    points: SampleQueue,
     metrics: Metrics,
     tasks: Tasks,
     clock: Ticking,
@@ -144,7 +146,7 @@ impl World {
         };
         let queues = &metrics.queues;
         let notices = Outbox::new("alertmanager", ReceiverKind::Alertmanager, &small, queues);
-        let (to_points, points) = SampleQueue::channel(3, queues);
+        let points = SampleQueue::new(3, queues);
 
         let mut other_notices = Vec::new();
         for name in settings.alertmanagers.keys() {
@@ -159,6 +161,7 @@ impl World {
         outboxes.push(notices.clone());
 
         let evaluation_context = EvaluationContext {
+            query_permits: FairSemaphore::new(settings.concurrency),
             settings: Settings {
                 query_offset: Duration::ZERO,
                 ..settings
@@ -173,7 +176,7 @@ impl World {
             },
             deliveries: Deliveries {
                 outboxes,
-                samples: Some(to_points),
+                samples: Some(points.clone()),
             },
         };
         let (ruler, stopped) = (
@@ -220,14 +223,10 @@ impl World {
 
     /// Returns the time of each sample that was queued since the last call, and whether it is a staleness marker.
     fn written(&mut self) -> Vec<(u64, bool)> {
-        let mut written = Vec::new();
-        while let Ok(parcel) = self.points.try_recv() {
-            let points = parcel.samples.iter();
-            written.extend(
-                points.map(|point| (since(point.at), point.value.to_bits() == STALE.to_bits())),
-            );
-        }
-        written
+        let points = self.points.accept_all().into_iter();
+        points
+            .map(|point| (since(point.at), point.value.to_bits() == STALE.to_bits()))
+            .collect()
     }
 
     fn errors(&self) -> Vec<Option<String>> {

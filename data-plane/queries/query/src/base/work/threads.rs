@@ -5,9 +5,8 @@
 
 use std::cell::Cell;
 
+use takt_kit::FairPermit;
 use tokio::runtime::Handle;
-
-use super::WorkerPermit;
 
 thread_local! {
     /// Whether this thread is releasing a permit, and can take the job that receives it.
@@ -29,7 +28,7 @@ pub(super) fn run(runtime: &Handle, job: impl FnOnce() + Send + 'static) {
 }
 
 /// Releases the permit of a job that is about to end. If another job is waiting for the permit, it runs next on this thread.
-pub(super) fn release_to_same_thread(permit: WorkerPermit) {
+pub(super) fn release_to_same_thread(permit: FairPermit) {
     IS_FREE.set(true);
     drop(permit);
     IS_FREE.set(false);

@@ -174,3 +174,41 @@ async fn only_an_alertmanager_gets_every_resend() {
         assert_eq!(recover(&outbox).await, [firing("A", 1)]);
     }
 }
+
+fn push_for(outbox: &Outbox, tenant: &str, notification: AlertNotification) -> bool {
+    let tenant = TenantId::new(tenant).unwrap();
+    outbox.push(&tenant, &[notification]).is_ok()
+}
+
+/// Accepts all notifications, and returns the tenant of each.
+fn accepted_tenants(outbox: &Outbox) -> String {
+    let accepted = outbox.accept_all();
+    accepted.iter().map(|(tenant, _)| tenant.as_str()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn tenants_take_turns() {
+    let outbox = outbox(WEBHOOK, 10);
+    for (index, tenant) in ["a", "a", "a", "a", "b", "c", "c"].into_iter().enumerate() {
+        assert!(push_for(&outbox, tenant, firing(&index.to_string(), 1)));
+    }
+    assert_eq!(accepted_tenants(&outbox), "abcacaa");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_outbox_makes_room_at_the_expense_of_the_largest_tenant() {
+    for (notification, lost) in [(firing as fn(&str, u64) -> _, 0), (resolved, 4)] {
+        let outbox = outbox(WEBHOOK, 4);
+        for name in ["A", "B", "C", "D"] {
+            assert!(push_for(&outbox, "a", notification(name, 1)));
+        }
+
+        assert!(push_for(&outbox, "b", notification("A", 1)));
+        assert!(push_for(&outbox, "b", notification("B", 1)));
+        assert!(!push_for(&outbox, "b", notification("C", 1)));
+        assert!(!push_for(&outbox, "a", notification("E", 1)));
+
+        assert_eq!(accepted_tenants(&outbox), "abab");
+        assert_eq!(outbox.counters.lost.get(), lost);
+    }
+}

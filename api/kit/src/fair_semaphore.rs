@@ -5,17 +5,19 @@
 //! Borrowing at most doubles the number of permits.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
 use std::ops::Bound;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use takt_kit::CredentialKey;
-use takt_kit::fair_budget::TenantBudgetHandle;
 use takt_model::TenantId;
 use tokio::sync::oneshot;
 
+use crate::CredentialKey;
+
+/// Permits that tenants share fairly. Clones share them.
 #[derive(Debug, Clone)]
-pub(super) struct FairSemaphore(Arc<Mutex<SemaphoreState>>);
+pub struct FairSemaphore(Arc<Mutex<SemaphoreState>>);
 
 #[derive(Debug)]
 struct SemaphoreState {
@@ -30,14 +32,20 @@ struct SemaphoreState {
     last: Option<TenantId>,
 }
 
-type GrantCallback = Mutex<Option<Box<dyn FnOnce(WorkerPermit) + Send>>>;
+type GrantCallback = Mutex<Option<Box<dyn FnOnce(FairPermit) + Send>>>;
 /// A queued request for a permit. The request is withdrawn when its [`WaitGuard`] is dropped.
 type Waiter = Weak<GrantCallback>;
 
 /// Withdraws a queued request for a permit on drop.
 #[must_use]
-pub(super) struct WaitGuard {
+pub struct WaitGuard {
     _begin: Arc<GrantCallback>,
+}
+
+impl fmt::Debug for WaitGuard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WaitGuard").finish_non_exhaustive()
+    }
 }
 
 /// The waiting requests of one tenant, grouped by caller. The caller at the front is served next.
@@ -46,13 +54,14 @@ struct TenantQueue(VecDeque<(Option<CredentialKey>, VecDeque<Waiter>)>);
 
 /// A permit of the semaphore. On drop, it passes to the next waiter.
 #[derive(Debug)]
-pub(crate) struct WorkerPermit {
+pub struct FairPermit {
     semaphore: FairSemaphore,
     tenant: TenantId,
 }
 
 impl FairSemaphore {
-    pub(super) fn new(permits: usize) -> Self {
+    #[must_use]
+    pub fn new(permits: usize) -> Self {
         Self(Arc::new(Mutex::new(SemaphoreState {
             permits,
             granted: 0,
@@ -62,29 +71,35 @@ impl FairSemaphore {
         })))
     }
 
-    fn new_permit(&self, tenant: TenantId) -> WorkerPermit {
-        WorkerPermit {
+    fn new_permit(&self, tenant: TenantId) -> FairPermit {
+        FairPermit {
             semaphore: self.clone(),
             tenant,
         }
     }
 
     /// Waits for a permit. The caller must keep polling the future, because a granted permit stays in use even if it is not collected.
-    pub(super) async fn acquire(&self, budget: &TenantBudgetHandle) -> WorkerPermit {
+    pub async fn acquire(
+        &self,
+        tenant: &TenantId,
+        credential: Option<CredentialKey>,
+    ) -> FairPermit {
         let (grant, granted) = oneshot::channel();
-        let _request = self.acquire_with_callback(budget, move |turn| drop(grant.send(turn)));
+        let _request =
+            self.acquire_with_callback(tenant, credential, move |turn| drop(grant.send(turn)));
         granted
             .await
             .expect("a request is kept until it is granted")
     }
 
     /// Calls `begin` with a permit as soon as one is free: immediately, or on the thread that releases it.
-    pub(super) fn acquire_with_callback(
+    pub fn acquire_with_callback(
         &self,
-        budget: &TenantBudgetHandle,
-        begin: impl FnOnce(WorkerPermit) + Send + 'static,
+        tenant: &TenantId,
+        credential: Option<CredentialKey>,
+        begin: impl FnOnce(FairPermit) + Send + 'static,
     ) -> Option<WaitGuard> {
-        let (tenant, mut state) = (budget.tenant(), self.0.lock());
+        let mut state = self.0.lock();
         if state.may_acquire(tenant) {
             state.record_grant(tenant);
             drop(state);
@@ -93,7 +108,7 @@ impl FairSemaphore {
         }
         let begin: Arc<GrantCallback> = Arc::new(Mutex::new(Some(Box::new(begin))));
         let queue = state.waiting.entry(tenant.clone()).or_default();
-        queue.push(budget.credential(), Arc::downgrade(&begin));
+        queue.push(credential, Arc::downgrade(&begin));
         Some(WaitGuard { _begin: begin })
     }
 
@@ -171,7 +186,7 @@ impl TenantQueue {
     }
 }
 
-impl Drop for WorkerPermit {
+impl Drop for FairPermit {
     fn drop(&mut self) {
         self.semaphore.release(self.tenant.clone());
     }
@@ -181,26 +196,26 @@ impl Drop for WorkerPermit {
 mod tests {
     use futures::FutureExt as _;
     use futures::stream::{FuturesUnordered, StreamExt as _};
-    use takt_kit::FairBudget;
 
     use super::*;
 
-    fn seat(name: &str, credential: Option<u64>) -> Arc<TenantBudgetHandle> {
-        let tenant = TenantId::new(name).unwrap();
-        FairBudget::new(0, 0).register_active_tenant(tenant, credential.map(CredentialKey))
+    fn tenant(name: &str) -> TenantId {
+        TenantId::new(name).unwrap()
     }
 
     #[tokio::test]
     async fn a_tenant_with_much_to_do_does_not_hold_up_another() {
         let turns = FairSemaphore::new(1);
-        let first = turns.acquire(&seat("a", None)).await;
-        let lent = turns.acquire(&seat("b", None)).now_or_never();
+        let first = turns.acquire(&tenant("a"), None).await;
+        let lent = turns.acquire(&tenant("b"), None).now_or_never();
         let lent = lent.expect("who has none under way does not wait for others");
         let served = Arc::new(Mutex::new(Vec::new()));
         let wait = |(name, credential): (&'static str, u64)| {
             let (turns, served) = (turns.clone(), Arc::clone(&served));
             async move {
-                let _turn = turns.acquire(&seat(name, Some(credential))).await;
+                let _turn = turns
+                    .acquire(&tenant(name), Some(CredentialKey(credential)))
+                    .await;
                 served.lock().push((name, credential));
             }
             .boxed()
@@ -218,14 +233,14 @@ mod tests {
     #[tokio::test]
     async fn a_place_is_not_lost_when_who_waited_has_gone() {
         let turns = FairSemaphore::new(1);
-        let first = turns.acquire(&seat("a", None)).await;
-        let waits = seat("a", None);
-        let mut gone = turns.acquire(&waits).boxed();
+        let first = turns.acquire(&tenant("a"), None).await;
+        let waits = tenant("a");
+        let mut gone = turns.acquire(&waits, None).boxed();
         assert!(futures::poll!(&mut gone).is_pending());
         drop(gone);
         drop(first);
-        let other = seat("b", None);
-        let again = turns.acquire(&other).now_or_never();
+        let other = tenant("b");
+        let again = turns.acquire(&other, None).now_or_never();
         assert!(again.is_some());
     }
 }
