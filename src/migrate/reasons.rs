@@ -24,7 +24,7 @@ const REASONS: &[SettingExplanation] = &[
     (NotNeeded, "distributor.receivers.*.tls.ca_file", "Takt verifies client certificates with `client_ca_file`"),
     (Differs, "server.http_server_*_timeout", "Takt's timeouts are `query.api_timeout` (30s) for queries and `receivers.otlp.read_timeout` (30s) for incoming spans"),
     (NotNeeded, "server.grpc_server_max_*_msg_size", "Takt streams responses in small messages, and `receivers.otlp.max_request_bytes` limits the size of incoming requests"),
-    (Unsupported, "server.grpc_server_* distributor.receivers.*.keepalive distributor.receivers.*.max_concurrent_streams distributor.receivers.*_buffer_size distributor.receivers.jaeger.*.queue_size distributor.receivers.jaeger.*.workers distributor.receivers.jaeger.*.max_packet_size", "Takt has no connection tuning settings"),
+    (Unsupported, "server.grpc_server_* distributor.receivers.*.keepalive distributor.receivers.*.max_concurrent_streams distributor.receivers.*_buffer_size distributor.receivers.jaeger.*.queue_size distributor.receivers.jaeger.*.workers distributor.receivers.jaeger.*.max_packet_size", "Takt has no connection tuning settings except `receivers.otlp.max_connection_age` (1m)"),
     (Unsupported, "server.log_* distributor.log_* distributor.metric_received_spans query_frontend.log_query_request_headers", "only `telemetry.log.level` controls what Takt logs"),
     (Unsupported, "server.proxy_protocol_enabled", "Takt does not support the PROXY protocol; disable it on the load balancer"),
     (NotNeeded, "server.cluster_validation", "cluster processes authenticate each other with `control.tls`"),

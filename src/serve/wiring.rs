@@ -279,6 +279,7 @@ pub(super) fn receiver_settings(settings: &Settings) -> takt_receive::Settings {
         multitenancy: settings.multitenancy.enabled,
         max_request_bytes: receivers.max_request_bytes.as_usize(),
         read_timeout: receivers.read_timeout,
+        max_connection_age: Some(receivers.max_connection_age).filter(|age| !age.is_zero()),
         cors: receivers.cors.as_ref().map(cors::otlp_layer),
         traces_path: receivers.traces_path.clone(),
         sender_keys: receivers.sender_keys.clone(),

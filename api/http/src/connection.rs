@@ -7,9 +7,9 @@ use std::time::Duration;
 use http::{Request, Response};
 use http_body::Body;
 use hyper::body::Incoming;
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use hyper_util::service::TowerToHyperService;
 use takt_kit::Tasks;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -17,6 +17,7 @@ use tower::Service;
 
 use crate::idle::IdleTimeoutStream;
 use crate::linger::SharedSocketReader;
+use crate::max_age::ConnectionAge;
 use crate::{Peer, Settings, certificate_names};
 
 const MAX_STREAMS: u32 = 256;
@@ -125,7 +126,11 @@ async fn serve_http<S, B>(
 {
     let stream = IdleTimeoutStream::new(stream, settings.read_timeout, settings.idle_timeout);
     let builder = connection_builder(settings, &tasks);
-    let service = TowerToHyperService::new(service);
+    let age = ConnectionAge::start(settings.max_connection_age);
+    let service = {
+        let age = age.clone();
+        service_fn(move |request| age.clone().call(service.clone(), request))
+    };
     let connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
     let over = async {
@@ -135,20 +140,25 @@ async fn serve_http<S, B>(
         }
     };
     let mut over = std::pin::pin!(over);
-    let ended = tokio::select! {
-        ended = connection.as_mut() => {
-            if ended.is_ok() {
-                // Lingering must not delay a shutdown, or occupy a slot that is reserved for other clients.
-                tokio::select! {
-                    () = over => {}
-                    () = reader.discard_until_closed() => {}
-                }
+    let ended = loop {
+        tokio::select! {
+            biased;
+            () = over.as_mut() => {
+                connection.as_mut().graceful_shutdown();
+                break connection.await;
             }
-            ended
-        }
-        () = over.as_mut() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
+            // The connection accepts new streams until the client has seen the GOAWAY frame.
+            () = age.wait_until_goaway_is_due() => connection.as_mut().graceful_shutdown(),
+            ended = connection.as_mut() => {
+                if ended.is_ok() {
+                    // Lingering must not delay a shutdown, or occupy a slot that is reserved for other clients.
+                    tokio::select! {
+                        () = over => {}
+                        () = reader.discard_until_closed() => {}
+                    }
+                }
+                break ended;
+            }
         }
     };
     // Clients often disconnect abruptly. The request handlers count the failures that matter.

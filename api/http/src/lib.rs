@@ -13,6 +13,7 @@ mod connection;
 mod idle;
 mod linger;
 mod long_url;
+mod max_age;
 mod revocable;
 mod slots;
 mod tls;
@@ -62,6 +63,8 @@ pub struct Settings {
     /// How long a client may send nothing before its connection is closed. With `None`, a client can wait silently for
     /// as long as a response takes.
     pub idle_timeout: Option<Duration>,
+    /// Age at which a client is told to replace its connection. Requests in flight still finish.
+    pub max_connection_age: Option<Duration>,
     /// HTTP/2 flow-control window of one connection, in bytes. A larger window is faster on high-latency links.
     pub connection_window: u32,
     /// The TLS configuration, or `None` for unencrypted connections.
@@ -77,6 +80,7 @@ impl Default for Settings {
             authenticates: false,
             read_timeout: Duration::from_secs(30),
             idle_timeout: None,
+            max_connection_age: None,
             connection_window: 8 << 20,
             tls: None,
             open: Gauge::default(),

@@ -20,6 +20,8 @@ pub(crate) struct ReceiversConfig {
     pub(crate) max_decompressed_bytes: ByteSize,
     pub(crate) read_timeout: Duration,
     pub(crate) max_connections: usize,
+    /// Zero means no limit.
+    pub(crate) max_connection_age: Duration,
     /// CORS settings, or `None` if browsers may not send spans from other origins.
     pub(crate) cors: Option<CorsConfig>,
     /// TLS settings of the OTLP ports, or `None` if they are unencrypted.
@@ -72,6 +74,11 @@ impl ReceiversConfig {
                     "4096",
                     "Maximum number of open connections to each receiver port, including those of Jaeger and Zipkin. All receivers together use at most half of the process's limit on open files.",
                 );
+                let max_connection_age = fields.value(
+                    "max_connection_age",
+                    "1m",
+                    "Age at which a sender is told to reconnect, so that a load balancer can move it to another process. Requests in flight still finish. It applies to all receiver ports, and is randomly shortened by up to a quarter. 0 disables the limit.",
+                );
                 let grpc = fields.section("grpc", "OTLP over gRPC.", |fields| read_endpoint(fields, "127.0.0.1:4317"));
                 let (http, traces_path, cors) = fields.section("http", "OTLP over HTTP, protobuf and JSON.", |fields| {
                     (read_endpoint(fields, "127.0.0.1:4318"), read_traces_path(fields), CorsConfig::read(fields, "Which web origins may send spans from a browser (CORS). By default, none may."))
@@ -81,7 +88,7 @@ impl ReceiversConfig {
                     "TLS for both OTLP ports.",
                     "PEM file with the CA that verifies client certificates. `certificates` maps them to access policies.",
                 );
-                Self { grpc, http, traces_path, sender_keys: SenderAttributeKeys::default(), max_request_bytes, max_decompressed_bytes, read_timeout, max_connections, cors, tls, extra: ExtraReceiversConfig::default() }
+                Self { grpc, http, traces_path, sender_keys: SenderAttributeKeys::default(), max_request_bytes, max_decompressed_bytes, read_timeout, max_connections, max_connection_age, cors, tls, extra: ExtraReceiversConfig::default() }
             });
             Self { extra: ExtraReceiversConfig::read(fields, requirements), sender_keys: read_sender_attribute_keys(fields), ..otlp }
         })

@@ -11,6 +11,7 @@ use crate::migrate::source::{self, TempoConfigNode};
 const NOT_COPIED: &[(&str, &str)] = &[
     ("target", "every process gets all roles"),
     ("server.cors.", "Tempo has CORS only on its receivers"),
+    ("receivers.otlp.max_connection_age", "in Tempo, it is a setting of Redis"),
     ("receivers.kafka.group_id", "Takt must not take messages from Tempo"),
     ("receivers.kafka.sasl_oauthbearer_extensions", "Tempo has it only in `ingest.kafka`"),
     ("ingest.max_block_bytes", "Takt measures memory, and Tempo the stored size"),

@@ -42,6 +42,7 @@ pub async fn serve(
         authenticates: receiver.requires_auth(),
         read_timeout: settings.read_timeout,
         idle_timeout: Some(settings.idle_timeout),
+        max_connection_age: settings.max_connection_age,
         connection_window: CONNECTION_WINDOW,
         tls: receiver.tls(transport).cloned(),
         open: receiver.metrics().connections(transport),

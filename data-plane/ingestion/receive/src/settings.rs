@@ -26,6 +26,8 @@ pub struct Settings {
     pub read_timeout: Duration,
     /// How long a connection may be idle.
     pub idle_timeout: Duration,
+    /// Age at which a client is told to reconnect, or `None` for no limit.
+    pub max_connection_age: Option<Duration>,
     /// TLS for the OTLP receivers; Jaeger and Zipkin have their own fields. If `None`, connections are not encrypted.
     pub tls: Option<Acceptor>,
     pub jaeger_tls: Option<Acceptor>,
@@ -68,6 +70,7 @@ impl Settings {
             max_connections: 1024,
             read_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(120),
+            max_connection_age: Some(Duration::from_secs(60)),
             tls: None,
             jaeger_tls: None,
             zipkin_tls: None,

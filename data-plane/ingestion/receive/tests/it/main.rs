@@ -3,6 +3,7 @@
 
 mod attribute_rules;
 mod bad_input;
+mod connection_age;
 mod grpc;
 mod http;
 mod large_requests;
