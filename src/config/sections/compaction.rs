@@ -28,7 +28,7 @@ pub(super) fn read_section(
             "memory_bytes",
             server.memory_divided_by(8),
             "an eighth of `server.max_memory`",
-            "Memory for one job that merges or indexes blocks. For tenants that use a Tempo block format, more memory produces larger blocks.",
+            "Memory for the jobs that merge or index blocks. A large job uses all of it, and up to 16 small ones share it. For tenants that use a Tempo block format, more memory produces larger blocks.",
         );
         let block_spans: u64 = fields.value(
             "block_spans",

@@ -21,6 +21,7 @@ mod dropped;
 mod fixture;
 mod grace_period;
 pub mod index;
+mod job_memory;
 mod metrics;
 pub mod plan;
 mod planner;
@@ -63,7 +64,7 @@ pub use volume::VolumeSaver;
 /// Settings for compaction, retention and block verification.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// Memory limit for the spans of one job, including all intermediate copies.
+    /// Memory limit for the spans of all running jobs, including all intermediate copies.
     pub memory_bytes: usize,
     /// Native blocks are merged until they have at least this many spans.
     pub block_spans: u64,

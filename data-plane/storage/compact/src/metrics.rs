@@ -28,7 +28,9 @@ takt_kit::metrics! {
         pub(crate) backlog_blocks: Gauge,
         #[metric("takt_compact_backlog_bytes", "Bytes of blocks waiting to be compacted")]
         pub(crate) backlog_bytes: Gauge,
-        #[metric("takt_compact_backlog_seconds", "How long the oldest pending compaction has been waiting to run")]
+        #[metric("takt_compact_backlog_jobs", "Maintenance jobs of any kind that are due and wait for a worker")]
+        pub(crate) backlog_jobs: Gauge,
+        #[metric("takt_compact_backlog_seconds", "How long the oldest pending compaction or other maintenance job has been waiting to run")]
         pub(crate) backlog_seconds: Gauge,
     }
 }

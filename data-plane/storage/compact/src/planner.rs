@@ -1,13 +1,15 @@
 //! The compaction planner: visits each tenant in turn and submits the jobs that are due. Busy tenants are visited more often.
 
+mod backlog;
 mod index;
 pub(crate) mod progress;
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::future::join_all;
+use parking_lot::Mutex;
 use takt_block::BlockMeta;
 use takt_block::partition::IndexPartition;
 use takt_follower::{ControlChannel, Role, TenantState};
@@ -31,6 +33,8 @@ use crate::{CompactorContext, JobClient, redaction_criteria};
 /// Minimum delay before a tenant is planned again, unless the cycle is shorter. Limits the rate of
 /// requests to the object store.
 const BETWEEN_TENANTS: Duration = Duration::from_secs(1);
+/// Maximum number of tenants that are planned at the same time.
+const TENANTS_AT_ONCE: usize = 8;
 /// The priority of all merges. Within one priority, the control plane lets tenants take turns.
 const MERGE_PRIORITY: u32 = 1;
 /// How often an unchanged tenant is checked for objects that crashed processes have left behind.
@@ -74,8 +78,8 @@ pub(crate) struct CompactionPlanner<S> {
     is_clock_confirmed: bool,
     /// When the criteria of redactions are next checked for objects that no job needs.
     criteria_cleanup_due: Instant,
-    /// Whether the current round of planning has found work for its tenant, now or in a later round.
-    has_found_work: AtomicBool,
+    /// The tenants for which the current round of planning has found work, now or in a later round.
+    tenants_with_work: Mutex<BTreeSet<TenantId>>,
     pub(crate) progress: PlannerProgress,
 }
 
@@ -118,7 +122,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             verify_queue: VecDeque::new(),
             is_clock_confirmed: false,
             criteria_cleanup_due: Instant::now(),
-            has_found_work: AtomicBool::new(false),
+            tenants_with_work: Mutex::default(),
             progress: PlannerProgress::default(),
         }
     }
@@ -127,14 +131,20 @@ impl<S: ControlChannel> CompactionPlanner<S> {
     pub(crate) async fn run(mut self) {
         let mut listed = Instant::now();
         let mut reads = Instant::now();
+        let mut metrics_due = Instant::now();
         loop {
             let now = Instant::now();
+            if metrics_due <= now {
+                self.update_backlog_metrics();
+                metrics_due = now + backlog::UPDATE_INTERVAL.min(self.parts.settings.busy_interval);
+            }
+
             let due = self.tenants.iter().min_by_key(|(_, tenant)| tenant.due);
             let mut next = due.map_or(listed, |(_, tenant)| tenant.due.min(listed));
             if !self.verify_queue.is_empty() {
                 next = next.min(reads);
             }
-            sleep_until(next.max(now)).await;
+            sleep_until(next.min(metrics_due).max(now)).await;
             Box::pin(self.run_next_task(&mut listed, &mut reads)).await;
         }
     }
@@ -143,16 +153,16 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         RETRY.min(self.parts.settings.busy_interval)
     }
 
-    fn record_work(&self) {
-        self.has_found_work.store(true, Ordering::Relaxed);
+    fn record_work(&self, tenant: &TenantId) {
+        self.tenants_with_work.lock().insert(tenant.clone());
     }
 
     async fn submit_job(&self, tenant: &TenantId, kind: Kind, priority: u32) -> Result<(), Status> {
-        self.record_work();
+        self.record_work(tenant);
         self.control.plan_job(tenant.as_str(), kind, priority).await
     }
 
-    /// Runs the next task that is due: listing the tenants, verifying one object, or planning for one tenant.
+    /// Runs the next task that is due: listing the tenants, verifying one object, or planning for some tenants.
     async fn run_next_task(&mut self, listed: &mut Instant, reads: &mut Instant) {
         self.parts
             .catalogue
@@ -188,33 +198,57 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             *reads = Instant::now() + pause.max(now.elapsed());
             return;
         }
-        let due = self.tenants.iter().min_by_key(|(_, tenant)| tenant.due);
-        if let Some((tenant, schedule)) = due.filter(|(_, tenant)| tenant.due <= now) {
-            let (tenant, is_sweeping) = (tenant.clone(), schedule.swept + SWEEP_INTERVAL <= now);
-            let planned = self.plan_tenant(&tenant, is_sweeping).await;
-            let has_found_work = std::mem::take(self.has_found_work.get_mut());
-            let is_idle = planned.is_ok() && !has_found_work;
-            let is_swept = is_sweeping && planned.is_ok();
-            if planned.is_ok() {
-                self.queue_verifications(&tenant).await;
+        self.plan_due_tenants(now).await;
+    }
+
+    /// Plans the tenants that are most overdue. It plans several at once, because each takes a few requests to the store.
+    async fn plan_due_tenants(&mut self, now: Instant) {
+        let mut due = Vec::from_iter(self.tenants.iter().filter(|(_, it)| it.due <= now));
+        due.sort_by_key(|(_, schedule)| schedule.due);
+        due.truncate(TENANTS_AT_ONCE);
+
+        let mut rounds = Vec::new();
+        for (tenant, schedule) in due {
+            let is_sweeping = schedule.swept + SWEEP_INTERVAL <= now;
+            let planning = Box::pin(self.plan_tenant(tenant, is_sweeping));
+            rounds.push(async move { (tenant.clone(), is_sweeping, planning.await) });
+        }
+        let rounds = join_all(rounds).await;
+        for (tenant, is_sweeping, planned) in rounds {
+            self.finish_round(&tenant, planned, is_sweeping, now).await;
+        }
+    }
+
+    /// Records the outcome of the tenant's round of planning that began at `began`, and schedules its next round.
+    async fn finish_round(
+        &mut self,
+        tenant: &TenantId,
+        planned: Result<(Duration, CompactionBacklog), PlanningError>,
+        is_sweeping: bool,
+        began: Instant,
+    ) {
+        let has_found_work = self.tenants_with_work.get_mut().remove(tenant);
+        let is_idle = planned.is_ok() && !has_found_work;
+        let is_swept = is_sweeping && planned.is_ok();
+        if planned.is_ok() {
+            self.queue_verifications(tenant).await;
+        }
+        let (again, backlog) = planned.unwrap_or_else(|error| {
+            tracing::warn!(%tenant, %error, "cannot plan compaction and retention for a tenant");
+            (self.retry_delay(), CompactionBacklog::default())
+        });
+        let again = again.min(self.report_storage_usage(tenant, backlog.stored).await);
+
+        let min_delay = BETWEEN_TENANTS.min(self.parts.settings.busy_interval);
+        if let Some(schedule) = self.tenants.get_mut(tenant) {
+            schedule.due = Instant::now() + again.max(min_delay);
+            schedule.backlog = backlog;
+            if is_swept {
+                schedule.swept = began;
             }
-            let (again, backlog) = planned.unwrap_or_else(|error| {
-                tracing::warn!(%tenant, %error, "cannot plan compaction and retention for a tenant");
-                (self.retry_delay(), CompactionBacklog::default())
-            });
-            let again = again.min(self.report_storage_usage(&tenant, backlog.stored).await);
-            let min_delay = BETWEEN_TENANTS.min(self.parts.settings.busy_interval);
-            if let Some(tenant) = self.tenants.get_mut(&tenant) {
-                tenant.due = Instant::now() + again.max(min_delay);
-                tenant.backlog = backlog;
-                if is_swept {
-                    tenant.swept = now;
-                }
-            }
-            self.update_backlog_metrics();
-            if is_idle {
-                self.progress.record_idle_round(&tenant, now);
-            }
+        }
+        if is_idle {
+            self.progress.record_idle_round(tenant, began);
         }
     }
 
@@ -281,6 +315,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
     /// Makes the schedule list the `found` tenants. New tenants are staggered; tenants whose blocks may have changed are due now.
     fn schedule_tenants(&mut self, found: Vec<TenantId>, now: Instant) {
         self.progress.record_listing(&found, now);
+        let found = BTreeSet::from_iter(found);
         self.tenants.retain(|tenant, _| found.contains(tenant));
         let view = self.parts.view.load();
         for (tenant, known) in &mut self.tenants {
@@ -358,7 +393,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             let sampled = Box::pin(self.plan_decision_index(tenant, &view, &blocks)).await;
             again = again.min(sampled.unwrap_or_else(|error| {
                 tracing::warn!(%tenant, %error, "cannot plan the indexing of sampling decisions; retrying");
-                self.record_work();
+                self.record_work(tenant);
                 self.retry_delay()
             }));
         }
@@ -492,18 +527,6 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         // Spread the tenants' reports over the first quarter of the next hour, early enough that no hour is missed.
         let later = takt_trace::dict::hash(id.as_str().as_bytes()) % (HOUR / 4);
         Duration::from_secs(HOUR - now % HOUR + later)
-    }
-
-    fn update_backlog_metrics(&self) {
-        let backlogs = || self.tenants.values().map(|tenant| tenant.backlog);
-        let gauge = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-        let metrics = &self.parts.metrics;
-        let blocks: usize = backlogs().map(|backlog| backlog.blocks).sum();
-        metrics.backlog_blocks.set(gauge(blocks as u64));
-        let bytes = backlogs().map(|backlog| backlog.bytes).sum();
-        metrics.backlog_bytes.set(gauge(bytes));
-        let age = backlogs().map(|backlog| backlog.age.as_secs()).max();
-        metrics.backlog_seconds.set(gauge(age.unwrap_or(0)));
     }
 
     /// Verifies a block or partition. Returns the pause needed to stay within [`READ_RATE`], or `None` if it must be retried.

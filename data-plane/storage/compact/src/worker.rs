@@ -1,5 +1,7 @@
-//! The compaction worker: leases maintenance jobs from the control plane and runs them one at a time.
+//! The compaction worker: leases maintenance jobs from the control plane and runs them.
 
+mod admission;
+mod dispatch;
 mod expire;
 mod index;
 #[cfg(test)]
@@ -7,7 +9,6 @@ mod lease_tests;
 mod redact;
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -24,20 +25,13 @@ use takt_wire::takt::control::v1 as wire;
 use takt_wire::takt::control::v1::record_purge_request::Step;
 use uuid::Uuid;
 
+use self::admission::{JobAdmission, JobReservation};
 use crate::control::TTL;
+use crate::job_memory;
 use crate::plan::rewrite_memory;
 use crate::rewrite::{RewriteError, RewriteOptions, stored_bytes};
 use crate::{CompactorContext, JobClient, SpanFilterFn};
 
-/// The kinds of jobs that the worker leases from the control plane.
-const KINDS: &[&str] = &[
-    "index",
-    "compaction",
-    "retention",
-    "redaction",
-    "tenant_purge",
-];
-const KINDS_EXCEPT_INDEX: &[&str] = KINDS.split_at(1).1;
 /// How long shutdown waits for the response to a lease request.
 const LEASE_WAIT_AT_SHUTDOWN: Duration = Duration::from_secs(2);
 /// Number of blocks that a tenant purge deletes between two progress reports.
@@ -98,6 +92,8 @@ pub(crate) struct CompactionWorker<S> {
     control: JobClient<S>,
     is_for_dropped_traces: bool,
     rebuilds: Arc<index::RebuildThrottle>,
+    /// The resources of the current job. Each job runs on its own copy of the worker.
+    reservation: Arc<JobReservation>,
 }
 
 /// The progress of a running job, counted in blocks or index steps.
@@ -129,45 +125,14 @@ async fn run_until_stopped<T>(tasks: &Tasks, work: impl Future<Output = T>) -> O
 
 impl<S: ControlChannel> CompactionWorker<S> {
     pub(crate) fn new(parts: CompactorContext, control: JobClient<S>) -> Self {
+        let (reservation, _) = JobAdmission::new(parts.settings.memory_bytes).new_reservation();
         Self {
+            reservation: Arc::new(reservation),
             parts,
             control,
             is_for_dropped_traces: false,
             rebuilds: Arc::new(index::RebuildThrottle::new()),
         }
-    }
-
-    /// Leases and runs jobs until shutdown. A job that shutdown interrupts is left for another worker to retry.
-    ///
-    /// # Errors
-    /// Never.
-    pub(crate) async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
-        let mut kinds = KINDS;
-        while let Some(leased) = self.lease_job(kinds, &tasks).await {
-            let rest = match leased {
-                Ok(Some(job)) => {
-                    self.run_and_report(&job, &tasks).await;
-                    // Index jobs have a higher priority than merges, and with many tenants one is always due, so they take turns.
-                    kinds = match job.payload.and_then(|payload| payload.kind) {
-                        Some(Kind::Index(_)) => KINDS_EXCEPT_INDEX,
-                        Some(Kind::Compaction(_)) => KINDS,
-                        _ => kinds,
-                    };
-                    continue;
-                }
-                Ok(None) if kinds == KINDS_EXCEPT_INDEX => {
-                    kinds = KINDS;
-                    continue;
-                }
-                Ok(None) => self.parts.settings.poll_interval,
-                Err(status) => {
-                    tracing::debug!(%status, "cannot get the next job from the control plane");
-                    2 * self.parts.settings.poll_interval
-                }
-            };
-            run_until_stopped(&tasks, tokio::time::sleep(rest)).await;
-        }
-        Ok(())
     }
 
     /// Requests a job of one of `kinds`. Returns `None` if shutdown has begun.
@@ -209,7 +174,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     async fn run_and_report(&self, job: &wire::LeasedJob, tasks: &Tasks) {
         let progress = ProgressCounter::default();
         let ended = {
-            let mut work = std::pin::pin!(self.execute_job(job, &progress));
+            let mut work = std::pin::pin!(self.admit_and_execute_job(job, &progress));
             let mut stopped = std::pin::pin!(tasks.stopped());
             loop {
                 tokio::select! {
@@ -261,6 +226,23 @@ impl<S: ControlChannel> CompactionWorker<S> {
         if let Err(status) = report {
             tracing::warn!(job = job.job, %status, "cannot report a job's result to the control plane");
         }
+    }
+
+    async fn admit_and_execute_job(
+        &self,
+        job: &wire::LeasedJob,
+        progress: &ProgressCounter,
+    ) -> Result<log::JobResult, JobError> {
+        self.reservation.reserve_tenant(&job.tenant).await;
+        let kind = job
+            .payload
+            .as_ref()
+            .and_then(|payload| payload.kind.as_ref());
+        // The other kinds reserve memory once they know their blocks.
+        if matches!(kind, Some(Kind::Redaction(_) | Kind::TenantPurge(_))) {
+            self.reservation.reserve_worker().await;
+        }
+        self.execute_job(job, progress).await
     }
 
     async fn execute_job(
@@ -317,6 +299,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             control: self.control.clone(),
             is_for_dropped_traces: true,
             rebuilds: Arc::clone(&self.rebuilds),
+            reservation: Arc::clone(&self.reservation),
         })
     }
 
@@ -361,6 +344,9 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 "compacting these blocks needs {needed} bytes of memory, but the limit is {max}; raise `compaction.memory_bytes`"
             )));
         }
+        let memory = job_memory::for_blocks(&metas, &listed);
+        self.reservation.reserve_memory(memory).await;
+
         let mut result = log::JobResult::default();
         self.rewrite_blocks(tenant, &metas, options, None, &mut result)
             .await?;

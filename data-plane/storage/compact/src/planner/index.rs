@@ -57,7 +57,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         };
         let is_index_coming = blocks.metas.iter().any(lacks_index);
         if is_index_coming {
-            self.record_work();
+            self.record_work(tenant);
         }
         let again = if is_index_due && waiting >= policy.sizes.max_stripe_traces() {
             // A query with a cold cache reads the trace filter of every unindexed block, so keep such blocks few.
@@ -105,7 +105,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 TraceSamplingOutcome::Kept => &self.parts,
                 TraceSamplingOutcome::Dropped => &of_dropped,
             };
-            self.record_work();
+            self.record_work(tenant);
             remove_partitions(&parts.catalogue, tenant, vec![*partition]).await?;
             tracing::info!(%tenant, %partition, "removed the index partition of a retired decision segment; the index job rebuilds it");
         }
@@ -114,7 +114,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             .update_decision_segments(tenant.as_str(), &changes)
             .await
         {
-            self.record_work();
+            self.record_work(tenant);
             tracing::warn!(%tenant, message = status.message(), "cannot update the tenant's decision segments; queries are not affected. If the control plane's leader runs an older version, upgrade it");
         }
         Ok(if changes.rebuild.is_empty() {

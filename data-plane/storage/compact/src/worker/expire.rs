@@ -12,6 +12,7 @@ use takt_wire::takt::control::log::v1 as log;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
 use crate::clock::DueBlocks;
+use crate::job_memory;
 use crate::plan::retention_start;
 use crate::retention::format_duration;
 use crate::rewrite::RewriteError;
@@ -42,6 +43,14 @@ impl<S: ControlChannel> CompactionWorker<S> {
             unreadable: mut gone,
         } = self.parts.due_blocks(&listed, &limits, &gaps, now);
         progress.reset(due.len());
+        // Without rules that keep traces, the job reads no spans.
+        if limits.keeps.is_empty() {
+            self.reservation.reserve_memory(0).await;
+        } else {
+            self.reservation
+                .reserve_memory(job_memory::for_blocks(&due, &listed))
+                .await;
+        }
         let job = self.parts.tenant_compactor(tenant);
         let mut batches = SplitTraceBatches::new(job, &listed, &due, Arc::default());
         for (at, meta) in due.iter().enumerate() {

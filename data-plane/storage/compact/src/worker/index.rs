@@ -5,11 +5,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use takt_follower::ControlChannel;
 use takt_model::TenantId;
+use takt_store::TenantBlocks;
 use takt_wire::takt::control::log::v1 as log;
 use tokio::time::Instant;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
 use crate::index::{IndexStep, next_step, plan_rollup_rebuild};
+use crate::job_memory;
 use crate::plan::unindexed_blocks;
 use crate::rewrite::RewriteError;
 
@@ -88,7 +90,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
             let Some(step) = next_step(&blocks, &candidates, &policy) else {
                 return Ok(taken);
             };
-            self.try_index_step(tenant, &step).await?;
+            self.reserve_and_try_index_step(tenant, &step, &blocks)
+                .await?;
             progress.increment();
         }
         Ok(MAX_STEPS)
@@ -101,7 +104,9 @@ impl<S: ControlChannel> CompactionWorker<S> {
         if let Some(step) = plan_rollup_rebuild(&blocks, &attributes)
             && let Some(Err(error)) = self
                 .rebuilds
-                .run_if_due(Box::pin(self.try_index_step(tenant, &step)))
+                .run_if_due(Box::pin(
+                    self.reserve_and_try_index_step(tenant, &step, &blocks),
+                ))
                 .await
         {
             tracing::warn!(%tenant, %error, "cannot rebuild outdated rollups; the next index job tries again");
@@ -126,6 +131,17 @@ impl<S: ControlChannel> CompactionWorker<S> {
             conflicts += usize::from(!self.try_index_step(tenant, &step).await?);
         }
         Err(RewriteError::Contended.into())
+    }
+
+    async fn reserve_and_try_index_step(
+        &self,
+        tenant: &TenantId,
+        step: &IndexStep,
+        blocks: &TenantBlocks,
+    ) -> Result<bool, JobError> {
+        let memory = job_memory::for_index_step(step, blocks);
+        self.reservation.reserve_memory(memory).await;
+        self.try_index_step(tenant, step).await
     }
 
     /// Runs one index step. Returns false if the step must be planned again, because a block or partition has changed or was damaged.

@@ -1,6 +1,7 @@
 //! Tests of how a worker leases jobs, against a control plane that has a fixed queue.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,6 +26,11 @@ struct JobQueue {
     waiting: Mutex<Vec<&'static str>>,
     /// Whether shutdown begins while the worker waits for the response to its first request.
     stops_during_lease: bool,
+    /// Whether each job belongs to another tenant, which has no blocks.
+    has_many_tenants: bool,
+    /// How long the control plane takes to record that a job is complete.
+    report_delay: Duration,
+    leased: AtomicUsize,
     reports: Mutex<Vec<String>>,
     tasks: Tasks,
 }
@@ -50,11 +56,17 @@ impl JobQueue {
         let name = waiting.remove(at);
         let kind = Some(match name {
             "index" => Kind::Index(log::IndexJob {}),
+            "retention" => Kind::Retention(log::RetentionJob {}),
             _ => Kind::Compaction(log::CompactionJob::default()),
         });
+        let number = self.leased.fetch_add(1, Ordering::Relaxed);
+        let tenant = match self.has_many_tenants {
+            true => format!("tenant-{number}"),
+            false => self.tenant.clone(),
+        };
         Some(wire::LeasedJob {
             job: name.to_owned(),
-            tenant: self.tenant.clone(),
+            tenant,
             payload: Some(log::JobPayload { kind }),
             ..wire::LeasedJob::default()
         })
@@ -62,7 +74,9 @@ impl JobQueue {
 
     fn record(&self, report: String) {
         self.reports.lock().push(report);
-        if self.waiting.lock().is_empty() {
+        if self.reports.lock().len() == self.leased.load(Ordering::Relaxed)
+            && self.waiting.lock().is_empty()
+        {
             self.tasks.stop();
         }
     }
@@ -100,6 +114,9 @@ impl WorkerService for JobQueue {
         &self,
         request: Request<wire::CompleteJobRequest>,
     ) -> Result<Response<wire::CompleteJobResponse>, Status> {
+        if !self.report_delay.is_zero() {
+            tokio::time::sleep(self.report_delay).await;
+        }
         self.record(request.into_inner().job);
         Ok(Response::new(wire::CompleteJobResponse {}))
     }
@@ -125,7 +142,7 @@ async fn a_stopping_worker_returns_its_lease_and_takes_no_other() {
     assert_eq!(reports, ["compaction: the process stopped"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn merges_and_index_jobs_take_turns() {
     let (index, merge) = ("index", "compaction");
     let queue = JobQueue {
@@ -134,4 +151,21 @@ async fn merges_and_index_jobs_take_turns() {
     };
     let reports = Box::pin(queue.run_worker()).await;
     assert_eq!(reports, [index, merge, index, merge, index, index]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_small_jobs_of_different_tenants_run_sixteen_at_a_time() {
+    let report_delay = Duration::from_secs(10);
+    for (has_many_tenants, rounds) in [(true, 2), (false, 32)] {
+        let queue = JobQueue {
+            waiting: Mutex::new(vec!["retention"; 32]),
+            has_many_tenants,
+            report_delay,
+            ..JobQueue::default()
+        };
+        let start = tokio::time::Instant::now();
+        let reports = Box::pin(queue.run_worker()).await;
+        assert_eq!(reports, ["retention"; 32]);
+        assert_eq!(start.elapsed().as_secs(), rounds * report_delay.as_secs());
+    }
 }
