@@ -55,6 +55,8 @@ struct ActiveRuler<'a, E: QueryEvaluator> {
     slots: BTreeMap<RuleGroupKey, ScheduledRuleGroup>,
     /// The copy of the control plane's settings that was last used to update `slots`.
     last_view: Arc<View>,
+    /// When the scheduling loop last ran.
+    last_round: UnixNano,
 }
 
 /// A rule group's definition, together with the list of all rule groups of its tenant.
@@ -100,6 +102,7 @@ impl<E: QueryEvaluator> Ruler<E> {
         let (mut term, mut running) = (ActiveRuler::begin(&self.context), FuturesUnordered::new());
         loop {
             let now = self.context.now();
+            term.last_round = now;
             term.reload_rules_from_view(now);
             term.handle_clock_rollback(now);
             for (key, timing, at) in term.start_due_groups(now) {
@@ -166,6 +169,7 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
             context: evaluation_context,
             slots,
             last_view,
+            last_round: now,
         };
         term.apply_definitions(desired, now);
         term
@@ -307,10 +311,10 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
 
 impl<E: QueryEvaluator> Drop for ActiveRuler<'_, E> {
     fn drop(&mut self) {
-        self.context
-            .deps
-            .board
-            .deactivate_local_ruler(self.context.now());
+        // After a pause of this process, its state must not count as newer than that of its stand-in.
+        let overdue = self.last_round.plus(2 * VIEW_POLL_INTERVAL);
+        let current_at = self.context.now().min(overdue);
+        self.context.deps.board.deactivate_local_ruler(current_at);
         self.context.deps.metrics.groups.set(0);
     }
 }

@@ -256,9 +256,9 @@ impl RuleStateStore {
         all.save_resolutions();
     }
 
-    pub(crate) fn deactivate_local_ruler(&self, now: UnixNano) {
+    pub(crate) fn deactivate_local_ruler(&self, current_at: UnixNano) {
         let mut all = self.0.write();
-        (all.is_active, all.current_at) = (false, now);
+        (all.is_active, all.current_at) = (false, current_at);
         all.confirmed = Some(Instant::now());
     }
 

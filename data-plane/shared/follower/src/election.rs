@@ -2,10 +2,13 @@
 //!
 //! The process that holds the lease named after the duty is elected. If the control plane is unreachable or grants the
 //! lease to no process, the candidates exchange their [`CandidateStatus`]es and elect the one that ranks highest. The
-//! duty therefore continues without the control plane.
+//! duty therefore continues without the control plane. They elect a stand-in in the same way if the lease holder stops
+//! responding to all of them, because the control plane takes longer to revoke the lease.
 //!
 //! If the network splits the cluster, each side may elect its own process. A ruler that gets
 //! partial results then keeps sending its firing alerts, even if the other ruler has resolved them.
+
+mod holder_watch;
 
 use std::cmp::Reverse;
 use std::convert::Infallible;
@@ -21,6 +24,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
 
+use self::holder_watch::HolderWatch;
 use crate::{ControlChannel, FollowerHandle, ReplicaSelector};
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -41,9 +45,20 @@ pub struct CandidateStatus {
     pub has_lease: bool,
     /// Whether the candidate is currently running the task for which the election is held.
     pub is_active: bool,
+    /// Whether another process holds the lease, and has responded to this candidate's last check.
+    pub sees_holder: bool,
 }
 
 impl CandidateStatus {
+    fn idle(node: String) -> Self {
+        Self {
+            node,
+            has_lease: false,
+            is_active: false,
+            sees_holder: false,
+        }
+    }
+
     fn rank(&self) -> (bool, bool, Reverse<&str>) {
         (self.has_lease, self.is_active, Reverse(&self.node))
     }
@@ -68,10 +83,10 @@ pub struct SingletonElection {
     pub elected: Gauge,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum LeaseHolder {
     ThisProcess,
-    Another,
+    Another(String),
     None,
     /// This process cannot tell who holds the lease: the control plane has not responded lately, or has not yet
     /// confirmed a lease in this node's name.
@@ -93,18 +108,15 @@ impl SingletonElection {
         work: AsyncAction<Infallible>,
         tasks: Tasks,
     ) -> Result<(), Infallible> {
-        self.claim.send_replace(Some(CandidateStatus {
-            node: self.node.clone(),
-            has_lease: false,
-            is_active: false,
-        }));
+        let idle = CandidateStatus::idle(self.node.clone());
+        self.claim.send_replace(Some(idle));
         let (elect, elected_until) = watch::channel(None);
         tokio::select! {
             biased;
             () = tasks.stopped() => {}
             never = self.work_while_elected(&work, elected_until) => match never {},
             never = self.campaign(&rivals, &elect) => match never {},
-            never = self.acquire_when_free(&replicas) => match never {},
+            never = self.acquire_when_free(&replicas, &rivals) => match never {},
         }
         self.claim.send_replace(None);
         self.elected.set(0);
@@ -145,7 +157,7 @@ impl SingletonElection {
         match (is_active, has_lease) {
             (true, true) => tracing::info!("this process now runs the {duty}"),
             (true, false) => tracing::warn!(
-                "this process now runs the {duty} without a lease: the control plane has not granted a lease, and no other process is running the {duty}"
+                "this process now runs the {duty} without a lease: the control plane has not granted a lease or its holder does not respond, and no other process is running the {duty}"
             ),
             (false, _) => tracing::info!("this process no longer runs the {duty}"),
         }
@@ -166,17 +178,33 @@ impl SingletonElection {
     ) -> Infallible {
         let (mut before, mut since) = (LeaseHolder::Unknown, Instant::now());
         let mut compared: Option<Instant> = None;
+        let mut holder_watch: Option<HolderWatch> = None;
+        let mut previous_round = since;
         loop {
             let (holder, now) = (self.current_lease_holder(), Instant::now());
-            if holder != before {
-                (before, since) = (holder, now);
+            // A process that was paused may have a stand-in, for which it waits like a new lease holder.
+            let was_paused = now - previous_round >= ELECTION_TTL;
+            previous_round = now;
+            if holder != before || was_paused {
+                before = holder.clone();
+                since = now;
             }
+            if matches!(holder, LeaseHolder::ThisProcess | LeaseHolder::None) {
+                holder_watch = None;
+            }
+
             let has_waited = now - since >= LEASE_WAIT;
-            let own = self
-                .update_own_status(|claim| claim.has_lease = holder == LeaseHolder::ThisProcess);
+            let own = self.update_own_status(|claim| {
+                claim.has_lease = holder == LeaseHolder::ThisProcess;
+                claim.sees_holder &= matches!(holder, LeaseHolder::Another(_));
+            });
             let is_active = own.as_ref().is_some_and(|own| own.is_active);
-            let is_elected = match holder {
-                LeaseHolder::Another => Some(false),
+            let is_elected = match &holder {
+                LeaseHolder::Another(node) => {
+                    holder_watch.take_if(|watch| watch.node != *node);
+                    let watch = holder_watch.get_or_insert_with(|| HolderWatch::new(node));
+                    Some(self.should_stand_in(watch, rivals).await)
+                }
                 LeaseHolder::ThisProcess if is_active || has_waited => Some(true),
                 LeaseHolder::ThisProcess => Some(!rivals().await.iter().any(|it| it.is_active)),
                 _ if !is_active && !has_waited => Some(false),
@@ -194,6 +222,27 @@ impl SingletonElection {
         }
     }
 
+    /// Checks on the process that holds the lease, and returns whether this process is elected to stand in for it.
+    async fn should_stand_in(
+        &self,
+        watch: &mut HolderWatch,
+        rivals: &AsyncAction<Vec<CandidateStatus>>,
+    ) -> bool {
+        if !watch.is_check_due(Instant::now()) {
+            return false;
+        }
+        let rivals = rivals().await;
+        let sees_holder = watch.record_check(&rivals, Instant::now());
+        let own = self.update_own_status(|claim| claim.sees_holder = sees_holder);
+
+        let Some(granted) = self.following.leases().current() else {
+            return false;
+        };
+        let lease_ttl = Duration::from_millis(granted.ttl_milliseconds);
+        watch.needs_stand_in(&rivals, lease_ttl)
+            && own.is_some_and(|own| outranks_all_rivals(&own, &rivals))
+    }
+
     fn current_lease_holder(&self) -> LeaseHolder {
         let Some(granted) = self.following.leases().current() else {
             return LeaseHolder::Unknown;
@@ -203,7 +252,7 @@ impl SingletonElection {
             granted.any(|it| matches!(&it.lease, Some(Lease::Named(it)) if it.name == self.duty));
         match self.following.view().load().lease_holder(self.duty) {
             None => LeaseHolder::None,
-            Some(node) if node != self.node => LeaseHolder::Another,
+            Some(node) if node != self.node => LeaseHolder::Another(node),
             Some(_) if is_granted => LeaseHolder::ThisProcess,
             // The view may show the lease of an earlier process with this name.
             Some(_) => LeaseHolder::Unknown,
@@ -213,14 +262,25 @@ impl SingletonElection {
     async fn acquire_when_free<S: ControlChannel>(
         &self,
         replicas: &ReplicaSelector<S>,
+        rivals: &AsyncAction<Vec<CandidateStatus>>,
     ) -> Infallible {
+        let mut free_since: Option<Instant> = None;
         loop {
             sleep(CHECK_EVERY).await;
             let view = self.following.view().load();
             let is_eligible = view.node(&self.node).is_some_and(|it| !it.is_draining);
             if !is_eligible || self.current_lease_holder() != LeaseHolder::None {
+                free_since = None;
                 continue;
             }
+
+            // Let a process that already runs the task get the lease, so that the task does not move again.
+            let has_waited = free_since.get_or_insert_with(Instant::now).elapsed() >= LEASE_WAIT;
+            let is_active = self.claim.borrow().as_ref().is_some_and(|it| it.is_active);
+            if !is_active && !has_waited && rivals().await.iter().any(|it| it.is_active) {
+                continue;
+            }
+
             let request = AcquireLeaseRequest {
                 command_id: takt_kit::ids::random_uuid().to_string(),
                 lease: self.duty.to_owned(),
@@ -272,9 +332,9 @@ mod tests {
     #[test]
     fn the_lease_wins_then_the_active_process_then_the_lowest_name() {
         let claim = |node: &str, has_lease, is_active| CandidateStatus {
-            node: node.to_owned(),
             has_lease,
             is_active,
+            ..CandidateStatus::idle(node.to_owned())
         };
         let ranked = [
             claim("d", true, false),

@@ -105,3 +105,30 @@ async fn a_copy_gets_only_changes_and_never_goes_back() {
         0
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_ruler_that_was_paused_continues_from_its_stand_in() {
+    let paused = World::start(ALERT, present(0..15));
+    paused.pass_to(11).await;
+    let copy = RuleStateStore::default();
+    paused.copy_to(&copy);
+
+    // The stand-in's clock is at second 31, which the paused ruler sees only when it resumes.
+    let pause = Duration::from_secs(20);
+    let clock = Ticking {
+        began: paused.clock.began - pause,
+        set_back: Arc::default(),
+    };
+    let view = paused.view.clone();
+    let mut stand_in = World::over(view, paused.told.clone(), Settings::default(), clock, copy);
+    stand_in.pass_to(31).await;
+    sleep(Duration::from_millis(1)).await;
+    assert_eq!(stand_in.told().last(), Some(&(10, 30)));
+    stand_in.tasks.stop();
+    stand_in.tasks.drain(Duration::from_secs(5)).await;
+
+    paused.tasks.stop();
+    tokio::time::advance(2 * pause).await;
+    paused.tasks.drain(Duration::from_secs(5)).await;
+    stand_in.copy_to(&paused.board);
+}
