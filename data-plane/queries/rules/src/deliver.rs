@@ -5,6 +5,7 @@
 mod alertmanager;
 mod failure;
 mod outbox;
+mod receipts;
 mod remote_write;
 mod sample_backlog;
 mod samples;
@@ -30,6 +31,7 @@ use crate::settings::{Endpoint, Settings};
 use crate::state_store::RuleGroupKey;
 use failure::{DeliveryFailure, FailingReceivers};
 pub(crate) use outbox::{Outbox, ReceiverKind};
+pub(crate) use receipts::StoredReceipt;
 pub(crate) use samples::SampleQueue;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));

@@ -159,7 +159,7 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
             board.update(key, RuleGroupState::mark_rules_outdated);
         }
 
-        board.attach_outboxes(&evaluation_context.deliveries.outboxes);
+        board.attach_outboxes(&evaluation_context.deliveries.outboxes, now);
         for ((tenant, _), entry) in discarded {
             resolve_discarded_alerts(evaluation_context, &tenant, entry.group.clone(), now);
         }

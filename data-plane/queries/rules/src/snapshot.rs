@@ -11,6 +11,7 @@ use serde_json::Value;
 use takt_model::{RuleGroups, TenantId, UnixNano};
 
 use crate::alert::{Alert, AlertNotification, AlertPhase};
+use crate::deliver::StoredReceipt;
 use crate::group::{RuleGroupState, RuleHealth, RuleState, RuleStatus};
 use crate::labels::Labels;
 use crate::state_store::{RuleGroupEntry, RuleGroupKey, RuleStoreContents};
@@ -21,7 +22,7 @@ pub struct RuleStateVersion {
     /// Identifies the period in which one ruler wrote the state. It is the period's start time in Unix nanoseconds.
     pub term: u64,
     /// A counter that increases within the same `term` when a group is added or changed, or the
-    /// waiting resolutions change. Removing a group does not increase it.
+    /// waiting resolutions or the receipts change. Removing a group does not increase it.
     pub revision: u64,
 }
 
@@ -37,6 +38,9 @@ pub struct RuleStateSnapshot {
     /// if they have not changed since the version that the snapshot's receiver has, or if the
     /// sender is of a release that does not save them.
     pub(crate) resolutions: Option<Vec<StoredNotification>>,
+    /// The notifications that each webhook has accepted recently. They are sent together with
+    /// `resolutions`, except by earlier releases.
+    pub(crate) receipts: Option<BTreeMap<String, Vec<StoredReceipt>>>,
 }
 
 /// A notification that `receiver` has not accepted yet.
@@ -123,6 +127,7 @@ impl RuleStateSnapshot {
         Self {
             groups: groups.collect(),
             resolutions: (!are_resolutions_known).then(|| contents.resolutions.to_vec()),
+            receipts: (!are_resolutions_known).then(|| (*contents.receipts).clone()),
             version: contents.version,
             is_active: contents.is_active,
             current_at: contents.current_at.0,

@@ -10,7 +10,7 @@ use takt_model::{RuleGroups, TenantId, UnixNano};
 use tokio::time::Instant;
 
 use crate::alert::AlertNotification;
-use crate::deliver::Outbox;
+use crate::deliver::{Outbox, StoredReceipt};
 use crate::group::RuleGroupState;
 use crate::snapshot::{RuleStateSnapshot, RuleStateVersion, StoredNotification};
 
@@ -39,7 +39,9 @@ pub(crate) struct RuleStoreContents {
     /// The resolutions that their receivers have not accepted yet, and the notifications that wait
     /// before them.
     pub(crate) resolutions: Arc<Vec<StoredNotification>>,
-    /// The value of `RuleStateVersion::revision` when `resolutions` last changed.
+    /// The notifications that each webhook has accepted recently, by the name of its outbox.
+    pub(crate) receipts: Arc<BTreeMap<String, Vec<StoredReceipt>>>,
+    /// The value of `RuleStateVersion::revision` when `resolutions` or `receipts` last changed.
     pub(crate) resolutions_revision: u64,
     /// The outboxes of this process's ruler, from which `resolutions` is updated. Empty while the
     /// state is a copy.
@@ -72,8 +74,12 @@ impl RuleStoreContents {
         });
     }
 
-    /// Copies the waiting resolutions from the outboxes.
-    fn save_resolutions(&mut self) {
+    /// Copies the waiting resolutions and the receipts from the outboxes.
+    fn save_outboxes(&mut self, now: UnixNano) {
+        let webhooks = self.outboxes.iter().filter(|outbox| outbox.is_webhook());
+        let receipts = webhooks.map(|outbox| (outbox.name().to_owned(), outbox.receipts(now)));
+        self.receipts = Arc::new(receipts.collect());
+
         let mut resolutions = Vec::new();
         for outbox in &self.outboxes {
             for (tenant, notification) in outbox.resolutions() {
@@ -168,12 +174,12 @@ impl RuleStateStore {
     #[must_use]
     pub fn snapshot(&self, known: RuleStateVersion, now: UnixNano) -> RuleStateSnapshot {
         let mut all = self.0.write();
-        let mut have_resolutions_changed = false;
+        let mut have_outboxes_changed = false;
         for outbox in &all.outboxes {
-            have_resolutions_changed |= outbox.take_resolutions_changed();
+            have_outboxes_changed |= outbox.take_unsaved_changes();
         }
-        if have_resolutions_changed {
-            all.save_resolutions();
+        if have_outboxes_changed {
+            all.save_outboxes(now);
         }
         let mut contents = all.clone();
         drop(all);
@@ -199,12 +205,14 @@ impl RuleStateStore {
             return false;
         }
         let resolutions = snapshot.resolutions.take();
+        let receipts = snapshot.receipts.take();
         let Some(groups) = snapshot.into_groups(&all) else {
             return false;
         };
         (all.groups, all.version, all.current_at) = (groups, version, current_at);
         if resolutions.is_some() || !is_same_term {
             all.resolutions = Arc::new(resolutions.unwrap_or_default());
+            all.receipts = Arc::new(receipts.unwrap_or_default());
             all.resolutions_revision = version.revision;
         }
         // Another ruler delivers now. A late notification from this one could undo a newer one.
@@ -239,13 +247,18 @@ impl RuleStateStore {
         discarded
     }
 
-    /// Hands the resolutions that the previous ruler left to `outboxes`, and saves theirs from now
+    /// Hands the resolutions and receipts that the previous ruler left to `outboxes`, and saves theirs from now
     /// on. Those for a receiver that is no longer configured are dropped.
-    pub(crate) fn attach_outboxes(&self, outboxes: &[Outbox]) {
+    pub(crate) fn attach_outboxes(&self, outboxes: &[Outbox], now: UnixNano) {
         let mut all = self.0.write();
         if !all.outboxes.is_empty() {
             // The previous ruler was this process, so the outboxes still have them.
             return;
+        }
+        for outbox in outboxes {
+            if let Some(receipts) = all.receipts.get(outbox.name()) {
+                outbox.restore_receipts(receipts, now);
+            }
         }
         for stored in all.resolutions.iter() {
             if let Some(outbox) = outboxes.iter().find(|it| it.name() == stored.receiver) {
@@ -253,7 +266,7 @@ impl RuleStateStore {
             }
         }
         all.outboxes = outboxes.to_vec();
-        all.save_resolutions();
+        all.save_outboxes(now);
     }
 
     pub(crate) fn deactivate_local_ruler(&self, current_at: UnixNano) {

@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::failure::DeliveryFailure;
+use super::receipts::{Receipts, StoredReceipt};
 use super::{
     BACKOFF, LOSS_WARNING_INTERVAL, MIN_PAUSE, QueueFull, REQUEST_ITEMS_MAX, in_turn_order,
 };
@@ -27,9 +28,6 @@ use crate::labels::Labels;
 use crate::metrics::{QueueCounters, QueueMetrics};
 use crate::settings::Settings;
 
-/// Time until a webhook gets an unchanged alert again. It equals the default `repeat_interval` of
-/// Alertmanager.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
 /// Limit for the pause that a receiver requests with `Retry-After`.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
@@ -37,7 +35,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 pub(crate) enum ReceiverKind {
     /// Gets many alerts per request and every resend, because it lets other alerts expire.
     Alertmanager,
-    /// Gets one alert per request, and each state of an alert once per [`REPEAT_INTERVAL`].
+    /// Gets one alert per request, and each state of an alert once every four hours.
     Webhook {
         /// The only tenant whose alerts the webhook gets. `None` selects all tenants.
         tenant: Option<TenantId>,
@@ -69,11 +67,11 @@ struct OutboxState {
     alert_counts: BTreeMap<TenantId, usize>,
     /// The tenant of the latest request.
     last_served: Option<TenantId>,
-    /// The time at which a webhook accepted each recent state.
-    accepted_at: BTreeMap<(AlertKey, NotifiedState), Instant>,
+    /// Empty unless the receiver is a webhook.
+    receipts: Receipts,
     paused_until: Option<Instant>,
-    /// Whether the waiting resolutions may have changed since they were last saved.
-    has_unsaved_resolutions: bool,
+    /// Whether the waiting resolutions or the receipts may have changed since they were last saved.
+    has_unsaved_changes: bool,
 }
 
 #[derive(Debug, Default)]
@@ -146,17 +144,14 @@ impl Outbox {
         }
 
         let mut state = self.state.lock();
-        state
-            .accepted_at
-            .retain(|_, at| at.elapsed() < REPEAT_INTERVAL);
+        state.receipts.remove_expired();
         let mut result = Ok(());
         for notification in notifications {
-            let key = (tenant.clone(), notification.labels.clone());
-            let accepted = (key.clone(), notified_state(notification));
-            if state.accepted_at.contains_key(&accepted) {
+            if state.receipts.check_repeat(tenant, notification) {
                 continue;
             }
 
+            let key = (tenant.clone(), notification.labels.clone());
             let fits = state.alerts.len() < self.capacity
                 || state.alerts.contains_key(&key)
                 || self.make_room(&mut state, tenant, notification);
@@ -169,7 +164,7 @@ impl Outbox {
 
             let dropped = state.get_or_insert_alert(key).add(notification);
             self.record_loss(tenant, notification, dropped, "the alert fired again");
-            state.has_unsaved_resolutions |= notification.is_resolved || dropped > 0;
+            state.has_unsaved_changes |= notification.is_resolved || dropped > 0;
         }
         self.update_length(&state);
         self.wake_worker.notify_one();
@@ -205,7 +200,7 @@ impl Outbox {
         let key = key.clone();
         let lost = alert.resolution_count();
         self.record_loss(&key.0, alert.first(), lost, "the queue is full");
-        state.has_unsaved_resolutions |= lost > 0;
+        state.has_unsaved_changes |= lost > 0;
         state.remove_alert(&key);
         true
     }
@@ -232,9 +227,18 @@ impl Outbox {
         resolutions
     }
 
-    /// Returns whether [`resolutions`](Self::resolutions) may have changed since the last call.
-    pub(crate) fn take_resolutions_changed(&self) -> bool {
-        std::mem::take(&mut self.state.lock().has_unsaved_resolutions)
+    pub(crate) fn receipts(&self, now: UnixNano) -> Vec<StoredReceipt> {
+        self.state.lock().receipts.to_stored(now)
+    }
+
+    /// Continues from the receipts of the previous ruler.
+    pub(crate) fn restore_receipts(&self, stored: &[StoredReceipt], now: UnixNano) {
+        self.state.lock().receipts = Receipts::from_stored(stored, now);
+    }
+
+    /// Returns whether the resolutions or the receipts may have changed since the last call.
+    pub(crate) fn take_unsaved_changes(&self) -> bool {
+        std::mem::take(&mut self.state.lock().has_unsaved_changes)
     }
 
     /// Returns the latest failure of some waiting notification of the alerting rules named `rule`.
@@ -304,8 +308,8 @@ impl Outbox {
         for sent in &batch.notifications {
             let key = (batch.tenant.clone(), sent.labels.clone());
             if self.is_webhook() {
-                let accepted = (key.clone(), notified_state(sent));
-                state.accepted_at.insert(accepted, Instant::now());
+                state.receipts.insert(&batch.tenant, sent);
+                state.has_unsaved_changes = true;
             }
 
             let Some(alert) = state.alert_starting_with(&key, sent) else {
@@ -443,7 +447,7 @@ impl OutboxState {
         let Some(alert) = self.alerts.get_mut(key) else {
             return;
         };
-        self.has_unsaved_resolutions |= alert.notifications.iter().any(|it| it.is_resolved);
+        self.has_unsaved_changes |= alert.notifications.iter().any(|it| it.is_resolved);
         alert.notifications.remove(0);
         alert.retry = None;
         if alert.notifications.is_empty() {

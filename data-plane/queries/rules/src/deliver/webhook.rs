@@ -70,7 +70,7 @@ fn encode(
 
 /// Returns the FNV-1a hash of an alert's tenant and labels. Receivers match a resolved alert to the firing one by this
 /// value, so it must be the same in all processes and releases.
-fn fingerprint(tenant: &TenantId, labels: &Labels) -> String {
+pub(super) fn fingerprint(tenant: &TenantId, labels: &Labels) -> String {
     let texts = labels.iter().flat_map(|(name, value)| [name, value]);
     let bytes = texts
         .chain([tenant.as_str()])

@@ -2,6 +2,7 @@ use http::StatusCode;
 use tokio::time::advance;
 
 use super::*;
+use crate::deliver::receipts::REPEAT_INTERVAL;
 
 const WEBHOOK: ReceiverKind = ReceiverKind::Webhook { tenant: None };
 
@@ -210,5 +211,14 @@ async fn a_full_outbox_makes_room_at_the_expense_of_the_largest_tenant() {
 
         assert_eq!(accepted_tenants(&outbox), "abab");
         assert_eq!(outbox.counters.lost.get(), lost);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_webhook_learns_that_an_alert_still_fires_after_its_resolution() {
+    let outbox = outbox(WEBHOOK, 10);
+    for notification in [firing("A", 1), resolved("A", 1), firing("A", 1)] {
+        push(&outbox, std::slice::from_ref(&notification)).unwrap();
+        assert_eq!(recover(&outbox).await, [notification]);
     }
 }

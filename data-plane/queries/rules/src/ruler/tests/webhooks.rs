@@ -96,7 +96,8 @@ async fn an_alert_that_outlasts_a_long_time_without_a_ruler_is_not_resolved() {
 
     second.told.0.lock().fails = false;
     second.pass_to(HOUR + 11).await;
-    assert_eq!(accept_all(&second.other_notices[0]), [(10, HOUR + 250)]);
+    assert_eq!(accept_all(&second.notices), [(10, HOUR + 250)]);
+    assert_eq!(accept_all(&second.other_notices[0]), []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -129,7 +130,20 @@ async fn groups_of_the_same_name_in_two_namespaces_keep_their_own_alerts() {
     first.view.publish(tenants(format!("[{bank}]")));
     let second = first.hand_over_with(settings(), 20).await;
     second.pass_to(31).await;
-    assert_eq!(accept_all(&second.other_notices[0]), [(10, 20), (15, 255)]);
+    assert_eq!(accept_all(&second.other_notices[0]), [(10, 20)]);
+    assert_eq!(accept_all(&second.notices), [(15, 255)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_ruler_repeats_an_accepted_notification_only_after_the_repeat_interval() {
+    let first = start_firing(5 * HOUR).await;
+    let second = first.hand_over_with(settings(), 25).await;
+    second.pass_to(4 * HOUR).await;
+    assert_eq!(accept_all(&second.other_notices[0]), []);
+
+    second.pass_to(4 * HOUR + 70).await;
+    let repeated = accept_all(&second.other_notices[0]);
+    assert!(matches!(repeated[..], [(10, _)]), "{repeated:?}");
 }
 
 /// A group whose alert resolves at 20 s in [`start_two_rules_with_one_alert`].
