@@ -16,8 +16,8 @@ use takt_model::TenantId;
 use takt_sampling::SamplerCounts;
 use takt_store::decision_counts::CountsKey;
 use takt_store::{Error, Store};
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::LaneDeps;
 use crate::sampler::SamplerHandle;
@@ -26,7 +26,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// How often counts are saved while they keep changing.
 const SAVE_EVERY: Duration = Duration::from_secs(300);
 const RETRY_AFTER: Duration = Duration::from_secs(30);
-/// Time limit for one round of writes, so that an unreachable store does not block a shutdown.
+/// Maximum time by which one round of writes delays a shutdown.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_WRITES: usize = 16;
 
@@ -55,7 +55,7 @@ impl CountSaver {
 
     /// Runs `sampling`, and saves the counts while it runs and once more afterwards.
     pub(crate) async fn run_with<T>(mut self, sampling: impl Future<Output = T>) -> T {
-        let (running, mut ended) = oneshot::channel::<()>();
+        let (running, mut ended) = watch::channel(());
         let sampling = async move {
             let result = sampling.await;
             drop(running);
@@ -64,10 +64,17 @@ impl CountSaver {
         let saving = async move {
             let mut pause = CHECK_EVERY;
             loop {
-                let is_stopping = timeout(pause, &mut ended).await.is_ok();
-                let saved = timeout(SAVE_TIMEOUT, Box::pin(self.save(is_stopping))).await;
+                let is_stopping = timeout(pause, ended.changed()).await.is_ok();
+                let shutdown = async {
+                    let _closed = ended.changed().await;
+                    sleep(SAVE_TIMEOUT).await;
+                };
+                let saved = tokio::select! {
+                    saved = Box::pin(self.save(is_stopping)) => saved,
+                    () = shutdown => Err(Error::Timeout),
+                };
                 pause = CHECK_EVERY;
-                if let Err(error) = saved.unwrap_or(Err(Error::Timeout)) {
+                if let Err(error) = saved {
                     tracing::warn!(%error, "cannot save the counts of sampling decisions; they are lost if the sampler stops before a retry succeeds");
                     pause = RETRY_AFTER;
                 }

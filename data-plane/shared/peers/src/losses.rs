@@ -21,9 +21,12 @@ const LIST_EVERY: Duration = Duration::from_secs(30);
 /// Interval at which the recorded losses are read from the bucket while there are any. It is short, so that queries
 /// stop warning soon after an operator dismisses a loss.
 const LIST_EVERY_WITH_LOSSES: Duration = Duration::from_secs(3);
-/// How long a query waits for the recorded losses to be read from the bucket. After a failure, the registry also waits
-/// this long before it reads them again.
-const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for reading the recorded losses from the bucket.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a query waits for the recorded losses. A slower listing succeeds in the background.
+const QUERY_WAIT: Duration = Duration::from_secs(5);
+/// After a failed listing, the delay before the next one.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Maximum number of partitions that a message names. The message has to fit into an HTTP header.
 const MAX_NAMED: usize = 4;
 const MILLISECOND: u64 = 1_000_000;
@@ -116,9 +119,14 @@ impl LossRegistry {
         if let Some(losses) = cached() {
             return Some(losses);
         }
-        let mut listing = self.0.listing.lock().await;
-        if cached().is_none() {
-            self.refresh(&mut listing).await;
+        let refresh = async {
+            let mut listing = self.0.listing.lock().await;
+            if cached().is_none() {
+                self.refresh(&mut listing).await;
+            }
+        };
+        if timeout(QUERY_WAIT, refresh).await.is_err() {
+            tracing::debug!("the query does not wait any longer for the list of lost spans");
         }
         cached()
     }
@@ -147,7 +155,7 @@ impl LossRegistry {
         Some(reason.to_owned())
     }
 
-    /// Reads the losses from the bucket again if the cached list is too old.
+    /// Reads the losses from the bucket again if the cached list is outdated or too old.
     pub async fn refresh_if_due(&self) {
         let mut listing = self.0.listing.lock().await;
         let is_empty = self.0.known.lock().losses.is_empty();
@@ -156,13 +164,15 @@ impl LossRegistry {
         } else {
             LIST_EVERY_WITH_LOSSES
         };
-        if listing.succeeded.is_none_or(|at| at.elapsed() >= every) {
+        let version = self.0.version.load(Ordering::Relaxed);
+        let is_outdated = self.0.known.lock().version < Some(version);
+        if is_outdated || listing.succeeded.is_none_or(|at| at.elapsed() >= every) {
             self.refresh(&mut listing).await;
         }
     }
 
     async fn refresh(&self, listing: &mut LastListingTimes) {
-        if listing.failed.is_some_and(|at| at.elapsed() < LIST_TIMEOUT) {
+        if listing.failed.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
             return;
         }
         let version = Some(self.0.version.load(Ordering::Relaxed));
