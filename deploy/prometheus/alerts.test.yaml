@@ -302,7 +302,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: takt }
             exp_annotations:
-              summary: "No process serves one of the journals of takt; recent spans are missing from query results."
+              summary: "No process serves one of the journals of takt; recent spans may be missing from query results."
               runbook: docs/runbooks.md#taktjournalunanswered
 
   - interval: 1m

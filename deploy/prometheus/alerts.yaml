@@ -186,7 +186,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No process serves one of the journals of {{ $labels.job }}; recent spans are missing from query results."
+          summary: "No process serves one of the journals of {{ $labels.job }}; recent spans may be missing from query results."
           runbook: docs/runbooks.md#taktjournalunanswered
 
       - alert: TaktPeerSilent

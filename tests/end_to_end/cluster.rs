@@ -1,6 +1,7 @@
 //! Tests clusters that depend only on a bucket. `make scale-test` and `make sim-journal` test them under faults.
 
 mod restore;
+mod standby;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -240,7 +241,7 @@ async fn all_results_agree_with_tempo_while_processes_join_and_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_spans_of_a_lost_process_are_reported_missing_then_taken_over_and_billed_once() {
+async fn the_spans_of_a_lost_process_are_served_by_a_standby_then_taken_over_and_billed_once() {
     let mut fixture = Fixture::new(&format!("{FREQUENT_REPORTS}{NO_COMPACTION}")).await;
     fixture.config = fixture.config.replace("query: {", LONG_JOURNAL_WAIT);
     let corpus = shop_requests(6);
@@ -266,7 +267,7 @@ async fn the_spans_of_a_lost_process_are_reported_missing_then_taken_over_and_bi
     fixture.bucket.hold_writes(Some("/c."));
     c.kill().unwrap();
     fs::remove_dir_all(c.data_path("")).unwrap();
-    assert!(partial_count(&a, "journal `c.").await < spans);
+    assert_eq!(complete_count(&a, "").await, spans);
 
     fixture.bucket.hold_writes(None);
     settle(&[&a, &b]).await.unwrap();

@@ -23,6 +23,8 @@ pub(super) enum Fault {
     Failing,
     /// No request gets a response, so each ends with the client's timeout.
     Hanging,
+    /// Every request succeeds after this time.
+    Slow(Duration),
 }
 
 /// Clones are the same bucket.
@@ -50,9 +52,11 @@ impl SimulatedBucket {
         let fault = *self.fault.lock();
         sleep(match fault {
             Some(Fault::Hanging) => self.client_timeout,
+            Some(Fault::Slow(latency)) => latency,
             Some(Fault::Failing) | None => LATENCY,
         })
         .await;
+        let fault = fault.filter(|it| !matches!(it, Fault::Slow(_)));
         fault.map_or(Ok(()), |fault| {
             Err(object_store::Error::Generic {
                 store: "simulated",

@@ -69,6 +69,26 @@ async fn a_query_of_recent_spans_is_partial_within_20_seconds_while_the_bucket_i
 }
 
 #[tokio::test(start_paused = true)]
+async fn queries_of_recent_spans_are_complete_while_the_bucket_is_slow() {
+    for millis in [1000, 2500, 4500] {
+        let server = server_with_blocks(0).await;
+        server.send([server.new_trace(1)]).await.unwrap();
+        assert_eq!(server.get(QUERIES[0]).await.partial_reason(), None);
+
+        let latency = Duration::from_millis(millis);
+        server.bucket.set_fault(Some(Fault::Slow(latency)));
+        let runs = (0..12).map(async |second| {
+            sleep(Duration::from_secs(second)).await;
+            server.get(QUERIES[0]).await
+        });
+        for response in join_all(runs).await {
+            assert_eq!(response.partial_reason(), None, "{latency:?}");
+            assert!(response.body.contains("trace-1."), "{response:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_query_of_uncached_blocks_is_partial_or_unavailable_while_the_bucket_is_down() {
     for (fault, blocks) in [
         (Fault::Hanging, 3),

@@ -27,6 +27,9 @@ pub struct GreetRequest {
     /// The logs that it answers for.
     #[prost(string, repeated, tag = "2")]
     pub logs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The caller's link to the bucket is much slower than that of other processes, so it must get no spans and no work.
+    #[prost(bool, tag = "3")]
+    pub has_slow_link: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GreetResponse {
@@ -35,6 +38,9 @@ pub struct GreetResponse {
     /// With Kafka, one entry for each reader of a partition in this process.
     #[prost(message, repeated, tag = "2")]
     pub live_traces: ::prost::alloc::vec::Vec<LiveTraceCounts>,
+    /// As in the request, for the responding process.
+    #[prost(bool, tag = "3")]
+    pub has_slow_link: bool,
 }
 /// The numbers of live traces in one Kafka partition.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -47,6 +53,14 @@ pub struct LiveTraceCounts {
         ::prost::alloc::string::String,
         u64,
     >,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeBucketRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeBucketResponse {
+    /// Absent if the probe failed or timed out.
+    #[prost(uint64, optional, tag = "1")]
+    pub latency_nanoseconds: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FlushRequest {}
@@ -215,6 +229,31 @@ pub mod ingest_service_client {
                 .insert(GrpcMethod::new("takt.ingest.v1.IngestService", "Flush"));
             self.inner.unary(req, path, codec).await
         }
+        /// Measures the latency of the bucket now, so that the caller can compare its own latency with it.
+        pub async fn probe_bucket(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProbeBucketRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProbeBucketResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.ingest.v1.IngestService/ProbeBucket",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.ingest.v1.IngestService", "ProbeBucket"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -246,6 +285,14 @@ pub mod ingest_service_server {
             &self,
             request: tonic::Request<super::FlushRequest>,
         ) -> std::result::Result<tonic::Response<super::FlushResponse>, tonic::Status>;
+        /// Measures the latency of the bucket now, so that the caller can compare its own latency with it.
+        async fn probe_bucket(
+            &self,
+            request: tonic::Request<super::ProbeBucketRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProbeBucketResponse>,
+            tonic::Status,
+        >;
     }
     /// Served on the port between nodes only: whoever calls it is believed.
     #[derive(Debug)]
@@ -442,6 +489,51 @@ pub mod ingest_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FlushSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/takt.ingest.v1.IngestService/ProbeBucket" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProbeBucketSvc<T: IngestService>(pub Arc<T>);
+                    impl<
+                        T: IngestService,
+                    > tonic::server::UnaryService<super::ProbeBucketRequest>
+                    for ProbeBucketSvc<T> {
+                        type Response = super::ProbeBucketResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProbeBucketRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as IngestService>::probe_bucket(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProbeBucketSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

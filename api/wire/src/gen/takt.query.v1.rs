@@ -739,6 +739,9 @@ pub struct OpenRequest {
     /// Only this trace is wanted. Its spans come at once, and no snapshot is kept.
     #[prost(bytes = "vec", tag = "4")]
     pub trace_id: ::prost::alloc::vec::Vec<u8>,
+    /// The name of another process's journal. If set, the process reads that journal as a standby, instead of its own lanes.
+    #[prost(string, tag = "5")]
+    pub standby_for: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OpenResponse {
@@ -758,6 +761,10 @@ pub struct OpenResponse {
     /// sampling has kept it, and earlier spans are still to follow.
     #[prost(bool, tag = "6")]
     pub held_back: bool,
+    /// The response is for `standby_for`, which earlier releases ignore. It has one lane, whose term identifies the standby's
+    /// copy of the journal, or none if the standby cannot prove that its copy is complete.
+    #[prost(bool, tag = "7")]
+    pub is_standby: bool,
 }
 /// A log that the process answers for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -44,6 +44,12 @@ impl ingest_service_server::IngestService for IngestService {
         if self.receiving.is_stopped() {
             return Err(Status::unavailable("this process is stopping"));
         }
+        // Earlier releases keep sending spans to such a process.
+        if self.peers.has_slow_link() {
+            return Err(Status::unavailable(
+                "this process has a slow link to the bucket",
+            ));
+        }
         Ok(Response::new(
             match self.distributor.accept(&tenant, spans).await {
                 Ok(partial) => wire::AppendResponse {
@@ -74,6 +80,21 @@ impl ingest_service_server::IngestService for IngestService {
             response.live_traces = cluster.live_trace_counts();
         }
         Ok(Response::new(response))
+    }
+
+    async fn probe_bucket(
+        &self,
+        _: Request<wire::ProbeBucketRequest>,
+    ) -> Result<Response<wire::ProbeBucketResponse>, Status> {
+        let Placement::Bucket(cluster) = &self.distributor.placement else {
+            return Err(Status::unimplemented(
+                "this cluster's journals are in Kafka",
+            ));
+        };
+        let latency = cluster.probe_bucket().await;
+        Ok(Response::new(wire::ProbeBucketResponse {
+            latency_nanoseconds: latency.and_then(|it| u64::try_from(it.as_nanos()).ok()),
+        }))
     }
 
     async fn flush(

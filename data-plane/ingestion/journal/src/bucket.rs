@@ -16,8 +16,10 @@
 mod check;
 mod entry;
 mod follow;
+mod latency;
 mod log;
 mod objects;
+mod snapshot;
 mod takeover;
 mod writer;
 
@@ -29,7 +31,7 @@ use async_trait::async_trait;
 use futures::TryStreamExt as _;
 use futures::future::join_all;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use parking_lot::Mutex;
 use takt_kit::Tasks;
 use takt_model::UnixNano;
@@ -39,8 +41,10 @@ use tokio::time::Instant;
 
 pub use self::entry::{Entry, EntryHeader, EntryKind};
 pub use self::follow::{CheckpointFollower, MissedCheckpoints};
+pub use self::latency::BucketLatency;
 use self::log::BucketLog;
 use self::objects::EntryStore;
+pub use self::snapshot::{JournalSnapshot, SnapshotError};
 use crate::faults::JournalFault;
 use crate::{
     AppendError, JournalEngine, Log as _, LogId, Metrics, Offset, OpenError, OpenedLog, Topic,
@@ -59,6 +63,8 @@ const TOPICS: [Topic; 5] = [
     Topic::DROPPED,
     Topic::SERIES,
 ];
+/// Directory in the cluster's bucket with one object for each node whose spool may contain spans (ADR 80).
+pub const SPOOL_MARKERS: &str = "spools";
 const OPEN: &str = "open";
 const LOGS: &str = "logs";
 /// How long a journal's low watermark (the offset before which all spans are in blocks) is cached.
@@ -102,6 +108,7 @@ pub struct BucketJournals {
     root: Path,
     settings: Settings,
     metrics: Metrics,
+    latency: BucketLatency,
     /// For each open journal, the cached offset before which all spans are in blocks.
     watermarks: Arc<Mutex<BTreeMap<LogId, CachedWatermark>>>,
 }
@@ -127,8 +134,36 @@ impl BucketJournals {
             root,
             settings,
             metrics,
+            latency: BucketLatency::default(),
             watermarks: Arc::default(),
         }
+    }
+
+    #[must_use]
+    pub fn latency(&self) -> &BucketLatency {
+        &self.latency
+    }
+
+    /// Returns the duration of a small write by `node`, or `None` if the write fails. The write is
+    /// conditional, so that it adds no further versions to a versioned bucket.
+    pub async fn probe(&self, node: &str) -> Option<Duration> {
+        let path = self
+            .root
+            .clone()
+            .join("check")
+            .join(format!("probe.{node}"));
+        let put = async {
+            let put = self
+                .store
+                .put_opts(&path, PutPayload::new(), PutMode::Create.into());
+            match put.await {
+                Ok(_) | Err(object_store::Error::AlreadyExists { .. }) => Ok(()),
+                Err(error) => Err(error),
+            }
+        };
+        let began = Instant::now();
+        self.latency.measure(put).await.ok()?;
+        Some(began.elapsed())
     }
 
     /// Lists the open journals, which may contain spans that are not in blocks yet.
@@ -137,12 +172,26 @@ impl BucketJournals {
     /// Fails if the store cannot be listed.
     pub async fn list_open_journals(&self) -> Result<BTreeSet<JournalName>, object_store::Error> {
         let dir = self.root.clone().join(OPEN);
-        let listed: Vec<ObjectMeta> = self.store.list(Some(&dir)).try_collect().await?;
+        let listing = self.store.list(Some(&dir)).try_collect();
+        let listed: Vec<ObjectMeta> = self.latency.measure(listing).await?;
         let name = |object: &ObjectMeta| {
             let name = object.location.filename()?.parse().ok();
             name.filter(|name| self.open_marker_path(name) == object.location)
         };
         Ok(listed.iter().filter_map(name).collect())
+    }
+
+    /// Lists the journals that have entries, including those that ended within [`FENCES_KEPT`].
+    ///
+    /// # Errors
+    /// Fails if the store cannot be listed.
+    pub async fn list_written_journals(
+        &self,
+    ) -> Result<BTreeSet<JournalName>, object_store::Error> {
+        let dir = self.root.clone().join(LOGS);
+        let listed = self.store.list_with_delimiter(Some(&dir)).await?;
+        let name = |dir: &Path| dir.filename()?.parse().ok();
+        Ok(listed.common_prefixes.iter().filter_map(name).collect())
     }
 
     /// Creates a journal for `node`. Its writers run in `tasks` until those stop.
@@ -312,6 +361,7 @@ impl BucketJournals {
                 .join(name.to_string())
                 .join(topic.0),
             metrics: self.metrics.clone(),
+            latency: self.latency.clone(),
         }
     }
 }

@@ -23,6 +23,8 @@ pub enum JournalFault {
     MergeEarly,
     /// A new journal accepts writes before all processes can have listed it.
     WriteAtOnce,
+    /// A standby assumes that the owner of a journal has accepted no spans since the snapshot.
+    TrustSnapshot,
 }
 
 #[cfg(debug_assertions)]
@@ -38,7 +40,7 @@ pub fn inject(flaw: Option<JournalFault>) {
 
 impl JournalFault {
     /// All faults, with their names.
-    pub const ALL: [(&str, Self); 8] = [
+    pub const ALL: [(&str, Self); 9] = [
         ("acknowledge-before-put", Self::AcknowledgeBeforePut),
         ("trust-exists", Self::TrustExists),
         ("no-second-look", Self::NoSecondLook),
@@ -47,6 +49,7 @@ impl JournalFault {
         ("no-mark", Self::NoMark),
         ("merge-early", Self::MergeEarly),
         ("write-at-once", Self::WriteAtOnce),
+        ("trust-snapshot", Self::TrustSnapshot),
     ];
 
     /// Returns whether this fault is enabled for the current thread.

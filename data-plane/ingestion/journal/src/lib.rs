@@ -91,6 +91,18 @@ impl NewRecord {
             body,
         }
     }
+
+    /// Returns the record as a reader sees it, once it is stored at `offset`.
+    fn at_offset(self, offset: Offset) -> Record {
+        Record {
+            offset,
+            tenant: self.tenant,
+            received: self.received,
+            origin: self.origin,
+            trace_size_limit: None,
+            body: self.body,
+        }
+    }
 }
 
 /// The position of a copied record in its source log. A task that copies a log in order resumes at

@@ -53,6 +53,10 @@ impl JournalLister for QueryAdapter<BucketJournals> {
     async fn list(&self) -> Option<BTreeSet<JournalName>> {
         self.0.list_open_journals().await.ok()
     }
+
+    async fn list_written(&self) -> Option<BTreeSet<JournalName>> {
+        self.0.list_written_journals().await.ok()
+    }
 }
 
 impl ReadMeter for QueryAdapter<Meter> {

@@ -83,9 +83,7 @@ impl Lane {
         cx: &LaneContext<'_>,
     ) -> Self {
         let (spans, kept) = (topics.spans.clone(), settings.kept.clone());
-        let samplers =
-            |view: &View, tenant: &TenantId| view.tenant_member_numbers(tenant, |_| true).len();
-        let (sampler, dropped) = spawn_sampler(topics, meter, samplers, settings, cx);
+        let (sampler, dropped) = spawn_sampler(topics, meter, count_members, settings, cx);
         let dropped = Arc::new(dropped);
         Self {
             kind: LaneKind::Complete { sampler, dropped },
@@ -289,7 +287,12 @@ impl Lane {
     }
 }
 
-fn new_live_store(
+/// Returns the number of processes of a bucket cluster that sample a tenant's traces.
+pub(crate) fn count_members(view: &View, tenant: &TenantId) -> usize {
+    view.tenant_member_numbers(tenant, |_| true).len()
+}
+
+pub(crate) fn new_live_store(
     spans: &OpenedLog,
     settings: takt_live::Settings,
     metrics: &LaneMetrics,

@@ -18,6 +18,7 @@ mod lanes;
 pub mod quarantine;
 pub mod sampler;
 mod setup;
+mod standby;
 
 pub use for_queries::QueryAdapter;
 pub use lane::{DiscardStoredSpansRequest, Lane, LaneContext};
@@ -25,3 +26,4 @@ pub use lanes::Lanes;
 pub use setup::{
     JournalTopics, LaneDeps, LaneStageTasks, LiveAndBuilderSettings, Metrics, Settings,
 };
+pub use standby::StandbyLane;

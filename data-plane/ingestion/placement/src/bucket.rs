@@ -2,12 +2,15 @@
 //!
 //! Each process opens a journal of its own. If another process *fences* that journal (takes it over, so that this
 //! process can no longer write to it), this process opens a new one. At shutdown, a process writes the journal's spans
-//! to blocks and marks the journal as ended. The `adopt` module does this work for the journals of failed processes.
+//! to blocks and marks the journal as ended. The `adopt` module does this work for the journals of failed processes,
+//! and the `standby` module serves those journals to queries meanwhile.
 
 mod adopt;
 mod isolation;
 mod metrics;
+mod slow_link;
 mod spool;
+mod standby;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,6 +29,7 @@ use tokio::time::{sleep, timeout};
 use self::isolation::IsolationDetector;
 pub use self::metrics::Metrics;
 pub use self::spool::Spool;
+use self::standby::Standbys;
 use crate::leases::JournalLeases;
 use crate::lifecycle::{JournalWithTasks, LaneTasks, RETRY};
 use crate::{ControlClient, LaneError};
@@ -41,7 +45,8 @@ const SWEEP_EVERY: Duration = Duration::from_hours(12);
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Maximum number of journals that this process takes over from other processes at one time. Each of their lanes
-    /// gets `1 / max_adopted` of the memory limits of the live stores and block builders in `lane`.
+    /// gets `1 / max_adopted` of the memory limits of the live stores and block builders in `lane`. Standbys share
+    /// the lanes that are left.
     pub max_adopted: usize,
     pub max_request_bytes: usize,
     pub lane: takt_lane::Settings,
@@ -69,6 +74,7 @@ pub struct BucketCluster {
     pub(crate) lanes: Lanes,
     leases: JournalLeases,
     isolation: IsolationDetector,
+    standbys: Standbys,
 }
 
 /// A fatal error: ingestion from the process's own journal has failed.
@@ -103,6 +109,7 @@ impl BucketCluster {
             leases: JournalLeases::new(Arc::clone(&deps.control)),
             isolation: IsolationDetector::new(Arc::clone(&deps.control)),
             lanes: Lanes::default(),
+            standbys: Standbys::default(),
             settings,
             deps,
         })
@@ -139,12 +146,15 @@ impl BucketCluster {
             result
         };
         let lanes = async { futures::join!(run_own, self.adopt_orphaned_journals(&tasks)).0 };
-        tokio::select! {
+        let result = tokio::select! {
             biased;
             result = lanes => result,
             never = self.leases.maintain() => match never {},
             never = self.run_journal_cleanup() => match never {},
-        }
+            never = self.monitor_link() => match never {},
+        };
+        self.standbys.tasks.stop();
+        result
     }
 
     fn node(&self) -> &str {

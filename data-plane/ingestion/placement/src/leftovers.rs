@@ -18,19 +18,18 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
 use takt_journal::Topic;
+use takt_journal::bucket::SPOOL_MARKERS;
 use takt_kit::Tasks;
 use takt_model::TenantId;
 use tokio::sync::Mutex;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-/// Directory in the cluster's bucket with one object for each node whose spool may contain spans (ADR 80).
-pub const SPOOL_MARKERS: &str = "spools";
 /// Directory in the cluster's bucket with one object for each node that has leftover files. It has one path per line.
 const FILE_LISTS: &str = "leftovers";
 /// The topics whose records contain spans.
 const SPAN_TOPICS: [Topic; 4] = [Topic::SPANS, Topic::ARRIVALS, Topic::DROPPED, Topic::SPOOL];
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Timeout of a periodic update of the list, so that an unavailable bucket does not block a shutdown.
+/// Maximum time by which an update of the list delays a shutdown.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
@@ -79,8 +78,15 @@ impl Leftovers {
     pub async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
         loop {
             let is_last = tasks.is_stopped();
-            let result = timeout(PUBLISH_TIMEOUT, self.publish_changes()).await;
-            if !matches!(result, Ok(Ok(()))) {
+            let shutdown = async {
+                tasks.stopped().await;
+                sleep(PUBLISH_TIMEOUT).await;
+            };
+            let result = tokio::select! {
+                result = self.publish_changes() => Some(result),
+                () = shutdown => None,
+            };
+            if !matches!(result, Some(Ok(()))) {
                 tracing::warn!(
                     ?result,
                     "cannot update this process's list of damaged and quarantined files in the cluster's bucket"

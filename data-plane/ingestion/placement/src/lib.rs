@@ -23,6 +23,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use takt_journal::bucket::BucketJournals;
 use takt_journal::bucket::JournalName;
+pub use takt_journal::bucket::SPOOL_MARKERS;
 use takt_lane::QueryAdapter;
 use takt_lane::{JournalTopics, Lane, LaneContext, LaneStageTasks, Lanes};
 use takt_live::DiscardedSpansMetric;
@@ -33,7 +34,7 @@ use takt_recent::{LaneReader, ReadMeter, RecentSpanLocator};
 use crate::bucket::BucketCluster;
 pub use crate::control::{ControlClient, GrpcControlClient};
 use crate::kafka::KafkaCluster;
-pub use crate::leftovers::{LeftoverError, Leftovers, SPOOL_MARKERS};
+pub use crate::leftovers::{LeftoverError, Leftovers};
 pub use crate::lifecycle::LaneError;
 pub use crate::route::{
     LONG_REQUEST_BYTES, PartialSuccess, RequestRouter, RouteError, RouteMetrics, TraceOwner,
@@ -176,9 +177,22 @@ impl RecentSpanLocator for Placement {
     }
 
     async fn catch_up(&self, timeout: Duration) -> bool {
-        match self.spool() {
-            Some(spool) => spool.wait_for_upload(timeout).await,
-            None => true,
+        let Some((spool, bucket)) = self.spool().zip(self.journal_bucket()) else {
+            return true;
+        };
+        let extra = bucket::Spool::slow_upload_wait(bucket.latency().typical());
+        spool.wait_for_upload(timeout.saturating_add(extra)).await
+    }
+
+    async fn standby_lane(
+        &self,
+        journal: &JournalName,
+        is_sampled: bool,
+        wait: Duration,
+    ) -> Option<LaneReader> {
+        match self {
+            Self::Bucket(cluster) => cluster.standby_lane(journal, is_sampled, wait).await,
+            Self::Local(_) | Self::Kafka(_) => None,
         }
     }
 }

@@ -46,6 +46,20 @@ pub trait RecentSpanLocator: fmt::Debug + Send + Sync {
     async fn catch_up(&self, _timeout: Duration) -> bool {
         true
     }
+
+    /// Reads another process's journal as a standby. Returns a lane with every span that the journal
+    /// acknowledged before this call and that is not in a block, or `None` if that cannot be proven.
+    ///
+    /// `is_sampled` says whether the query needs the spans that await a sampling decision. `wait` is
+    /// the time that the query allows for a journal.
+    async fn standby_lane(
+        &self,
+        _journal: &JournalName,
+        _is_sampled: bool,
+        _wait: Duration,
+    ) -> Option<LaneReader> {
+        None
+    }
 }
 
 /// The parts of a lane (one journal and the components that read it) that a query may read.

@@ -2,8 +2,9 @@
 //!
 //! The control plane lists the members, and so determines which process owns a trace. But it notices a failure half a
 //! minute late, and may itself be unavailable. Each process therefore also sends a health check (`GreetRequest`) to the
-//! other processes every two seconds. A peer that does not respond gets no spans and no queries, and its journals are
-//! missing from results until another process takes them over.
+//! other processes every two seconds. A peer that does not respond gets no spans and no queries, and standbys read
+//! its journals until another process takes them over. A peer that reports a slow link to the bucket gets no spans and
+//! no work, but still serves its journals.
 //!
 //! `placement` uses this crate to route spans and take over journals, and `query` to distribute queries and detect
 //! partial results. Start reading at [`Peers`], then [`JournalRegistry`] for journals in a bucket or
@@ -17,6 +18,7 @@ mod partitions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -31,7 +33,7 @@ use takt_model::TenantId;
 use takt_model::journal::JournalName;
 use takt_policy::shards;
 use takt_wire::takt::ingest::v1::ingest_service_client::IngestServiceClient;
-use takt_wire::takt::ingest::v1::{GreetRequest, GreetResponse};
+use takt_wire::takt::ingest::v1::{GreetRequest, GreetResponse, ProbeBucketRequest};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tonic::Status;
@@ -49,6 +51,8 @@ const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// returns, its own health check makes it known again.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 const MAX_PEERS: usize = 1024;
+/// Maximum number of peers with which a process compares the latency of the bucket.
+const MAX_PROBED_PEERS: usize = 5;
 
 /// Creates a lazily connecting channel to `host:port`, or returns `None` if the address is invalid.
 pub type PeerDialer = Box<dyn Fn(&str) -> Option<Channel> + Send + Sync>;
@@ -100,6 +104,7 @@ struct PeersInner {
     dial: PeerDialer,
     known: Mutex<PeerTable>,
     live_traces: Mutex<LiveTraceReports>,
+    has_slow_link: watch::Sender<bool>,
     answering: Gauge,
     silent: Gauge,
 }
@@ -122,12 +127,19 @@ pub struct Peer {
     /// The control plane's last description of this peer, if any.
     pub member: Option<Arc<Member>>,
     is_unresponsive: watch::Sender<bool>,
+    has_slow_link: Arc<AtomicBool>,
 }
 
 impl Peer {
     #[must_use]
     pub fn has_role(&self, role: Role) -> bool {
         self.member.as_ref().is_some_and(|it| it.has_role(role))
+    }
+
+    /// Returns whether the peer reports that the bucket is much slower for it than for others.
+    #[must_use]
+    pub fn has_slow_link(&self) -> bool {
+        self.has_slow_link.load(Ordering::Relaxed)
     }
 
     fn is_responsive(&self) -> bool {
@@ -186,6 +198,7 @@ impl Peers {
             dial,
             known: Mutex::default(),
             live_traces: Mutex::default(),
+            has_slow_link: watch::Sender::new(false),
             answering,
             silent,
         }))
@@ -210,17 +223,19 @@ impl Peers {
         peers.filter(|peer| peer.is_responsive()).cloned().collect()
     }
 
-    /// Returns the members that have `role` and are neither draining nor unresponsive, by member number.
+    /// Returns the members that have `role` and are neither draining nor unresponsive, by member number. Omits those
+    /// with a slow link to the bucket.
     #[must_use]
     pub fn available_members(&self, view: &View, role: Role) -> BTreeMap<u32, LocalOrPeer> {
         let (known, own) = (self.lock_table(view), &self.0.own);
         let work_target = |member: &Member| {
             if member.node == own.node {
-                return Some((member.number, LocalOrPeer::Local));
+                return (!self.has_slow_link()).then_some((member.number, LocalOrPeer::Local));
             }
             let (peer, _) = known.peers.get(&member.address)?;
             let work_target = LocalOrPeer::Remote(peer.clone(), member.zone != own.zone);
-            peer.is_responsive().then_some((member.number, work_target))
+            let is_available = peer.is_responsive() && !peer.has_slow_link();
+            is_available.then_some((member.number, work_target))
         };
         let members = self.0.journals.members(view).iter();
         let members = members.filter(|member| member.has_role(role) && !member.is_draining);
@@ -231,11 +246,52 @@ impl Peers {
     /// process that caches a block. Returns this process if none is available.
     #[must_use]
     pub fn owner_of(&self, role: Role, key: &[u8]) -> LocalOrPeer {
-        let mut seats = self.available_members(&self.0.view.load(), role);
-        let owner = shards::choose_by_rendezvous_hash(key, seats.keys().copied());
-        owner
-            .and_then(|it| seats.remove(&it))
-            .unwrap_or(LocalOrPeer::Local)
+        let owner = self.candidates_for(role, key).next();
+        owner.unwrap_or(LocalOrPeer::Local)
+    }
+
+    /// Returns the available processes with `role`, starting with the [owner](Self::owner_of) of
+    /// `key`. Each would be the owner without those before it.
+    pub fn candidates_for(&self, role: Role, key: &[u8]) -> impl Iterator<Item = LocalOrPeer> {
+        let mut members = self.available_members(&self.0.view.load(), role);
+        std::iter::from_fn(move || {
+            let number = shards::choose_by_rendezvous_hash(key, members.keys().copied())?;
+            members.remove(&number)
+        })
+    }
+
+    /// Returns whether the bucket is much slower for this process than for its peers.
+    #[must_use]
+    pub fn has_slow_link(&self) -> bool {
+        *self.0.has_slow_link.borrow()
+    }
+
+    /// Subscribes to [`Self::has_slow_link`].
+    #[must_use]
+    pub fn watch_slow_link(&self) -> watch::Receiver<bool> {
+        self.0.has_slow_link.subscribe()
+    }
+
+    /// Sets [`Self::has_slow_link`]. The peers learn of it with the next health check.
+    pub fn set_slow_link(&self, is_slow: bool) {
+        self.0.has_slow_link.send_replace(is_slow);
+    }
+
+    /// Makes a few peers measure the latency of the bucket now. Returns one result for each peer
+    /// that responds, which is `Duration::MAX` if the bucket did not respond to that peer.
+    pub async fn probe_bucket(&self) -> Vec<Duration> {
+        // Spread the sample over all addresses, because neighbours may share a slow network. Include
+        // the peers with a slow link, so that only a minority can differ from the median.
+        let peers = self.responsive_peers();
+        let step = peers.len().div_ceil(MAX_PROBED_PEERS).max(1);
+        let probes = peers.into_iter().step_by(step).map(|peer| async move {
+            let mut client = IngestServiceClient::new(peer.channel.clone());
+            let call = peer.call(client.probe_bucket(ProbeBucketRequest {}));
+            let response = timeout(HEALTH_CHECK_TIMEOUT, call).await.ok()?.ok()?;
+            let latency = response.into_inner().latency_nanoseconds;
+            Some(latency.map_or(Duration::MAX, Duration::from_nanos))
+        });
+        join_all(probes).await.into_iter().flatten().collect()
     }
 
     /// Returns the lowest number of a tenant's live traces that a peer has recently reported for a Kafka partition.
@@ -258,10 +314,11 @@ impl Peers {
         if let Some(census) = self.0.journals.registry().filter(|_| is_unreachable) {
             logs.retain(|log| !census.is_open(log));
         }
-        self.record_contact(&greeting.address, &logs);
+        self.record_contact(&greeting.address, &logs, greeting.has_slow_link);
         GreetResponse {
             logs: self.local_journal_names(),
             live_traces: Vec::new(),
+            has_slow_link: self.has_slow_link(),
         }
     }
 
@@ -316,6 +373,7 @@ impl Peers {
         let greeting = GreetRequest {
             address: self.0.own.address.clone(),
             logs: self.local_journal_names(),
+            has_slow_link: self.has_slow_link(),
         };
         let (mut client, began) = (
             IngestServiceClient::new(peer.channel.clone()),
@@ -324,12 +382,17 @@ impl Peers {
         let why = match timeout(HEALTH_CHECK_TIMEOUT, client.greet(greeting)).await {
             Ok(Ok(answer)) => {
                 self.0.known.lock().unreachable.remove(&*peer.address);
-                let GreetResponse { logs, live_traces } = answer.into_inner();
+                let GreetResponse {
+                    logs,
+                    live_traces,
+                    has_slow_link,
+                } = answer.into_inner();
                 self.0
                     .live_traces
                     .lock()
                     .record(&peer.address, live_traces, Instant::now());
-                return self.record_contact(&peer.address, &parse_journal_names(&logs));
+                let logs = parse_journal_names(&logs);
+                return self.record_contact(&peer.address, &logs, has_slow_link);
             }
             Ok(Err(status)) => status.message().to_owned(),
             Err(_) => "request timed out".to_owned(),
@@ -352,12 +415,13 @@ impl Peers {
         }
     }
 
-    fn record_contact(&self, address: &str, logs: &[JournalName]) {
+    fn record_contact(&self, address: &str, logs: &[JournalName], has_slow_link: bool) {
         if let Some(census) = self.0.journals.registry() {
             census.record_served_by_peer(logs);
         }
         if let Some((peer, heard)) = self.0.known.lock().peers.get_mut(address) {
             *heard = Instant::now();
+            peer.has_slow_link.store(has_slow_link, Ordering::Relaxed);
             if peer.is_unresponsive.send_replace(false) {
                 tracing::info!(address, "a process in the cluster is responding again");
             }
@@ -431,6 +495,7 @@ impl Peers {
                 channel,
                 member: None,
                 is_unresponsive: watch::Sender::new(false),
+                has_slow_link: Arc::default(),
             };
             known
                 .peers
@@ -480,6 +545,7 @@ mod tests {
             let _response = peers.handle_health_check(&GreetRequest {
                 address: address.to_owned(),
                 logs: vec![log.to_string()],
+                has_slow_link: false,
             });
             assert_eq!(
                 journal_registry.was_ever_claimed(&log),

@@ -59,6 +59,11 @@ pub struct EntryHeader {
 }
 
 impl EntryHeader {
+    /// Returns the offset after the entry's last record.
+    pub(super) fn end(&self) -> u64 {
+        self.first + self.records
+    }
+
     /// Returns the header for the following entry, with no records yet.
     pub(super) fn for_next_entry(&self, kind: EntryKind, writer: &str) -> Self {
         Self {

@@ -27,7 +27,7 @@ use crate::{
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// Maximum number of entries that one read fetches concurrently.
 const READ_AHEAD: usize = 16;
-const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
+pub(super) const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct BucketLog {
@@ -83,10 +83,10 @@ impl PendingWrite {
 /// A stored entry that contains records.
 #[derive(Debug, Clone)]
 pub(super) struct StoredEntry {
-    number: u64,
+    pub(super) number: u64,
     pub(super) first: u64,
-    end: u64,
-    bytes: usize,
+    pub(super) end: u64,
+    pub(super) bytes: usize,
     /// The entry's records, while they are cached.
     records: Option<Arc<[Record]>>,
 }
@@ -100,6 +100,17 @@ impl StoredEntry {
             bytes: head.bytes,
             records: None,
         })
+    }
+
+    /// Decodes the records of `found`. Returns `None` unless it is this entry, and undamaged.
+    pub(super) async fn decode_records(&self, found: EntryReadResult) -> Option<Vec<Record>> {
+        let EntryReadResult::Entry(entry) = found else {
+            return None;
+        };
+        if (entry.header.first, entry.header.end()) != (self.first, self.end) {
+            return None;
+        }
+        takt_kit::blocking(move || entry.records()).await
     }
 }
 
@@ -220,14 +231,8 @@ impl BucketLog {
             .dec_by(saturating_i64(std::mem::take(&mut state.sent)));
         let cached = state.cached;
         if let Some(stored) = StoredEntry::from_header(number, head) {
-            let records = (head.first..).zip(records).map(|(offset, append)| Record {
-                offset: Offset(offset),
-                tenant: append.tenant,
-                received: append.received,
-                trace_size_limit: None,
-                origin: append.origin,
-                body: append.body,
-            });
+            let records = (head.first..).zip(records);
+            let records = records.map(|(offset, record)| record.at_offset(Offset(offset)));
             state.cached += stored.bytes;
             let records = Some(records.collect());
             state.stored.push_back(StoredEntry { records, ..stored });
@@ -310,11 +315,7 @@ impl BucketLog {
             }
             sleep(READ_RETRY_DELAY).await;
         };
-        if let EntryReadResult::Entry(entry) = found
-            && entry.header.first == stored.first
-            && entry.header.first + entry.header.records == stored.end
-            && let Some(records) = takt_kit::blocking(move || entry.records()).await
-        {
+        if let Some(records) = stored.decode_records(found).await {
             return Ok(records.into());
         }
         // A new owner may have deleted the entry. An empty write fails in that case, so no loss is reported.

@@ -12,6 +12,7 @@ use object_store::{Error, ObjectStore, ObjectStoreExt as _, PutMode};
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use super::BucketLatency;
 use super::entry::{Entry, EntryHeader, EntryKind, EntryParseError};
 use crate::faults::JournalFault;
 use crate::{Metrics, OpenError};
@@ -19,6 +20,7 @@ use crate::{Metrics, OpenError};
 /// Number of bytes to request when only an entry's header is needed. If the header is longer, the whole entry is read.
 const HEAD_BYTES: u64 = 4096;
 /// A write that takes longer than this is sent a second time (hedged). The first response is used.
+/// While the bucket is slow, a write may take twice its typical latency.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 /// Maximum number of objects in one delete request. S3 allows 1,000, but a busy SeaweedFS can then exceed the timeout.
 const DELETE_BATCH: usize = 100;
@@ -28,6 +30,7 @@ pub(super) struct EntryStore {
     pub(super) store: Arc<dyn ObjectStore>,
     pub(super) dir: Path,
     pub(super) metrics: Metrics,
+    pub(super) latency: BucketLatency,
 }
 
 /// The result of reading an entry.
@@ -96,6 +99,21 @@ impl EntryStore {
         }
     }
 
+    /// Reads an entry's header. Also reads its checkpoints unless the entry is before `base`, the
+    /// newest entry with a full checkpoint state.
+    pub(super) async fn read_for_recovery(
+        &self,
+        number: u64,
+        base: u64,
+    ) -> Result<EntryReadResult, OpenError> {
+        match self.read_header(number).await? {
+            EntryReadResult::Entry(entry) if number >= base && entry.checkpoints().is_none() => {
+                self.read_entry(number).await
+            }
+            found => Ok(found),
+        }
+    }
+
     /// Returns the highest entry number, and the header of the newest readable entry. Returns `None` for an empty log.
     pub(super) async fn newest_header(&self) -> Result<Option<(u64, EntryHeader)>, OpenError> {
         self.newest_header_from(0).await
@@ -154,14 +172,17 @@ impl EntryStore {
             self.store
                 .put_opts(&path, bytes.clone().into(), PutMode::Create.into())
         };
-        let put = match select(put(), pin!(sleep(HEDGE_AFTER))).await {
-            Either::Left((done, _)) => done,
-            Either::Right(((), first)) => {
-                self.metrics.hedges.inc();
-                select(first, put()).await.factor_first().0
+        let hedge_after = HEDGE_AFTER.max(2 * self.latency.typical());
+        let hedged = async {
+            match select(put(), pin!(sleep(hedge_after))).await {
+                Either::Left((done, _)) => done,
+                Either::Right(((), first)) => {
+                    self.metrics.hedges.inc();
+                    select(first, put()).await.factor_first().0
+                }
             }
         };
-        match put {
+        match self.latency.measure(hedged).await {
             Ok(_) => return Ok(CreateOutcome::Ours),
             Err(Error::AlreadyExists { .. }) if JournalFault::TrustExists.is_enabled() => {
                 return Ok(CreateOutcome::Theirs);

@@ -13,7 +13,7 @@ use crate::faults::JournalFault;
 use crate::{Checkpoint, Offset, OpenError};
 
 /// Number of entries that a takeover reads concurrently.
-const MAX_CONCURRENT_READS: usize = 32;
+pub(super) const MAX_CONCURRENT_READS: usize = 32;
 
 /// The state of a log as its previous owner left it.
 #[derive(Debug, Default)]
@@ -76,10 +76,7 @@ async fn recover_log(
     };
     let base = head.base;
     let entries = stream::iter(from..fence).map(|number| async move {
-        let mut entry_lookup = objects.read_header(number).await?;
-        if matches!(&entry_lookup, EntryReadResult::Entry(entry) if number >= base && entry.checkpoints().is_none()) {
-            entry_lookup = objects.read_entry(number).await?;
-        }
+        let entry_lookup = objects.read_for_recovery(number, base).await?;
         Ok::<_, OpenError>((number, entry_lookup))
     });
     let mut entries = entries.buffered(MAX_CONCURRENT_READS);

@@ -378,3 +378,105 @@ async fn the_newest_head_is_found_before_the_offset_if_later_entries_are_damaged
     let (number, head) = objects.newest_header_from(2).await.unwrap().unwrap();
     assert_eq!((number, head.first), (2, 1));
 }
+
+fn copy_of(byte: u8) -> crate::NewRecord {
+    let tenant = TenantId::for_single_tenant_mode();
+    crate::NewRecord {
+        origin: Some(crate::RecordOrigin {
+            log: LogId(Uuid::nil()),
+            offset: Offset(byte.into()),
+        }),
+        ..crate::NewRecord::new(&tenant, UnixNano(1), vec![byte].into())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_has_the_unstored_records_and_never_writes_to_the_bucket() {
+    let world = World::new();
+    let (held, owner) = world.begin().await;
+    for byte in 0..3 {
+        append(&owner, byte).await.unwrap();
+    }
+    owner.log.truncate(Offset(1)).await.unwrap();
+    let objects =
+        async || -> Vec<ObjectMeta> { world.store.list(None).try_collect().await.unwrap() };
+    let before = objects().await;
+
+    let snapshot = world.bucket.snapshot(held.name()).await.unwrap();
+    let spans = snapshot.open(Topic::SPANS).await.unwrap();
+    spans.appender.append_all(vec![copy_of(9)]).await.unwrap();
+    spans.log.truncate(Offset(3)).await.unwrap();
+
+    assert_eq!(read(&spans).await, [1, 2]);
+    let appended = spans.log.read(Offset(3), usize::MAX).await.unwrap();
+    assert_eq!(appended.records, [copy_of(9).at_offset(Offset(3))]);
+    assert_eq!(objects().await, before);
+    assert_eq!(append(&owner, 3).await, Ok(()), "the owner is not fenced");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_is_complete_until_the_owner_accepts_a_request() {
+    for topic in [Topic::SPANS, Topic::ARRIVALS] {
+        let world = World::new();
+        let (held, spans) = world.begin().await;
+        let arrivals = held.open(Topic::ARRIVALS).await.unwrap();
+        append(&spans, 0).await.unwrap();
+        let snapshot = world.bucket.snapshot(held.name()).await.unwrap();
+
+        spans.log.write_checkpoints(Vec::new()).await.unwrap();
+        spans.appender.append_all(vec![copy_of(1)]).await.unwrap();
+        snapshot.check_complete().await.unwrap();
+
+        let log = if topic == Topic::SPANS {
+            spans
+        } else {
+            arrivals
+        };
+        append(&log, 2).await.unwrap();
+        let checked = snapshot.check_complete().await;
+        assert!(matches!(checked, Err(SnapshotError::Outdated)), "{topic:?}");
+
+        // The request is now in a block, and its entry is deleted.
+        let end = log.log.roll().await.unwrap();
+        log.log.truncate(end).await.unwrap();
+        let checked = snapshot.check_complete().await;
+        assert!(matches!(checked, Err(SnapshotError::Outdated)), "{topic:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_stays_complete_during_a_takeover() {
+    let world = World::new();
+    let (held, owner) = world.begin().await;
+    append(&owner, 0).await.unwrap();
+    let snapshot = world.bucket.snapshot(held.name()).await.unwrap();
+
+    let heir = world.heir(&held);
+    let spans = heir.open(Topic::SPANS).await.unwrap();
+    snapshot.check_complete().await.unwrap();
+    spans.log.truncate(Offset(1)).await.unwrap();
+    heir.finalize().await.unwrap();
+    snapshot.check_complete().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_snapshot_is_complete_with_a_spool_or_a_damaged_entry() {
+    let world = World::new();
+    let (held, owner) = world.begin().await;
+    append(&owner, 0).await.unwrap();
+    append(&owner, 1).await.unwrap();
+    let snapshot = world.bucket.snapshot(held.name()).await.unwrap();
+
+    let marker = Path::from("j/spools/a");
+    world.store.put(&marker, PutPayload::new()).await.unwrap();
+    let checked = snapshot.check_complete().await;
+    assert!(matches!(checked, Err(SnapshotError::Spooled)));
+    let taken = world.bucket.snapshot(held.name()).await;
+    assert!(matches!(taken, Err(SnapshotError::Spooled)));
+
+    world.store.delete(&marker).await.unwrap();
+    let entry = world.spans(&held).path(0);
+    world.store.put(&entry, "damaged".into()).await.unwrap();
+    let taken = world.bucket.snapshot(held.name()).await;
+    assert!(matches!(taken, Err(SnapshotError::Unreadable(0))));
+}

@@ -58,7 +58,9 @@ impl BucketCluster {
                     .is_some_and(|own| log.node == own.node && log.started_ms < own.started_ms)
                     && !census.was_ever_claimed(&log);
                 let is_due = is_from_earlier_run
-                    || silent >= UNSERVED_FOR && self.deps.control.lease_holder(&log).is_none();
+                    || silent >= UNSERVED_FOR
+                        && self.deps.control.lease_holder(&log).is_none()
+                        && !self.peers().has_slow_link();
                 if is_due && busy.len() < self.settings.max_adopted && busy.insert(log.clone()) {
                     adopting.push(async move {
                         if is_from_earlier_run || self.leases.acquire(&log).await {

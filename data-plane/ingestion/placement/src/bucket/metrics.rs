@@ -11,7 +11,7 @@ takt_kit::metrics! {
         pub(super) lanes: Gauge,
         #[metric(
             "unanswered_logs",
-            "Open journals whose spans are not available from any process; query results are partial while this number is above 0"
+            "Open journals that no reachable process owns; query results are partial unless a standby can read these journals"
         )]
         pub(super) unanswered: Gauge,
         #[metric("takeovers", "Journals of other processes that this process has taken over and closed")]

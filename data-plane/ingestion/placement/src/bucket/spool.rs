@@ -19,6 +19,8 @@ const BATCH_BYTES: usize = 8 << 20;
 const RETRY: Duration = Duration::from_millis(250);
 /// Time allowed for pending uploads. It normally covers two writes to the bucket: the one in flight and the next.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time that is added to `UPLOAD_TIMEOUT` while the bucket is slow.
+const MAX_SLOW_UPLOAD_WAIT: Duration = Duration::from_secs(7);
 
 /// The journal on the local disk, in which spans wait for upload. Clones share it.
 #[derive(Debug, Clone)]
@@ -109,6 +111,12 @@ impl Spool {
         let (end, mut sent) = (*self.opened.log.watch_end().borrow(), self.sent.subscribe());
         let sent = sent.wait_for(|sent| *sent >= end);
         matches!(timeout(UPLOAD_TIMEOUT + more, sent).await, Ok(Ok(_)))
+    }
+
+    /// Returns the extra time for pending uploads if a write to the bucket takes `latency`. The
+    /// batch in flight may wait for another write, and the next batch follows it.
+    pub(crate) fn slow_upload_wait(latency: Duration) -> Duration {
+        latency.saturating_mul(3).min(MAX_SLOW_UPLOAD_WAIT)
     }
 
     /// Uploads the spans acknowledged so far, and removes them from the disk. Returns false after a failure or timeout.

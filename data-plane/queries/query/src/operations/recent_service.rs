@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
 use takt_block::SplitHints;
+use takt_model::journal::JournalName;
 use takt_model::{TenantId, TraceId};
 use takt_trace::{Segment, SpanColumns};
 use takt_wire::takt::query::v1::live_service_server::{self, LiveServiceServer};
@@ -22,7 +23,8 @@ use crate::jobs;
 use crate::jobs::run_jobs::query_local_segment;
 use crate::sources::columns::trace_ordinals;
 use crate::sources::recent::{
-    RecentSnapshot, SegmentLocation, local_ingest_report, local_snapshot, trace_fingerprints, wire,
+    RecentSnapshot, SegmentLocation, local_ingest_report, local_snapshot, standby_snapshot,
+    trace_fingerprints, wire,
 };
 
 /// Maximum lifetime of a snapshot whose caller never closes the stream.
@@ -75,12 +77,19 @@ impl RecentSpansService {
             .for_dropped_traces()
             .filter(|_| request.dropped)
             .unwrap_or(context);
+        let is_standby = !request.standby_for.is_empty();
         let RecentSnapshot {
             lanes,
             segments,
             catalogue_updates,
             trace,
-        } = local_snapshot(&context, &tenants, trace_id).await;
+        } = match is_standby {
+            true => {
+                let journal = parse_journal(&request.standby_for)?;
+                Box::pin(standby_snapshot(&context, &journal, &tenants, trace_id)).await
+            }
+            false => local_snapshot(&context, &tenants, trace_id).await,
+        };
         let first = tenants.first().cloned();
         let tenant = first.unwrap_or_else(TenantId::for_single_tenant_mode);
         let running = context.begin_subquery(&tenant);
@@ -140,6 +149,7 @@ impl RecentSpansService {
             news: news.collect(),
             oversized: trace.is_oversized,
             held_back: trace.has_buffered_spans,
+            is_standby,
         };
         Ok((opened, kept))
     }
@@ -188,6 +198,11 @@ impl RecentSpansService {
 
 fn parse_tenant(name: &str) -> Result<TenantId, QueryError> {
     TenantId::new(name).map_err(|error| InvalidRequest::message(error.to_string()).into())
+}
+
+fn parse_journal(name: &str) -> Result<JournalName, QueryError> {
+    let invalid = |_| InvalidRequest::message(format!("`{name}` is not a journal name")).into();
+    name.parse().map_err(invalid)
 }
 
 #[tonic::async_trait]

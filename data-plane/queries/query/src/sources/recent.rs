@@ -4,6 +4,7 @@
 //! queried in the process that has it, and only the spans of split traces are fetched.
 //! No span counts twice, even if two processes serve the same journal during a handover.
 
+mod journals;
 mod observe;
 mod partitions;
 mod remote;
@@ -15,18 +16,18 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use takt_block::TraceFilter;
-use takt_model::journal::{JournalName, PartitionRole, Topic};
+use takt_model::journal::{JournalName, PartitionRole};
 use takt_model::{BlockId, TenantId, TraceId};
-use takt_peers::{JournalEpoch, JournalRegistry, JournalTracker};
+use takt_peers::{JournalEpoch, JournalTracker};
 use takt_recent::LaneReader;
 use takt_store_reader::CatalogueDelta;
 use takt_trace::Segment;
 
+use self::journals::JournalRead;
 pub use self::observe::{IngestReport, SamplerTraceStatus, collect_ingest_report};
 pub(crate) use self::observe::{last_repair_time, local_ingest_report};
 use self::partitions::kafka_snapshot;
 pub(crate) use self::remote::RemoteSegment;
-use self::remote::peer_snapshot;
 use self::sampler_lag::excessive_sampler_lag;
 use crate::base::TraceFingerprint;
 use crate::base::work::QueryHandle;
@@ -147,10 +148,9 @@ pub(crate) async fn snapshot_recent(
     trace_id: Option<TraceId>,
     handle: &QueryHandle,
 ) -> RecentSnapshot {
-    let here = local_snapshot(context, tenants, trace_id);
     let peers = context.executor().peers();
     let all = match peers.map(|peers| (peers, peers.journals())) {
-        None => here.await,
+        None => local_snapshot(context, tenants, trace_id).await,
         Some((peers, JournalTracker::Kafka(partitions))) => {
             Box::pin(kafka_snapshot(
                 context,
@@ -161,15 +161,16 @@ pub(crate) async fn snapshot_recent(
             ))
             .await
         }
-        Some((peers, JournalTracker::Bucket(census))) => {
-            let others = peers.responsive_peers().into_iter();
-            let there = others.map(|peer| peer_snapshot(context, peer, tenants, trace_id, handle));
-            let (mut all, there) = futures::join!(here, join_all(there));
-            there
-                .into_iter()
-                .flatten()
-                .for_each(|other| all.merge(other));
-            check_journal_coverage(census, context.kept_or_dropped().topic(), all, handle).await
+        Some((peers, JournalTracker::Bucket(registry))) => {
+            let read = JournalRead {
+                context,
+                peers,
+                registry,
+                tenants,
+                trace_id,
+                handle,
+            };
+            Box::pin(read.snapshot()).await
         }
     };
     let is_read = |lane: &LaneProgress| {
@@ -234,6 +235,35 @@ pub(crate) async fn local_snapshot(
                 lag: UNREAD_JOURNAL_LAG,
             }),
     );
+    snapshot_lanes(context, lanes, progress, tenants, trace_id).await
+}
+
+/// Returns the recent spans of another process's journal, which this process reads as a standby.
+/// The result has no lane if they may be incomplete.
+pub(crate) async fn standby_snapshot(
+    context: &RequestContext,
+    journal: &JournalName,
+    tenants: &[TenantId],
+    trace_id: Option<TraceId>,
+) -> RecentSnapshot {
+    let locator = context.executor().recent_span_locator();
+    let is_sampled = is_any_sampled(context, tenants);
+    let lane = locator.standby_lane(journal, is_sampled, context.journal_wait());
+    let Some(lane) = lane.await else {
+        return RecentSnapshot::default();
+    };
+    let progress = lane_progress(context, &lane, tenants).await;
+    snapshot_lanes(context, vec![lane], vec![progress], tenants, trace_id).await
+}
+
+/// Lists the segments of `lanes`, which have been read as far as `progress` says.
+async fn snapshot_lanes(
+    context: &RequestContext,
+    lanes: Vec<LaneReader>,
+    progress: Vec<LaneProgress>,
+    tenants: &[TenantId],
+    trace_id: Option<TraceId>,
+) -> RecentSnapshot {
     // Query the samplers before listing the segments, so that spans which leave a sampler in between are not missed.
     let trace = trace_id.map(|id| local_trace_state(context, &lanes, tenants, id));
     let (of, topic) = (tenants.to_vec(), context.kept_or_dropped().topic());
@@ -254,7 +284,7 @@ pub(crate) async fn local_snapshot(
         all
     });
     let segments = segments.await;
-    let news = |tenant| match placement.peers() {
+    let news = |tenant| match context.executor().peers() {
         Some(_) => context.catalogue().recent_delta(tenant),
         None => CatalogueDelta::default(),
     };
@@ -266,17 +296,20 @@ pub(crate) async fn local_snapshot(
     }
 }
 
+/// Returns whether any of `tenants` uses sampling, or has used it.
+fn is_any_sampled(context: &RequestContext, tenants: &[TenantId]) -> bool {
+    let view = context.executor().view();
+    tenants
+        .iter()
+        .any(|tenant| view.sampling.may_have_weighted_spans(tenant))
+}
+
 async fn lane_progress(
     context: &RequestContext,
     lane: &LaneReader,
     tenants: &[TenantId],
 ) -> LaneProgress {
-    let is_sampled = {
-        let view = context.executor().view();
-        tenants
-            .iter()
-            .any(|tenant| view.sampling.may_have_weighted_spans(tenant))
-    };
+    let is_sampled = is_any_sampled(context, tenants);
     let sampler = excessive_sampler_lag(lane, is_sampled, context.journal_wait()).await;
     let live = lane.live_store_for(context.kept_or_dropped().topic());
     let (is_caught_up, lag) = match (sampler, live) {
@@ -311,42 +344,6 @@ fn local_trace_state(
         state.has_buffered_spans |= sampler.is_some_and(|it| it.has_uncopied_spans(tenant, id));
     }
     state
-}
-
-/// Marks the query as partial if no process serves one of the journals, and drops the segments of journals that have ended.
-async fn check_journal_coverage(
-    journal_registry: &JournalRegistry,
-    topic: Topic,
-    mut all: RecentSnapshot,
-    handle: &QueryHandle,
-) -> RecentSnapshot {
-    let lanes = all.lanes.iter();
-    let answered = lanes.filter_map(|lane| Some((lane.epoch.clone()?, lane.is_caught_up)));
-    let answered: Vec<_> = answered.collect();
-    let account = journal_registry
-        .check_query_coverage(topic, &answered)
-        .await;
-    if !account.missing.is_empty() {
-        let logs = describe_journals(&Vec::from_iter(&account.missing));
-        handle.mark_partial(format!(
-            "no reachable process serves {logs}, so recent spans are missing until another process takes over"
-        ));
-    } else if account.is_unsure {
-        handle.mark_partial(
-            "recent spans may be missing: they are stored in journals, and Takt could not check that its list of journals in the bucket is up to date"
-                .to_owned(),
-        );
-    }
-    let has_ended = |lane: &LaneProgress| {
-        lane.journal_name()
-            .is_some_and(|log| account.ended.contains(log))
-    };
-    all.segments
-        .retain(|(_, recent)| !has_ended(&all.lanes[recent.lane]));
-    for lane in &mut all.lanes {
-        lane.is_caught_up |= has_ended(lane);
-    }
-    all
 }
 
 /// Formats journals for a message, such as "journals `a.1.0`, `b.1.0`" or "partition 3, the sampler of partition 3".

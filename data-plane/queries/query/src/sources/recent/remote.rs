@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use takt_block::SplitHints;
+use takt_model::journal::JournalName;
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{JournalEpoch, Peer};
 use takt_store_reader::CatalogueDelta;
@@ -16,6 +17,7 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use super::journals::JournalRead;
 use super::{LaneProgress, LiveTraceState, RecentSegment, RecentSnapshot, SegmentLocation, wire};
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
@@ -24,8 +26,9 @@ use crate::executor::context::{KeptOrDropped, RequestContext};
 use crate::executor::queriers::MAX_MESSAGE;
 use crate::sources::columns::EXPANSION;
 
-/// Time allowed for a peer to open a snapshot, in addition to the journal wait.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time allowed for a peer to open a snapshot, in addition to the journal wait. The peer may wait for a
+/// slow bucket. If the peer stops responding to health checks, the call ends sooner.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A handle to a live segment in another process, which keeps the segment in a snapshot for this query.
 #[derive(Debug, Clone)]
@@ -61,13 +64,48 @@ pub(super) async fn peer_snapshot(
     trace_id: Option<TraceId>,
     handle: &QueryHandle,
 ) -> Option<RecentSnapshot> {
-    let wait = context.journal_wait();
+    let request = open_request(context, tenants, trace_id);
+    open_snapshot(context, peer, request, handle).await
+}
+
+/// Returns the recent spans of `journal` that another process reads as a standby. Returns `None` if
+/// that process does not respond, or runs a release without standbys.
+pub(super) async fn peer_standby_snapshot(
+    read: &JournalRead<'_>,
+    peer: Peer,
+    journal: &JournalName,
+) -> Option<RecentSnapshot> {
     let request = proto::OpenRequest {
+        standby_for: journal.to_string(),
+        ..open_request(read.context, read.tenants, read.trace_id)
+    };
+    open_snapshot(read.context, peer, request, read.handle).await
+}
+
+fn open_request(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    trace_id: Option<TraceId>,
+) -> proto::OpenRequest {
+    let wait = context.journal_wait();
+    proto::OpenRequest {
         tenants: tenants.iter().map(TenantId::to_string).collect(),
         dropped: context.kept_or_dropped() == KeptOrDropped::Dropped,
         wait_nanoseconds: u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX),
         trace_id: trace_id.map(|id| id.0.to_vec()).unwrap_or_default(),
-    };
+        standby_for: String::new(),
+    }
+}
+
+async fn open_snapshot(
+    context: &RequestContext,
+    peer: Peer,
+    request: proto::OpenRequest,
+    handle: &QueryHandle,
+) -> Option<RecentSnapshot> {
+    let wait = context.journal_wait();
+    let tenant_count = request.tenants.len();
+    let needs_standby = !request.standby_for.is_empty();
     let open = async {
         let mut open = live_client(&peer).open(request).await?.into_inner();
         let opened = open.message().await?;
@@ -82,6 +120,9 @@ pub(super) async fn peer_snapshot(
             return None;
         }
     };
+    if opened.is_standby != needs_standby {
+        return None;
+    }
     let lanes = opened.lanes.iter().map(decode_lane);
     let lanes: Vec<_> = lanes.collect::<Option<_>>()?;
     let logs: Vec<_> = lanes
@@ -118,7 +159,7 @@ pub(super) async fn peer_snapshot(
                     .map(Arc::new),
             }),
         };
-        (tenant < tenants.len() && lane < lanes.len()).then_some(())?;
+        (tenant < tenant_count && lane < lanes.len()).then_some(())?;
         segments.push((tenant, RecentSegment::new(lane, location)));
     }
     let deltas = opened.news.into_iter().map(|news| {
