@@ -279,7 +279,7 @@ impl ServerBuilder<'_> {
             .receive
             .spawn_until_stopped("introduction", async move {
                 own.announce_live_store().await;
-                own.monitor_network_isolation(&problems).await;
+                own.monitor_network(&problems).await;
             });
         membership
     }
@@ -310,9 +310,14 @@ impl BucketClusterMembership {
         self.is_announced.store(true, Ordering::Relaxed);
     }
 
-    /// Reports a problem while this process is isolated: the cluster is working, but this process receives nothing from
-    /// the control plane. Never returns.
-    async fn monitor_network_isolation(&self, problems: &Problems) {
+    /// Reports a problem while this process has a slow link to the bucket, or is isolated: the cluster is working, but
+    /// this process receives nothing from the control plane. Never returns.
+    async fn monitor_network(&self, problems: &Problems) {
+        let slow_link = Problem::warning(
+            format!("Process `{}` has a slow link to the bucket", self.node),
+            "The bucket responds much faster to the other processes, which now handle this process's traces and duties. \
+             Check this machine's network and its credentials for the bucket.",
+        );
         let problem = Problem::critical(
             format!("Process `{}` is isolated from its cluster", self.node),
             "The cluster is working, but this process receives nothing from the control plane. If this process accepts spans, \
@@ -326,6 +331,8 @@ impl BucketClusterMembership {
                 .isolation_duration()
                 .is_some_and(|it| is_isolated || it >= ISOLATION_REPORTED_AFTER);
             problems.set("isolated", is_isolated.then(|| problem.clone()));
+            let has_slow_link = self.cluster.peers().has_slow_link();
+            problems.set("slow_link", has_slow_link.then(|| slow_link.clone()));
             sleep(ISOLATION_CHECK).await;
         }
     }
@@ -344,6 +351,12 @@ impl ClusterReadiness for BucketClusterMembership {
             .is_some_and(|it| it < ISOLATED_UNREADY_FOR)
         {
             return Err("Isolated from the cluster: the other processes are working, but this process receives nothing from the control plane".to_owned());
+        }
+        if self.cluster.peers().has_slow_link() {
+            return Err(
+                "Slow link to the bucket: the bucket responds much faster to the other processes"
+                    .to_owned(),
+            );
         }
         ensure_not_draining(&self.following.view().load(), &self.node).map(|()| String::new())
     }

@@ -121,6 +121,7 @@ impl ServerBuilder<'_> {
             following: control.following.clone(),
             claim,
             elected,
+            is_suspended: peers.watch_slow_link(),
         };
         let peers = peers.clone();
         let rivals: AsyncAction<Vec<CandidateStatus>> = Box::new(move || {
@@ -207,7 +208,7 @@ mod tests {
         let candidate = TcpListener::bind("127.0.0.1:0").unwrap();
         let _response = peers.handle_health_check(&GreetRequest {
             address: candidate.local_addr().unwrap().to_string(),
-            logs: Vec::new(),
+            ..GreetRequest::default()
         });
         assert_eq!(peers.responsive_peers().len(), 1);
         let rivals = timeout(

@@ -81,6 +81,8 @@ pub struct SingletonElection {
     pub claim: watch::Sender<Option<CandidateStatus>>,
     /// A gauge that is 1 while this process runs the elected task, and 0 otherwise.
     pub elected: Gauge,
+    /// While this is true, the process withdraws from the election, because it cannot run the task well.
+    pub is_suspended: watch::Receiver<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,20 +110,40 @@ impl SingletonElection {
         work: AsyncAction<Infallible>,
         tasks: Tasks,
     ) -> Result<(), Infallible> {
+        while !tasks.is_stopped() {
+            if *self.is_suspended.borrow() {
+                let _elapsed = timeout(REQUEST_INTERVAL, tasks.stopped()).await;
+            } else {
+                self.take_part(&replicas, &rivals, &work, &tasks).await;
+            }
+            self.release(&replicas).await;
+        }
+        Ok(())
+    }
+
+    /// Takes part in the election until `tasks` stop or this process is suspended.
+    async fn take_part<S: ControlChannel>(
+        &self,
+        replicas: &ReplicaSelector<S>,
+        rivals: &AsyncAction<Vec<CandidateStatus>>,
+        work: &AsyncAction<Infallible>,
+        tasks: &Tasks,
+    ) {
         let idle = CandidateStatus::idle(self.node.clone());
         self.claim.send_replace(Some(idle));
         let (elect, elected_until) = watch::channel(None);
+        let mut is_suspended = self.is_suspended.clone();
+        let suspension = async { is_suspended.wait_for(|it| *it).await.is_ok() };
         tokio::select! {
             biased;
             () = tasks.stopped() => {}
-            never = self.work_while_elected(&work, elected_until) => match never {},
-            never = self.campaign(&rivals, &elect) => match never {},
-            never = self.acquire_when_free(&replicas, &rivals) => match never {},
+            true = suspension => {}
+            never = self.work_while_elected(work, elected_until) => match never {},
+            never = self.campaign(rivals, &elect) => match never {},
+            never = self.acquire_when_free(replicas, rivals) => match never {},
         }
         self.claim.send_replace(None);
         self.elected.set(0);
-        self.release(&replicas).await;
-        Ok(())
     }
 
     async fn work_while_elected(
