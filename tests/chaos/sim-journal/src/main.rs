@@ -4,8 +4,8 @@
 //! (`link.rs`) delays and fails requests, loses responses, reports false conflicts, and executes requests twice and late.
 //! Processes are killed, stopped, paused and disconnected, and their journals are fenced while they are healthy.
 //!
-//! `process.rs` replaces the control plane, `broker.rs` replaces Kafka, and `run.rs` replaces the query frontend and compaction.
-//! `oracle.rs` sees every change to the bucket, and lists the invariants. Start reading at `run.rs`.
+//! `process.rs` replaces the control plane, `broker.rs` replaces Kafka, `query.rs` replaces the query frontend, and
+//! `run.rs` replaces compaction. `oracle.rs` sees every change to the bucket, and lists the invariants. Start reading at `run.rs`.
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
 #[cfg(all(debug_assertions, tokio_unstable))]
@@ -18,6 +18,8 @@ mod link;
 mod oracle;
 #[cfg(all(debug_assertions, tokio_unstable))]
 mod process;
+#[cfg(all(debug_assertions, tokio_unstable))]
+mod query;
 #[cfg(all(debug_assertions, tokio_unstable))]
 mod run;
 

@@ -16,6 +16,7 @@
 //! | J10 | Queued records, cached records and the number of lanes stay within their limits | both |
 //! | J11 | After the faults end, all spans reach blocks in time, each partition in the ring has one builder, and only builders hold leases | Kafka |
 //! | J12 | A process that knows that it is fenced takes the partition back only after a new grant of the lease | Kafka |
+//! | J13 | A standby returns no span twice | bucket |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -59,6 +60,8 @@ pub(crate) struct Counts {
     pub(crate) takeovers: usize,
     pub(crate) voids: usize,
     pub(crate) merges: usize,
+    /// The journals that queries have read from a standby.
+    pub(crate) standby_reads: usize,
     pub(crate) whole_answers: usize,
     pub(crate) partial_answers: usize,
 }
@@ -73,6 +76,7 @@ impl Add for Counts {
             takeovers: self.takeovers + other.takeovers,
             voids: self.voids + other.voids,
             merges: self.merges + other.merges,
+            standby_reads: self.standby_reads + other.standby_reads,
             whole_answers: self.whole_answers + other.whole_answers,
             partial_answers: self.partial_answers + other.partial_answers,
         }

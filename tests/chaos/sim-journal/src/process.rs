@@ -69,6 +69,8 @@ pub(crate) struct Process {
     pub(crate) metrics: takt_journal::Metrics,
     /// Set when the process has started.
     pub(crate) serving: Mutex<Option<(Lanes, Arc<Distributor>)>>,
+    /// Set when a process of a bucket cluster has started.
+    pub(crate) cluster: Mutex<Option<Arc<BucketCluster>>>,
     /// Until this time, the process reaches only the bucket and Kafka.
     pub(crate) cut_off: Mutex<Instant>,
     last_heartbeat: Mutex<Instant>,
@@ -179,6 +181,7 @@ impl World {
             catalogue,
             metrics,
             serving: Mutex::default(),
+            cluster: Mutex::default(),
             cut_off: Mutex::new(Instant::now()),
             last_heartbeat: Mutex::new(Instant::now()),
             view,
@@ -208,6 +211,11 @@ impl Process {
 
     pub(crate) fn is_connected(&self) -> bool {
         self.link.is_in_state(ProcessState::Awake) && Instant::now() >= *self.cut_off.lock()
+    }
+
+    /// Returns whether a query in this process can read from `other`.
+    pub(crate) fn reaches(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other) || self.is_connected() && other.is_connected()
     }
 
     /// Returns the lanes and the distributor, if the process has started and is awake.
@@ -325,6 +333,7 @@ impl Environment {
             metrics: placement::Metrics::default(),
         };
         let cluster = BucketCluster::new(settings, parts);
+        *self.process.cluster.lock() = Some(Arc::clone(&cluster));
         self.start_distributor(Placement::Bucket(Arc::clone(&cluster)));
         let result = tokio::select! {
             biased;

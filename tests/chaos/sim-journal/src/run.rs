@@ -14,8 +14,7 @@ use takt_journal::bucket::JournalName;
 use takt_journal::{JournalEngine as _, LogId, Offset, Topic};
 use takt_kit::Clock as _;
 use takt_model::{BlockId, TenantId};
-use takt_peers::{JournalEpoch, JournalRegistry, JournalTracker, KafkaPartitionTracker};
-use takt_store::{BlockDisposal, Catalogue, CatalogueDelta};
+use takt_store::{BlockDisposal, Catalogue};
 use takt_trace::reorder;
 use tokio::runtime::{Builder, RngSeed};
 use tokio::time::{Instant, sleep};
@@ -23,7 +22,7 @@ use tokio::time::{Instant, sleep};
 use crate::Deployment;
 use crate::broker::{PARTITIONS, WRITE_TIMEOUT};
 use crate::link::{BucketLink, ProcessState, SimBucket};
-use crate::oracle::{Counts, SpanNumber, Violation, spans_of};
+use crate::oracle::{Counts, SpanNumber, Violation};
 use crate::process::{CACHE_BYTES, LOST_AFTER, MAX_LANES, Process, QUEUE_BYTES, World};
 
 const FAULTS_FOR: Duration = Duration::from_secs(40);
@@ -61,11 +60,10 @@ pub(crate) fn run_seed(
         };
         Box::pin(run.run()).await;
         // Breaks the reference cycle between the world and its processes.
-        run.world
-            .processes
-            .lock()
-            .drain(..)
-            .for_each(|it| *it.serving.lock() = None);
+        for process in run.world.processes.lock().drain(..) {
+            *process.serving.lock() = None;
+            *process.cluster.lock() = None;
+        }
         let known = run.world.bucket.oracle.state();
         known.violation.clone().map_or(Ok(known.counts), Err)
     })
@@ -76,20 +74,11 @@ fn find_flaw<F: Copy>(flaws: &[(&str, F)], name: Option<&str>) -> Option<F> {
     found.map(|(_, flaw)| *flaw)
 }
 
-/// The response of one lane to a query.
 #[derive(Clone)]
-struct LaneResponse {
-    tenure: JournalEpoch,
-    /// Whether the lane had read its journal to the end.
-    is_read: bool,
-    spans: Vec<SpanNumber>,
-}
-
-#[derive(Clone)]
-struct Simulation {
-    world: Arc<World>,
+pub(crate) struct Simulation {
+    pub(crate) world: Arc<World>,
     /// The simulation's own catalogue, whose requests never fail.
-    catalogue: Catalogue,
+    pub(crate) catalogue: Catalogue,
     journal: takt_journal::bucket::BucketJournals,
     /// The reference count, minus one, is the number of running queries.
     running_queries: Arc<()>,
@@ -97,7 +86,7 @@ struct Simulation {
 }
 
 impl Simulation {
-    fn bucket(&self) -> &SimBucket {
+    pub(crate) fn bucket(&self) -> &SimBucket {
         &self.world.bucket
     }
 
@@ -115,7 +104,7 @@ impl Simulation {
         });
     }
 
-    fn pick<T: Clone>(&self, from: &[T]) -> Option<T> {
+    pub(crate) fn pick<T: Clone>(&self, from: &[T]) -> Option<T> {
         from.get(self.bucket().random_below(from.len().max(1)))
             .cloned()
     }
@@ -275,95 +264,6 @@ impl Simulation {
         }
     }
 
-    /// Runs a query on a random process. Abandons it if the process dies, because its requests would never return.
-    async fn query_random_process(self) {
-        let living = self.world.live_processes();
-        let Some(frontend) = self.pick(&living).filter(|it| it.serving().is_some()) else {
-            return;
-        };
-        let mut life = frontend.link.life.subscribe();
-        tokio::select! {
-            biased;
-            _ = life.wait_for(|life| *life == ProcessState::Dead) => {}
-            () = self.run_query(frontend, living) => {}
-        }
-    }
-
-    /// Runs a query like a frontend: it reads the lanes of all reachable processes, and then the blocks.
-    async fn run_query(&self, frontend: Arc<Process>, living: Vec<Arc<Process>>) {
-        let tenant = TenantId::for_single_tenant_mode();
-        let mut wanted = self.bucket().oracle.state().acknowledged.clone();
-        let (mut responses, mut news) = (Vec::new(), CatalogueDelta::default());
-        for process in living {
-            let is_reached = Arc::ptr_eq(&process, &frontend)
-                || process.is_connected() && frontend.is_connected();
-            let Some((lanes, _)) = process.serving().filter(|_| is_reached) else {
-                continue;
-            };
-            for lane in lanes.all() {
-                let is_read = lane.live.catch_up(Duration::from_millis(250)).await;
-                let segments = lane.live.segments(&tenant);
-                let spans = segments.iter().flat_map(|it| spans_of(it.columns()));
-                responses.push(LaneResponse {
-                    tenure: lane.epoch.clone().expect("lanes in a cluster have one"),
-                    is_read,
-                    spans: spans.collect(),
-                });
-            }
-            let told = process.catalogue.recent_delta(&tenant);
-            news.blocks.extend(told.blocks);
-            news.changes = news.changes.max(told.changes);
-            sleep(self.bucket().random_millis(0..100)).await;
-        }
-        news.changes = news
-            .changes
-            .max(self.catalogue.recent_delta(&tenant).changes);
-        let responses = match &frontend.journals {
-            JournalTracker::Bucket(census) => select_open_journals(census, responses).await,
-            JournalTracker::Kafka(partitions) => self.select_per_partition(partitions, &responses),
-        };
-        let listed = frontend
-            .catalogue
-            .blocks_with_delta(&tenant, &news)
-            .await
-            .ok();
-        let listed =
-            listed.filter(|it| it.partial_reason.is_none() && it.blocks.unreadable.is_empty());
-        let mut known = self.bucket().oracle.state();
-        let Some((responses, listed)) = responses.zip(listed) else {
-            known.counts.partial_answers += 1;
-            return;
-        };
-        known.counts.whole_answers += 1;
-        let blocks = listed.blocks.metas.iter();
-        let stored = blocks.filter_map(|it| Some(&known.blocks.get(&it.block)?.0));
-        let live = responses.iter().map(|it| &it.spans);
-        for span in live.chain(stored).flatten() {
-            wanted.remove(span);
-        }
-        let (node, when) = (&frontend.node, self.world.began.elapsed());
-        known.check_invariant(8, wanted.is_empty(), || {
-            format!("a query by {node} at {when:?} misses {wanted:?}, and is not marked as partial")
-        });
-    }
-
-    /// Selects any one complete response for each partition. Returns `None` if a partition has none.
-    fn select_per_partition(
-        &self,
-        partitions: &KafkaPartitionTracker,
-        all: &[LaneResponse],
-    ) -> Option<Vec<LaneResponse>> {
-        let select = |number| {
-            let complete = all
-                .iter()
-                .filter(|it| it.is_read && it.tenure.log.slot == number);
-            let response = self.pick(&Vec::from_iter(complete))?;
-            partitions.record_caught_up_reader(&response.tenure);
-            Some(response.clone())
-        };
-        (0..PARTITIONS).map(select).collect()
-    }
-
     /// Merges two blocks. If no query is running, deletes them at once, as if their one-hour grace period had passed.
     async fn merge_blocks(&self) {
         let tenant = TenantId::for_single_tenant_mode();
@@ -482,23 +382,6 @@ impl Simulation {
     }
 }
 
-/// Selects the responses for the journals that are still open. Returns `None` if such a journal has no complete response.
-async fn select_open_journals(
-    journal_registry: &JournalRegistry,
-    mut all: Vec<LaneResponse>,
-) -> Option<Vec<LaneResponse>> {
-    let progress = Vec::from_iter(all.iter().map(|it| (it.tenure.clone(), it.is_read)));
-    let account = journal_registry
-        .check_query_coverage(Topic::SPANS, &progress)
-        .await;
-    all.retain(|it| !account.ended.contains(&it.tenure.log));
-    let is_read = |log: &JournalName| all.iter().any(|it| it.is_read && it.tenure.log == *log);
-    let is_complete = account.missing.is_empty()
-        && !account.is_unsure
-        && all.iter().all(|it| is_read(&it.tenure.log));
-    is_complete.then_some(all)
-}
-
 fn request([growing, new]: [SpanNumber; 2], now: u64) -> Bytes {
     let span = |id: SpanNumber, trace: u64| otlp::Span {
         trace_id: u128::from(trace).to_be_bytes().to_vec(),
@@ -531,6 +414,7 @@ mod tests {
             assert_eq!(run_seed(deployment, 1, None, false), Ok(counts));
             let activity = [counts.acknowledged, counts.takeovers, counts.whole_answers];
             assert!(!activity.contains(&0), "{deployment:?}: {counts:?}");
+            assert_eq!(counts.standby_reads > 0, deployment == Deployment::Bucket);
         }
     }
 
@@ -557,7 +441,7 @@ mod tests {
 
     #[test]
     fn each_rule_that_is_left_out_is_missed() {
-        let first_seeds = [0, 0, 44, 0, 122, 11, 0, 4];
+        let first_seeds = [0, 0, 44, 0, 122, 11, 0, 4, 17];
         for ((flaw, _), first) in takt_journal::faults::JournalFault::ALL
             .into_iter()
             .zip(first_seeds)
