@@ -20,6 +20,7 @@ mod handle;
 mod metrics;
 mod reading;
 mod round;
+mod standby;
 mod stats_file;
 mod time_budgets;
 mod warnings;
@@ -50,6 +51,7 @@ use copy::{SpanCopier, SpanCopyPass};
 pub use handle::{CompletedOffsets, SamplerHandle};
 pub use metrics::Metrics;
 use round::Handoff;
+pub use standby::StandbySampler;
 use time_budgets::PolicyTimeBudgets;
 pub use warnings::SamplingWarnings;
 use writing::append_with_retries;
@@ -98,6 +100,8 @@ pub struct Sampler {
     /// The number of rounds whose decisions are durable.
     saved_rounds: watch::Sender<u64>,
     completed: watch::Sender<CompletedOffsets>,
+    /// Whether the sampler may truncate the journal of arrivals.
+    owns_arrivals: bool,
     truncated_to: watch::Sender<Offset>,
     /// The offset before which the journal of decisions is no longer needed.
     expired_decisions: AtomicU64,
@@ -160,6 +164,7 @@ impl Sampler {
                 read: from,
                 decided: from,
             }),
+            owns_arrivals: true,
             truncated_to: watch::Sender::new(from),
             expired_decisions: AtomicU64::new(0),
             started_at: Instant::now(),

@@ -3,8 +3,8 @@
 //! Four times a second, each process computes its jobs from the view (its copy of the settings). A job is one kind of
 //! work on one partition. A live store runs a reading job (module `reader`), normally for the partitions that the
 //! control plane assigns to it. Jobs that build blocks, sample or generate metrics (module `owner`) need a lease, and
-//! first stop the partition's previous owner from writing checkpoints. A failed job is restarted, and does not stop the
-//! others.
+//! first stop the partition's previous owner from writing checkpoints. A sampler that is unavailable gets a
+//! standby (module `standby`). A failed job is restarted, and does not stop the others.
 
 mod broker;
 mod live_traces;
@@ -14,6 +14,7 @@ mod owner;
 mod plan;
 mod reader;
 mod rescue;
+mod standby;
 mod strays;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 pub use self::broker::Broker;
 pub use self::losses::DataLossReports;
 pub use self::metrics::Metrics;
+use self::standby::Standbys;
 use self::strays::UnassignedPartitions;
 use crate::leases::JournalLeases;
 use crate::lifecycle::RETRY;
@@ -58,6 +60,7 @@ enum PartitionJobKind {
     Build,
     Sample,
     Generate,
+    StandBy,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,6 +113,7 @@ struct PartitionJobsState {
     /// only after a new lease grant, because its copy of the settings may still show it as the lease holder.
     fenced: BTreeSet<JournalName>,
     strays: UnassignedPartitions,
+    standbys: Standbys,
     /// The last error of each job that has failed. The entry stays after the job restarts, until this process should no
     /// longer run the job.
     errors: BTreeMap<PartitionJob, String>,
@@ -125,7 +129,7 @@ impl PartitionJobKind {
 
     fn role_requiring_lease(self) -> Option<PartitionRole> {
         match self {
-            Self::Read => None,
+            Self::Read | Self::StandBy => None,
             Self::Build => Some(PartitionRole::Build),
             Self::Sample => Some(PartitionRole::Sample),
             Self::Generate => Some(PartitionRole::Generate),
@@ -285,7 +289,11 @@ impl KafkaCluster {
     }
 
     fn desired_jobs(&self, view: &View) -> BTreeSet<PartitionJob> {
-        let (state, node, mut desired) = (self.state.lock(), self.node(), BTreeSet::new());
+        let standbys = self.standby_partitions(view).into_iter();
+        let mut desired: BTreeSet<_> = standbys
+            .map(|partition| PartitionJobKind::StandBy.job_for_partition(partition))
+            .collect();
+        let (state, node) = (self.state.lock(), self.node());
         let works = [
             PartitionJobKind::Build,
             PartitionJobKind::Sample,
@@ -324,6 +332,9 @@ impl KafkaCluster {
     /// Runs a job until `stop` is stopped or the job ends. Returns `job`, so that the caller knows which job has ended.
     async fn run_job(&self, job: PartitionJob, stop: Tasks) -> PartitionJob {
         let result = match job.work.role_requiring_lease() {
+            None if job.work == PartitionJobKind::StandBy => {
+                Some(self.run_standby(job.partition, &stop).await)
+            }
             None => Some(self.run_reader(job.partition, &stop).await),
             Some(duty) => self.run_with_lease(job, duty, &stop).await,
         };
@@ -391,6 +402,11 @@ impl KafkaCluster {
             });
             self.deps.metrics.update_lane_lag(*job, lane);
         }
+        // Standbys take no memory from other lanes, so beside those they get only a little.
+        let divisor = if state.lanes.len() > samplers { 4 } else { 1 };
+        state
+            .standbys
+            .divide_memory(settings.kept.live.max_bytes / divisor);
     }
 
     /// Returns the statuses of this process's partitions that the control plane needs before it changes an assignment.

@@ -154,7 +154,11 @@ impl Placement {
 #[async_trait]
 impl RecentSpanLocator for Placement {
     fn lanes(&self) -> Vec<LaneReader> {
-        self.local_lanes().lanes()
+        let mut lanes = self.local_lanes().lanes();
+        if let Self::Kafka(cluster) = self {
+            lanes.extend(cluster.standby_lanes());
+        }
+        lanes
     }
 
     fn usage_meter(&self) -> Option<Arc<dyn ReadMeter>> {

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use futures::future::select_all;
-use takt_journal::bucket::{MissedCheckpoints, OwnedJournal};
+use takt_journal::bucket::{MissedCheckpoints, OwnedJournal, SnapshotError};
 use takt_journal::{AppendError, OpenError};
 use takt_kit::Tasks;
 use takt_lane::{LaneContext, LaneStageTasks};
@@ -37,6 +37,8 @@ pub enum LaneError {
     Kafka(#[from] takt_kafka::Error),
     #[error(transparent)]
     MissedCheckpoints(#[from] MissedCheckpoints),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
     #[error("another process has taken over the journal")]
     Fenced,
     #[error("ingestion from the journal failed")]

@@ -242,7 +242,7 @@ impl Sampler {
     /// Lets the journal of arrivals discard the records that all passes have copied.
     pub(super) async fn truncate_arrivals(&self) -> Result<(), AppendError> {
         let copied = Offset(self.copied.borrow().held);
-        if copied > *self.truncated_to.borrow() {
+        if self.owns_arrivals && copied > *self.truncated_to.borrow() {
             self.save_usage_before(copied).await;
             self.deps.arrivals.log.truncate(copied).await?;
             self.truncated_to.send_replace(copied);

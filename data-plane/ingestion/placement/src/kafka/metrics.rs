@@ -86,6 +86,7 @@ fn lag_labels(PartitionJob { work, partition }: PartitionJob) -> LagLabels {
         PartitionJobKind::Build => "block-builder",
         PartitionJobKind::Sample => "sampler",
         PartitionJobKind::Generate => "metrics-generator",
+        PartitionJobKind::StandBy => "standby-sampler",
     };
     LagLabels { group, partition }
 }

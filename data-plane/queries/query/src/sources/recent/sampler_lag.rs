@@ -7,10 +7,13 @@ use takt_recent::{LaneReader, MAX_SAMPLER_LAG};
 /// How long results stay partial after the sampler of a Kafka partition has caught up. A query asks
 /// the live stores at the same time as the sampler, so their responses can predate its last copies.
 const LIVE_STORE_HEAD_START: Duration = Duration::from_secs(2);
+/// How long a query waits for a new sampler of a Kafka partition to fetch its first records. After
+/// a planned handover, these show that it is on time.
+const FIRST_FETCH_WAIT: Duration = Duration::from_secs(2);
 
 /// Returns the lag of a lane's sampler if it makes results partial, or zero if it does so by an unknown amount.
-/// `is_sampled` says whether any of the query's tenants uses sampling, or has used it. Waits up to
-/// `max_wait` for a new sampler to find out its lag.
+/// `is_sampled` says whether any of the query's tenants uses sampling, or has used it. `max_wait`
+/// is the time that the query allows for a journal.
 ///
 /// Call this before waiting for the lane's live store, so that spans which leave the sampler in between are not missed.
 pub(super) async fn excessive_sampler_lag(
@@ -19,6 +22,10 @@ pub(super) async fn excessive_sampler_lag(
     max_wait: Duration,
 ) -> Option<Duration> {
     let sampler = lane.sampler.as_ref().filter(|_| is_sampled)?;
+    let max_wait = match lane.kept {
+        Some(_) => max_wait,
+        None => max_wait.max(FIRST_FETCH_WAIT),
+    };
     if !sampler.wait_until_lag_is_known(max_wait).await {
         return Some(Duration::ZERO);
     }
