@@ -7,6 +7,7 @@ mod limits;
 mod lost_records;
 mod redaction;
 mod ring;
+mod standby;
 
 use std::slice;
 use std::time::Duration;

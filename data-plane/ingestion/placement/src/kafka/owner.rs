@@ -4,15 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::select_all;
+use takt_follower::Role;
 use takt_journal::bucket::{JournalName, PartitionRole};
 use takt_journal::{JournalEngine as _, Log, Topic};
 use takt_kafka::PartitionCheckpoints;
 use takt_kit::Tasks;
 use takt_lane::{JournalTopics, Lane};
 use takt_meter::Meter;
+use takt_peers::LocalOrPeer;
 use tokio::time::sleep;
 
-use super::{DRAIN_TIMEOUT, KafkaCluster, PartitionJob, PartitionJobKind, random_epoch};
+use super::{DRAIN_TIMEOUT, KafkaCluster, LINGER, PartitionJob, PartitionJobKind, random_epoch};
 use crate::LaneError;
 use crate::faults::PlacementFault;
 use crate::lifecycle::{JournalWithTasks, LaneTasks};
@@ -137,8 +139,20 @@ impl KafkaCluster {
         served?;
         self.drain_and_release_lease(&life, Some(&meter), stop)
             .await?;
-        self.linger_after_stop(stop).await;
+        if job.work == PartitionJobKind::Sample && self.has_other_sampler() {
+            // No other zone serves this lane, so even a stopping process waits for the next owner.
+            sleep(LINGER).await;
+        } else {
+            self.linger_after_stop(stop).await;
+        }
         Ok(())
+    }
+
+    fn has_other_sampler(&self) -> bool {
+        let peers = &self.deps.peers;
+        let samplers = peers.available_members(&self.view(), Role::Sampler);
+        let mut samplers = samplers.values();
+        samplers.any(|it| matches!(it, LocalOrPeer::Remote(..)))
     }
 
     async fn start_builder(
