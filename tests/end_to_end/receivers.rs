@@ -1,5 +1,6 @@
 //! Tests the Jaeger, Zipkin and Kafka receivers, and the forwarding of spans to other endpoints.
 
+mod connection_age;
 mod forwarders;
 mod kafka;
 

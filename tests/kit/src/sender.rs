@@ -1,5 +1,6 @@
 //! OTLP over gRPC with requests that are encoded already, so that sending costs next to nothing.
 
+use std::error::Error;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -12,6 +13,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+/// Maximum number of connections on which a request is offered.
+const MAX_ATTEMPTS: usize = 10;
 
 /// A connection to an OTLP gRPC port. Clones share it.
 #[derive(Debug, Clone)]
@@ -66,6 +69,16 @@ impl Sender {
     /// # Errors
     /// Fails if the server returns an error status or the connection breaks.
     pub async fn send(&mut self, request: Bytes) -> Result<ExportResponse, Status> {
+        for _ in 1..MAX_ATTEMPTS {
+            match self.send_once(request.clone()).await {
+                Err(status) if was_not_processed(&status) => {}
+                result => return result,
+            }
+        }
+        self.send_once(request).await
+    }
+
+    async fn send_once(&mut self, request: Bytes) -> Result<ExportResponse, Status> {
         let mut request = Request::new(request);
         if let Some(tenant) = &self.tenant {
             let value = MetadataValue::try_from(tenant)
@@ -91,6 +104,18 @@ impl Sender {
             reason: partial.error_message,
         })
     }
+}
+
+/// Whether a request failed because the server had retired its connection. Other gRPC libraries send
+/// such a request on the next connection, but tonic reports an error.
+fn was_not_processed(status: &Status) -> bool {
+    let mut causes = std::iter::successors(status.source(), |cause| (*cause).source());
+    causes.any(|cause| {
+        matches!(
+            cause.to_string().as_str(),
+            "operation was canceled" | "connection error received: not a result of an error"
+        )
+    })
 }
 
 /// A gRPC codec that passes bytes through unchanged.
