@@ -83,13 +83,7 @@ impl RecentSpansService {
             segments,
             catalogue_updates,
             trace,
-        } = match is_standby {
-            true => {
-                let journal = parse_journal(&request.standby_for)?;
-                Box::pin(standby_snapshot(&context, &journal, &tenants, trace_id)).await
-            }
-            false => local_snapshot(&context, &tenants, trace_id).await,
-        };
+        } = take_snapshot(&context, &request.standby_for, &tenants, trace_id).await?;
         let first = tenants.first().cloned();
         let tenant = first.unwrap_or_else(TenantId::for_single_tenant_mode);
         let running = context.begin_subquery(&tenant);
@@ -200,9 +194,19 @@ fn parse_tenant(name: &str) -> Result<TenantId, QueryError> {
     TenantId::new(name).map_err(|error| InvalidRequest::message(error.to_string()).into())
 }
 
-fn parse_journal(name: &str) -> Result<JournalName, QueryError> {
-    let invalid = |_| InvalidRequest::message(format!("`{name}` is not a journal name")).into();
-    name.parse().map_err(invalid)
+/// Returns the recent spans of the journal `standby_for`, or those of this process if it is empty.
+async fn take_snapshot(
+    context: &RequestContext,
+    standby_for: &str,
+    tenants: &[TenantId],
+    trace_id: Option<TraceId>,
+) -> Result<RecentSnapshot, QueryError> {
+    if standby_for.is_empty() {
+        return Ok(local_snapshot(context, tenants, trace_id).await);
+    }
+    let invalid = |_| InvalidRequest::message(format!("`{standby_for}` is not a journal name"));
+    let journal: JournalName = standby_for.parse().map_err(invalid)?;
+    Ok(Box::pin(standby_snapshot(context, &journal, tenants, trace_id)).await)
 }
 
 #[tonic::async_trait]
