@@ -17,7 +17,7 @@ use takt_model::{BlockId, TenantId};
 use takt_store::{BlockDisposal, Catalogue};
 use takt_trace::reorder;
 use tokio::runtime::{Builder, RngSeed};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Deployment;
 use crate::broker::{PARTITIONS, WRITE_TIMEOUT};
@@ -248,20 +248,39 @@ impl Simulation {
             (4, Some(victim)) => *victim.cut_off.lock() = Instant::now() + long,
             (5, Some(victim)) if long.as_secs() < 12 => victim.tasks.stop(),
             (5, _) => bucket.faults.lock().1 = Instant::now() + long / 3,
-            // An unrelated process fences a random journal, regardless of its owner, and dies.
-            (6, _) => {
-                let open =
-                    Vec::from_iter(self.journal.list_open_journals().await.unwrap_or_default());
-                if let Some(log) = self.pick(&open) {
-                    let link = BucketLink::new(&self.world.bucket, usize::MAX);
-                    let journal = self.world.journal(&link, takt_journal::Metrics::default());
-                    let held = journal.take_over(log, "stranger", &bucket.tasks);
-                    self.spawn(async move { drop(held.open(Topic::SPANS).await) });
-                }
-            }
+            (6, _) => self.fence_random_journal(long).await,
             _ if living.iter().all(|it| it.node != node) => self.world.start(node),
             _ => self.world.resize_ring(),
         }
+    }
+
+    /// Makes an unrelated process fence a random journal, regardless of its owner, and die. In a
+    /// bucket cluster, the process is paused for `pause` during the takeover, and writes one entry.
+    async fn fence_random_journal(&self, pause: Duration) {
+        let open = Vec::from_iter(self.journal.list_open_journals().await.unwrap_or_default());
+        let Some(log) = self.pick(&open) else {
+            return;
+        };
+        let link = BucketLink::new(&self.world.bucket, usize::MAX);
+        let journal = self.world.journal(&link, takt_journal::Metrics::default());
+        let held = journal.take_over(log, "stranger", &self.bucket().tasks);
+        if self.world.deployment == Deployment::Kafka {
+            return self.spawn(async move { drop(held.open(Topic::SPANS).await) });
+        }
+
+        self.spawn(async move {
+            if let Ok(spans) = held.open(Topic::SPANS).await {
+                let _or_fenced = spans.log.write_checkpoints(Vec::new()).await;
+            }
+        });
+        let delay = self.bucket().random_millis(20..160);
+        let resume_at = (Instant::now() + pause).min(self.world.began + FAULTS_FOR);
+        self.spawn(async move {
+            sleep(delay).await;
+            link.life.send_replace(ProcessState::Asleep);
+            sleep_until(resume_at).await;
+            link.life.send_replace(ProcessState::Awake);
+        });
     }
 
     /// Merges two blocks. If no query is running, deletes them at once, as if their one-hour grace period had passed.
@@ -441,7 +460,7 @@ mod tests {
 
     #[test]
     fn each_rule_that_is_left_out_is_missed() {
-        let first_seeds = [0, 0, 44, 0, 122, 11, 0, 4, 17];
+        let first_seeds = [0, 2, 3, 0, 259, 22, 0, 1, 4];
         for ((flaw, _), first) in takt_journal::faults::JournalFault::ALL
             .into_iter()
             .zip(first_seeds)
