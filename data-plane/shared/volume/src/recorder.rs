@@ -180,8 +180,8 @@ async fn save_closed(
 /// Returns the distance between two sampled bytes, for a tenant that has sent `sent_bytes` since the
 /// last save. A small tenant thus gets enough samples, and a large one pays little for them.
 fn stride_after(sent_bytes: u64) -> u64 {
-    let while_small = (sent_bytes / 8192).clamp(16, 4096);
-    let once_large = (sent_bytes / 65_536).min(32_768);
+    let while_small = (sent_bytes / 4096).clamp(16, 4096);
+    let once_large = (sent_bytes / 32_768).min(32_768);
     while_small.max(once_large)
 }
 
