@@ -275,11 +275,13 @@ fn sampler_settings(settings: &Settings) -> takt_sampling::Settings {
 
 pub(super) fn receiver_settings(settings: &Settings) -> takt_receive::Settings {
     let receivers = &settings.receivers;
+    // A single process has no other process to which a sender could move.
+    let limits_age = settings.cluster.is_some() && !receivers.max_connection_age.is_zero();
     takt_receive::Settings {
         multitenancy: settings.multitenancy.enabled,
         max_request_bytes: receivers.max_request_bytes.as_usize(),
         read_timeout: receivers.read_timeout,
-        max_connection_age: Some(receivers.max_connection_age).filter(|age| !age.is_zero()),
+        max_connection_age: limits_age.then_some(receivers.max_connection_age),
         cors: receivers.cors.as_ref().map(cors::otlp_layer),
         traces_path: receivers.traces_path.clone(),
         sender_keys: receivers.sender_keys.clone(),

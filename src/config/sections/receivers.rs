@@ -20,7 +20,7 @@ pub(crate) struct ReceiversConfig {
     pub(crate) max_decompressed_bytes: ByteSize,
     pub(crate) read_timeout: Duration,
     pub(crate) max_connections: usize,
-    /// Zero means no limit.
+    /// Zero means no limit. A single process ignores it.
     pub(crate) max_connection_age: Duration,
     /// CORS settings, or `None` if browsers may not send spans from other origins.
     pub(crate) cors: Option<CorsConfig>,
@@ -77,7 +77,7 @@ impl ReceiversConfig {
                 let max_connection_age = fields.value(
                     "max_connection_age",
                     "1m",
-                    "Age at which a sender is told to reconnect, so that a load balancer can move it to another process. Requests in flight still finish. It applies to all receiver ports, and is randomly shortened by up to a quarter. 0 disables the limit.",
+                    "In a cluster, the age at which a sender is told to reconnect, so that a load balancer can move it to another process. Requests in flight still finish. It applies to all receiver ports, and is randomly shortened by up to a quarter. 0 disables the limit.",
                 );
                 let grpc = fields.section("grpc", "OTLP over gRPC.", |fields| read_endpoint(fields, "127.0.0.1:4317"));
                 let (http, traces_path, cors) = fields.section("http", "OTLP over HTTP, protobuf and JSON.", |fields| {
