@@ -427,7 +427,7 @@ impl Series {
 
         let on_baseline_day = earlier(comparison.after.start - comparison.before.start);
         let position = earlier(DAYS_PER_WEEK * self.day)
-            .or(on_baseline_day.filter(|_| position < start + self.day))
+            .or_else(|| on_baseline_day.filter(|_| position < start + self.day))
             .or_else(|| earlier(self.day))?;
         Some(self.usual_value(position))
     }

@@ -10,6 +10,8 @@ use super::{Comparison, DAYS_PER_WEEK, Direction, MIN_RATIO, Series};
 
 const HOURS_PER_DAY: usize = 24;
 const WORKING_DAYS: usize = 5;
+/// An hour with less than this fraction of its volume in another week had an outage.
+const OUTAGE_FRACTION: f64 = 0.02;
 /// The distance to the previous day of the same kind, from the first working day on.
 const DAYS_TO_LIKE_DAY: [usize; DAYS_PER_WEEK] = [3, 1, 1, 1, 1, 6, 1];
 
@@ -28,6 +30,8 @@ impl Series {
             let starts = (first..=self.len() - hour).step_by(week);
             let mut means = Vec::from_iter(starts.map(|start| self.mean(&(start..start + hour))));
             means.sort_by(f64::total_cmp);
+            let highest = means[means.len() - 1];
+            means.retain(|mean| *mean >= OUTAGE_FRACTION * highest);
             means[(means.len() - 1) / 2]
         };
         let hours: Vec<f64> = (0..week).step_by(hour).map(typical).collect();
