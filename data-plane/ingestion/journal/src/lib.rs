@@ -247,6 +247,12 @@ pub trait Appender: fmt::Debug + Send + Sync {
 
     /// Returns the maximum size of a body that `append` accepts.
     fn max_record_bytes(&self) -> usize;
+
+    /// Returns the size above which a caller should divide an `append_all`. A small journal may
+    /// never have space for a larger one, and Kafka may not receive it in time.
+    fn preferred_batch_bytes(&self) -> usize {
+        8 << 20
+    }
 }
 
 /// One ordered log with one owner. The owner reads its records and writes checkpoints to it.

@@ -395,6 +395,11 @@ impl Appender for BucketLog {
     fn max_record_bytes(&self) -> usize {
         self.settings.max_record_bytes
     }
+
+    /// The log writes only a few entries per second, so dividing an append would slow it down.
+    fn preferred_batch_bytes(&self) -> usize {
+        usize::MAX
+    }
 }
 
 #[async_trait]

@@ -141,7 +141,7 @@ impl Sampler {
     pub(super) async fn write_copies(&self, copies: &Handoff<Copies>, tasks: &Tasks) {
         while let Some(batch) = copies.take().await {
             let store_dropped = self.store_dropped_spans(batch.dropped);
-            let store_kept = append_with_retries(&*self.deps.spans.appender, batch.kept, tasks);
+            let store_kept = self.store_kept_spans(batch.kept, tasks);
             let is_written = if batch.has_held_spans {
                 // A restart skips the arrivals before these copies, so finish those first.
                 let save_usage = self.save_usage_before(Offset(batch.copied.held));
@@ -176,6 +176,17 @@ impl Sampler {
             read: round.read,
             decided: Offset(copied.held),
         });
+    }
+
+    /// Appends kept spans in order. Returns false if `tasks` stop first.
+    async fn store_kept_spans(&self, records: Vec<NewRecord>, tasks: &Tasks) -> bool {
+        let appender = &*self.deps.spans.appender;
+        for batch in split_by_size(records, appender.preferred_batch_bytes()) {
+            if !append_with_retries(appender, batch, tasks).await {
+                return false;
+            }
+        }
+        true
     }
 
     /// Appends the spans that sampling has dropped to the journal for dropped spans. Discards the spans if that journal
@@ -251,6 +262,22 @@ impl Sampler {
     }
 }
 
+/// Divides records into batches of at most `max_bytes`. A larger record has a batch of its own.
+fn split_by_size(records: Vec<NewRecord>, max_bytes: usize) -> Vec<Vec<NewRecord>> {
+    let mut batches: Vec<Vec<NewRecord>> = Vec::new();
+    let mut bytes = 0;
+    for record in records {
+        bytes += record.body.len();
+        if let Some(batch) = batches.last_mut().filter(|_| bytes <= max_bytes) {
+            batch.push(record);
+        } else {
+            bytes = record.body.len();
+            batches.push(vec![record]);
+        }
+    }
+    batches
+}
+
 /// Retries an append until it succeeds. Returns false if the process stops first.
 pub(super) async fn append_with_retries(
     intake: &dyn Appender,
@@ -271,4 +298,23 @@ pub(super) async fn append_with_retries(
         }
     }
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_model::{TenantId, UnixNano};
+
+    use super::*;
+
+    #[test]
+    fn batches_keep_their_order_and_stay_within_the_size_limit() {
+        let tenant = TenantId::for_single_tenant_mode();
+        let record = |size: usize| NewRecord::new(&tenant, UnixNano::MIN, vec![0; size].into());
+
+        let batches = split_by_size([4, 6, 1, 30, 2, 3].map(record).into(), 10);
+
+        let sizes = |batch: &Vec<NewRecord>| Vec::from_iter(batch.iter().map(|it| it.body.len()));
+        let sizes = Vec::from_iter(batches.iter().map(sizes));
+        assert_eq!(sizes, [&[4, 6][..], &[1], &[30], &[2, 3]]);
+    }
 }
