@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use object_store::memory::InMemory;
 use takt_journal::bucket::{self, BucketJournals, JournalName};
-use takt_journal::{AppendError, JournalEngine as _, Offset, OpenedLog, Topic};
+use takt_journal::{JournalEngine as _, Offset, OpenedLog, Topic};
 use takt_kit::Tasks;
 use takt_lane::JournalTopics;
 use takt_lane::sampler::{Sampler, SamplerDeps, SamplerHandle};
@@ -343,14 +343,19 @@ async fn a_stalled_sampler_rejects_only_the_tenant_with_the_large_backlog() {
     let (large, small) = (request(4 << 20), request(10));
     let began = Instant::now();
     let mut accepted = 0;
-    while send("large", &large).await != Err(AppendError::SamplerBehind) {
+    let accepts = |tenant: &str| process.sampler.accepts(&TenantId::new(tenant).unwrap());
+    while accepts("large") {
+        send("large", &large).await.unwrap();
         assert!(began.elapsed() < 60 * SECOND, "the backlog has no limit");
         accepted += 1;
         sleep(SECOND).await;
     }
     assert_eq!(accepted, 16);
-    assert_eq!(send("small", &small).await, Ok(()));
+    assert!(accepts("small"));
+
+    // A spool has already acknowledged its spans, so it must still be able to upload them.
+    assert_eq!(send("large", &small).await, Ok(()));
 
     decision_store.set_unavailable(false);
-    time_until(async || send("large", &small).await.is_ok()).await;
+    time_until(async || accepts("large")).await;
 }

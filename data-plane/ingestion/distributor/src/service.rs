@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use takt_journal::AppendError;
 use takt_kit::Tasks;
 use takt_model::TenantId;
 use takt_peers::Peers;
@@ -63,6 +64,9 @@ impl ingest_service_server::IngestService for IngestService {
                 },
                 Err(RouteError::OutcomeUnknown) => {
                     return Err(Status::deadline_exceeded("the bucket is not responding"));
+                }
+                Err(RouteError::Journal(error @ AppendError::SamplerBehind)) => {
+                    return Err(Status::resource_exhausted(error.to_string()));
                 }
                 Err(RouteError::Journal(error)) => {
                     return Err(Status::unavailable(error.to_string()));

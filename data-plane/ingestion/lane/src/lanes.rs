@@ -67,6 +67,24 @@ impl Lanes {
             .send_modify(|running| running.others.retain(|it| !Arc::ptr_eq(it, lane)));
     }
 
+    /// Checks that the sampler can keep up with more spans of a tenant. Call this before spans are
+    /// acknowledged. [`Self::append`] does not check it, because it also uploads a spool, in which
+    /// one tenant's spans must not delay the others.
+    ///
+    /// # Errors
+    /// Fails if the tenant has too large a part of the sampler's backlog.
+    pub fn check_sampler_backlog(&self, tenant: &TenantId, view: &View) -> Result<(), AppendError> {
+        if view.sampling.tail_policies(tenant).is_some()
+            && let Some(own) = self.own_lane()
+            && own
+                .sampler_handle()
+                .is_some_and(|sampler| !sampler.accepts(tenant))
+        {
+            return Err(AppendError::SamplerBehind);
+        }
+        Ok(())
+    }
+
     /// Appends spans to the process's own lane, or to its sampler if the tenant has sampling policies. Waits until
     /// there is such a lane.
     ///

@@ -194,6 +194,7 @@ impl Sampler {
             ),
             log,
             appender: Arc::<Admission>::clone(&self.admission),
+            admission: Arc::clone(&self.admission),
             meter: self.deps.meter.clone(),
             completed: self.completed.subscribe(),
             truncated_to: self.truncated_to.subscribe(),

@@ -42,7 +42,8 @@ pub enum RouteError {
     TooManyTraces,
     /// The spans may still be stored, so they must not be sent to another process.
     OutcomeUnknown,
-    /// A journal or peer did not acknowledge the spans. In a bucket cluster, the router then tries another process.
+    /// A journal or peer did not acknowledge the spans. In a bucket cluster, the router then tries another process,
+    /// unless the owner's sampler is behind.
     #[from]
     Journal(AppendError),
 }
@@ -82,9 +83,10 @@ impl Placement {
         spans: Bytes,
     ) -> Result<PartialSuccess, RouteError> {
         match self {
-            Self::Local(lanes) => {
+            Self::Local(_) => {
                 let now = route.clock.now();
-                lanes.append(route.tenant, route.view, now, spans).await?;
+                self.append_local(route.tenant, route.view, now, spans)
+                    .await?;
             }
             Self::Bucket(cluster) => {
                 return route
@@ -107,6 +109,7 @@ impl Placement {
         now: UnixNano,
         spans: Bytes,
     ) -> Result<(), AppendError> {
+        self.local_lanes().check_sampler_backlog(tenant, view)?;
         match (self, self.spool().and_then(Spool::appender)) {
             (Self::Kafka(_), _) => Err(AppendError::Closed),
             (_, Some(spool)) => spool.append(tenant, now, spans).await,
@@ -140,8 +143,11 @@ impl RequestRouter<'_> {
                         LocalOrPeer::Local => self.owner.accept(tenant, part.clone()).await,
                         LocalOrPeer::Remote(peer, is_far) => self.forward(peer, *is_far, part.clone()).await,
                     };
-                    let Err(RouteError::Journal(error)) = sent else {
-                        return sent;
+                    let error = match sent {
+                        // Another sampler would decide on these traces without their other spans.
+                        Err(RouteError::Journal(AppendError::SamplerBehind)) => return sent,
+                        Err(RouteError::Journal(error)) => error,
+                        sent => return sent,
                     };
                     tracing::debug!(%tenant, %error, "the process that owns these traces did not accept the spans; trying the next process");
                     self.metrics.diverted.inc();
@@ -182,6 +188,9 @@ impl RequestRouter<'_> {
             }),
             Err(status) if status.code() == Code::DeadlineExceeded => {
                 Err(RouteError::OutcomeUnknown)
+            }
+            Err(status) if status.code() == Code::ResourceExhausted => {
+                Err(AppendError::SamplerBehind.into())
             }
             Err(status) => Err(AppendError::Failed(status.message().to_owned()).into()),
         }

@@ -26,7 +26,7 @@ const MAX_DELAY: Duration = Duration::from_secs(12);
 /// The backlog that even a stalled sampler accepts.
 const MIN_BACKLOG_BYTES: usize = 64 << 20;
 
-/// Appends clients' requests to the journal of arrivals, unless the tenant's backlog is too large.
+/// Appends clients' requests to the journal of arrivals, and tracks each tenant's backlog.
 #[derive(Debug)]
 pub(super) struct Admission {
     appender: Arc<dyn Appender>,
@@ -62,6 +62,10 @@ impl Admission {
             state: Mutex::new(AdmissionState::new(decision_wait)),
             metrics,
         }
+    }
+
+    pub(super) fn accepts(&self, tenant: &TenantId) -> bool {
+        self.state.lock().accepts(tenant)
     }
 
     pub(super) fn record_copied(&self, before: Offset) {
@@ -146,9 +150,6 @@ impl Appender for Admission {
         received: UnixNano,
         body: Bytes,
     ) -> Result<(), AppendError> {
-        if !self.state.lock().accepts(tenant) {
-            return Err(AppendError::SamplerBehind);
-        }
         let bytes = body.len();
         self.appender.append(tenant, received, body).await?;
 
@@ -162,7 +163,7 @@ impl Appender for Admission {
         Ok(())
     }
 
-    /// Appends records that do not come from a client, so the limit does not apply.
+    /// Appends records that do not come from a client, so they count for no backlog.
     async fn append_all(&self, records: Vec<NewRecord>) -> Result<(), AppendError> {
         self.appender.append_all(records).await
     }

@@ -10,6 +10,8 @@ use takt_recent::SamplerReader;
 use takt_sampling::{DecisionsByTenant, SamplingDecision, SamplingWindow};
 use tokio::sync::watch;
 
+use super::admission::Admission;
+
 /// How far a sampler had come in the journal of arrivals at the end of its last round. The effects
 /// of that round are complete: its decisions are saved, its spans copied and its metrics updated.
 #[derive(Debug, Clone, Copy)]
@@ -26,8 +28,9 @@ pub struct SamplerHandle {
     pub reader: SamplerReader,
     /// The journal of arrivals, in which spans wait for their decision.
     pub log: Arc<dyn Log>,
-    /// Appends to `log`, unless the sampler is too far behind.
+    /// Appends to `log`.
     pub appender: Arc<dyn Appender>,
+    pub(super) admission: Arc<Admission>,
     pub(crate) meter: Option<Meter>,
     pub(super) completed: watch::Receiver<CompletedOffsets>,
     pub(super) truncated_to: watch::Receiver<Offset>,
@@ -38,6 +41,12 @@ impl SamplerHandle {
     #[must_use]
     pub fn completed_offsets(&self) -> CompletedOffsets {
         *self.completed.borrow()
+    }
+
+    /// Returns false if the sampler is so far behind that a tenant's clients should retry later.
+    #[must_use]
+    pub fn accepts(&self, tenant: &TenantId) -> bool {
+        self.admission.accepts(tenant)
     }
 
     /// Waits until every span acknowledged before this call is decided, copied, and removed from the journal of
