@@ -10,15 +10,17 @@ use takt_policy::secret::TokenHash;
 use takt_server::auth::{AdminToken, Settings, TokenSecret};
 
 use super::reload::FileReloader;
-use crate::config::ControlAuthConfig;
+use crate::config::{self, ControlAuthConfig};
 
 /// Builds the settings, and loads or creates the admin token. A new token is printed once to standard error.
 pub(super) fn build_auth_settings(
-    auth: &ControlAuthConfig,
-    trace_auth: AuthMode,
-    requests_client_certs: bool,
+    settings: &config::Settings,
     reloader: &FileReloader,
 ) -> Result<Settings> {
+    let auth = &settings.control.auth;
+    let tls = settings.server.tls.as_ref();
+    let requests_client_certs = tls.is_some_and(|tls| tls.client_authority.is_some());
+
     let (admin, fresh) = AdminToken::open(&auth.admin_token_file)?;
     if let Some(secret) = fresh {
         print_admin_token(auth, &secret);
@@ -47,7 +49,7 @@ pub(super) fn build_auth_settings(
     Ok(Settings {
         admin: Some(admin),
         anonymous: auth.anonymous,
-        are_traces_public: trace_auth == AuthMode::Off,
+        are_traces_public: settings.gateway.auth == AuthMode::Off,
         certificates: auth.certificates.clone(),
         sign_in: auth.sign_in.clone(),
     })

@@ -57,15 +57,7 @@ impl ServerBuilder<'_> {
             let budgets = BudgetNotifier::new(budgets, log.clone(), clock(), base)?;
             tasks.spawn("budgets", budgets.run(settings.report_every, tasks.clone()));
         }
-        let tls = settings.server.tls.as_ref();
-        let requests_client_certs = tls.is_some_and(|tls| tls.client_authority.is_some());
-        let auth = &settings.control.auth;
-        let auth = auth::build_auth_settings(
-            auth,
-            settings.gateway.auth,
-            requests_client_certs,
-            &self.reloader,
-        )?;
+        let auth = auth::build_auth_settings(settings, &self.reloader)?;
         let keys = Arc::new(HttpIssuerClient::new()?);
         let api = &self.stages.api;
         let guard = AuthGuard::start(auth, keys, log.clone(), clock(), api, registry).await?;
