@@ -180,7 +180,7 @@ async fn save_closed(
 /// Returns the distance between two sampled bytes, for a tenant that has sent `sent_bytes` since the
 /// last save. A small tenant thus gets enough samples, and a large one pays little for them.
 fn stride_after(sent_bytes: u64) -> u64 {
-    let while_small = (sent_bytes / 4096).clamp(16, 4096);
+    let while_small = (sent_bytes / 4096).clamp(16, 1024);
     let once_large = (sent_bytes / 32_768).min(32_768);
     while_small.max(once_large)
 }
