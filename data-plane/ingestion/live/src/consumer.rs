@@ -136,9 +136,11 @@ impl LiveStore {
             self.update_tenant_size(tenant, &live);
             rest = &rest[same..];
         }
+
+        // Publish the offset last, so that a task that waits for it sees every effect of the batch.
         let consumed = consumed.max(batch.next);
-        self.inner.consumed.send_replace(Some(consumed));
         self.count_journal_bytes(&batch.records[first_new..], consumed);
+        self.inner.consumed.send_replace(Some(consumed));
     }
 
     /// Seals a tenant's open segment (closes it to new spans) if it has reached a size limit. `last` is the record that
