@@ -2,7 +2,8 @@
 //! queries and the canary. Meanwhile certificates rotate, and processes are killed and replaced.
 //!
 //! No acknowledged span may be missing, and no complete result may be wrong. In the second half of the run, the memory,
-//! open files and threads of the processes that keep running must not grow.
+//! open files and threads of the processes that keep running must not grow. Nearly all results must
+//! be complete, and no process may exceed `server.max_memory`.
 
 mod load;
 mod nodes;
@@ -123,6 +124,7 @@ async fn soak(arguments: &Arguments, dir: &Path) -> anyhow::Result<()> {
         Box::pin(supervisor.run(start, &mut nodes)),
     )?;
     println!("{load}; {queries}; {rounds} canary rounds");
+    queries.print_incomplete_reasons();
 
     let is_full_run = arguments.duration() >= FULL_RUN;
     for (node, samples) in nodes.iter().zip(&samples) {
@@ -135,9 +137,13 @@ async fn soak(arguments: &Arguments, dir: &Path) -> anyhow::Result<()> {
     }
     if is_full_run {
         failures.record(load.check_rate());
+        failures.record(queries.check_availability());
     }
     failures.record(queries.check_all_spans().await);
     nodes.iter_mut().try_for_each(Node::check_running)?;
+    for node in &nodes {
+        failures.record(node.check_peak_memory());
+    }
     let failed = failures.0.get();
     ensure!(failed == 0, "{failed} checks failed");
     println!("passed");
@@ -201,6 +207,7 @@ impl Supervisor<'_> {
         futures::future::try_join_all(rotations).await?;
         let (node, start) = (&mut nodes[victim], Instant::now());
         let name = node.name.clone();
+        self.failures.record(node.check_peak_memory());
         node.kill().await?;
         let action = if number.is_multiple_of(2) {
             self.cluster.restart(node)?;

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context as _, bail, ensure};
 use serde_json::{Value, json};
 use takt_server::auth::generate_secret;
-use takt_testkit::{eventually, free_ports};
+use takt_testkit::{ProcessUsage, eventually, free_ports};
 use tokio::process::{Child, Command};
 
 use super::load::{POLICIES, Tenant};
@@ -17,6 +17,8 @@ use super::usage::Sample;
 use super::{Arguments, TIMEOUT, command, run_command, spawn_with_log};
 
 pub(super) const NODES: usize = 3;
+/// The value of `server.max_memory`.
+const MAX_MEMORY_MIB: u64 = 2048;
 /// The usual default of Linux. Takt must raise it to serve all senders.
 const SOFT_LIMIT_ON_OPEN_FILES: u32 = 1024;
 
@@ -51,7 +53,23 @@ impl Node {
     }
 
     pub(super) fn measure(&self) -> anyhow::Result<Sample> {
-        Sample::of_process(self.process.id().context("the process has ended")?)
+        Sample::of_process(self.pid()?)
+    }
+
+    /// Prints the process's highest memory use so far, and checks it against `server.max_memory`.
+    pub(super) fn check_peak_memory(&self) -> anyhow::Result<()> {
+        let name = &self.name;
+        let peak = ProcessUsage::for_pid(self.pid()?)?.peak_resident_bytes >> 20;
+        println!("  {name}: peak of {peak} MiB");
+        ensure!(
+            peak <= MAX_MEMORY_MIB,
+            "{name} has used {peak} MiB, but `server.max_memory` is {MAX_MEMORY_MIB} MiB"
+        );
+        Ok(())
+    }
+
+    fn pid(&self) -> anyhow::Result<u32> {
+        self.process.id().context("the process has ended")
     }
 }
 
@@ -129,7 +147,7 @@ storage: {{ backend: s3, s3: {s3}, cache_bytes: 32MiB }}
 query: {{ job_cache_bytes: 256KiB }}
 ingest: {{ max_block_age: {block_seconds}s, decision_wait: 5s, max_decision_wait: 5s }}
 server:
-  max_memory: 2GiB
+  max_memory: {MAX_MEMORY_MIB}MiB
   http_listen_address: 127.0.0.1:{http}
   grpc_listen_address: 127.0.0.1:{grpc}
   tls: {{ {tls} }}

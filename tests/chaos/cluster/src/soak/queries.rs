@@ -1,6 +1,6 @@
 //! Compares lookups, searches and metrics queries with the acknowledged spans, during the run and at its end.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -27,6 +27,10 @@ const QUERY_PAUSE: Duration = Duration::from_secs(1);
 /// Number of consecutive batches that one search covers during the run, and at its end.
 const BATCHES_PER_QUERY: usize = 20;
 const BATCHES_PER_FINAL_QUERY: usize = 1000;
+/// Maximum fraction of the query rounds that may be partial or unavailable.
+const MAX_INCOMPLETE_PERCENT: u64 = 3;
+/// Number of characters of an incomplete result's reason that are printed.
+const REASON_CHARS: usize = 160;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// The error for a result that is marked as partial, or a query that failed temporarily. Faults may cause both.
@@ -88,7 +92,8 @@ pub(super) struct Queries<'a> {
     tenants: &'a [Tenant],
     http: reqwest::Client,
     complete: Cell<u64>,
-    incomplete: Cell<u64>,
+    /// The number of incomplete rounds for each reason.
+    incomplete: RefCell<BTreeMap<String, u64>>,
 }
 
 impl<'a> Queries<'a> {
@@ -98,7 +103,7 @@ impl<'a> Queries<'a> {
             tenants: &load.tenants,
             http: cluster.authority.client().build()?,
             complete: Cell::new(0),
-            incomplete: Cell::new(0),
+            incomplete: RefCell::default(),
         })
     }
 
@@ -126,13 +131,43 @@ impl<'a> Queries<'a> {
                 };
                 match self.check(&selection).await {
                     Ok(_) => self.complete.update(|it| it + 1),
-                    Err(error) if error.is::<Incomplete>() => self.incomplete.update(|it| it + 1),
-                    Err(error) => failures.record(Err(error.context(selection.to_string()))),
+                    Err(error) => match error.downcast_ref::<Incomplete>() {
+                        Some(Incomplete(reason)) => self.count_incomplete(reason),
+                        None => failures.record(Err(error.context(selection.to_string()))),
+                    },
                 }
             }
         });
         join_all(readers).await;
         ensure!(self.complete.get() > 0, "no result was complete: {self}");
+        Ok(())
+    }
+
+    /// Counts an incomplete round. Reasons that differ only in their numbers are counted together.
+    fn count_incomplete(&self, reason: &str) {
+        let reason = reason.chars().filter(|it| !it.is_ascii_digit());
+        let reason = reason.take(REASON_CHARS).collect();
+        *self.incomplete.borrow_mut().entry(reason).or_default() += 1;
+    }
+
+    fn incomplete_rounds(&self) -> u64 {
+        self.incomplete.borrow().values().sum()
+    }
+
+    pub(super) fn print_incomplete_reasons(&self) {
+        for (reason, rounds) in &*self.incomplete.borrow() {
+            println!("  {rounds} rounds: {reason}");
+        }
+    }
+
+    /// Checks that nearly all rounds had complete results, in spite of the faults.
+    pub(super) fn check_availability(&self) -> anyhow::Result<()> {
+        let incomplete = self.incomplete_rounds();
+        let rounds = incomplete + self.complete.get();
+        ensure!(
+            incomplete * 100 <= rounds * MAX_INCOMPLETE_PERCENT,
+            "{incomplete} of {rounds} query rounds were partial or unavailable, which is more than {MAX_INCOMPLETE_PERCENT}%"
+        );
         Ok(())
     }
 
@@ -290,7 +325,8 @@ impl<'a> Queries<'a> {
 
 impl fmt::Display for Queries<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (complete, incomplete) = (self.complete.get(), self.incomplete.get());
+        let complete = self.complete.get();
+        let incomplete = self.incomplete_rounds();
         write!(
             f,
             "{complete} query rounds correct, {incomplete} partial or unavailable"
