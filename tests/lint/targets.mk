@@ -43,6 +43,7 @@ verify-dependencies: $(PYTHON) ## Check for unused or banned crates, and for the
 verify-scripts: verify-tools $(MODULES) ## Check the Python, JavaScript and shell code of the test tools
 	$(call check_python,tests/compat,. ../chaos/guards,sdk-python)
 	$(call check_python,tests/bench/growth,.,bench-python)
+	$(call check_python,tests/bench/availability,.,bench-python)
 	$(call check_python,tests/applications,.,applications/python)
 	$(call check_python,tests/runner,.,sdk-python)
 	$(call check_python,tests/services,ports.py run,sdk-python)

@@ -112,12 +112,12 @@ class StoredObject:
 class Bucket:
     """Serves the files that a directory has when the bucket is created, and the objects that are added later."""
 
-    def __init__(self, directory: Path) -> None:
-        files = ((path, path.stat()) for path in directory.rglob("*") if path.is_file())
-        self.objects = {
-            str(path.relative_to(directory)): StoredObject(status.st_size, status.st_mtime_ns, path)
-            for path, status in files
-        }
+    def __init__(self, directory: Path | None = None) -> None:
+        self.objects: dict[str, StoredObject] = {}
+        if directory:
+            for path in filter(Path.is_file, directory.rglob("*")):
+                status = path.stat()
+                self.objects[str(path.relative_to(directory))] = StoredObject(status.st_size, status.st_mtime_ns, path)
         self.keys = sorted(self.objects)
 
     def add(self, key: str, stored: StoredObject) -> None:
