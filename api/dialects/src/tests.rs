@@ -212,6 +212,11 @@ fn other_environments_are_shadows() {
         remarks[1].starts_with("`test`: imported as a shadow"),
         "{remarks:?}"
     );
+    let last = remarks.last().unwrap();
+    assert!(
+        last.contains("ignores the attribute `SampleRate`"),
+        "{last}"
+    );
     assert_eq!(
         refinery(&value)[0]["Sampler"]["DynamicSampler"]["ClearFrequency"],
         "90s"

@@ -52,6 +52,7 @@ pub(crate) fn import(rules: &Value) -> Result<Translation<Vec<PolicySpec>>> {
             ..new_policy_spec(name, rule)
         });
     }
+    remarks.add("Takt ignores the attribute `SampleRate`. If your senders or Refinery set it, counts are too low until you remove that sampling, or record its rate in the trace state (`ot=th:…`)");
     Ok(remarks.into_translation(specs))
 }
 

@@ -42,7 +42,9 @@ pub(crate) enum ReceiveError {
     /// OTLP was sent to a receiver that expects Zipkin. Over HTTP, this becomes [`Self::Port`].
     #[error("request is OTLP, but this receiver expects Zipkin spans")]
     Otlp,
-    #[error("unknown path `{0}`; this port accepts only spans, not metrics or logs")]
+    #[error(
+        "unknown path `{0}`; this port accepts only spans, not metrics or logs. If your SDK reports exceptions as logs, set `OTEL_SEMCONV_EXCEPTION_SIGNAL_OPT_IN=logs/dup` to keep them in spans too"
+    )]
     NotSpans(String),
     #[error("method `{0}` is not supported, use `POST`{hint}", hint = cors_hint(.0))]
     Method(http::Method),

@@ -123,6 +123,7 @@ async fn metrics_logs_and_health_checks_are_not_listed() {
         let (status, body) = post(world.http, path, JSON, "{}").await;
         assert_eq!(status, 404);
         assert!(body.contains("accepts only spans"), "{body}");
+        assert!(body.contains("EXCEPTION_SIGNAL_OPT_IN=logs/dup"), "{body}");
     }
     let check = reqwest::get(format!("http://{}/", world.http)).await;
     assert_eq!(check.unwrap().status(), 404);
