@@ -104,7 +104,11 @@ fn draw_versions(report: &Value, screen: &TerminalScreen) -> Option<String> {
 
 fn draw_error_groups(report: &Value, screen: &TerminalScreen) -> Option<String> {
     let rows = array_field(report, "errorGroups").iter().map(|group| {
-        let labels = ["operation", "type", "message"].map(|key| str_field(group, key).to_owned());
+        let mut labels =
+            ["operation", "type", "message"].map(|key| str_field(group, key).to_owned());
+        if let Some(frame) = group["frames"][0].as_str() {
+            labels[2] = format!("{} at {frame}", labels[2]).trim_start().to_owned();
+        }
         (
             labels,
             ["current", "previous"].map(|key| f64_field(group, key)),

@@ -1,4 +1,5 @@
-//! The error groups of `/api/errors`: failures by the service in which they began, their type and their message.
+//! The error groups of `/api/errors`: failures by the service in which they began, their
+//! cause and the functions that threw it.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +7,7 @@ use serde::Serialize;
 use takt_model::TenantId;
 use takt_query::scan::{ReportContent, ServiceSelection};
 use takt_query::{QueryError, QueryResponse, RequestContext};
+use takt_trace::services::ErrorDescription;
 
 use crate::status_and_message;
 use crate::timeline::{
@@ -43,6 +45,11 @@ struct ErrorGroup {
     namespace: String,
     r#type: String,
     message: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    frames: Vec<String>,
+    /// The types of the exceptions in which this cause was reported.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    wrappers: Vec<String>,
     count: f64,
     is_new: bool,
     /// The start of the first step with a failure, and the end of the last one.
@@ -89,7 +96,9 @@ fn build_report(timeline: &Timeline<'_>, selection: &ServiceSelection) -> ErrorR
             };
             group.is_new = group.is_new
                 && !of_service.iter().any(|&(other, other_series)| {
-                    is_masked_further(other.1, key.1)
+                    other != key
+                        && (may_stand_for(other.1, key.1, series)
+                            || may_stand_for(key.1, other.1, other_series))
                         && fails_by(timeline.steps, other_series, group.first_seen)
                 });
             groups.push(group);
@@ -123,12 +132,18 @@ fn build_group(
     let count = total(&failures[steps.history..]);
     let (before, since) = requests.split_at(first);
     let missed = count / total(since).max(count) * total(before);
-    let (kind, message) = description.split_once('\n').unwrap_or_default();
+    let error = ErrorDescription::parse(description);
+    let wrappers = series.wrappers.iter().filter(|it| !it.is_empty());
     Some(ErrorGroup {
         service: service.name.to_owned(),
         namespace: service.namespace.to_owned(),
-        r#type: kind.to_owned(),
-        message: message.to_owned(),
+        r#type: error.kind.to_owned(),
+        message: error.message.to_owned(),
+        frames: error.frames().map(str::to_owned).collect(),
+        wrappers: wrappers
+            .take(MAX_LISTED)
+            .map(|it| (*it).to_owned())
+            .collect(),
         count,
         is_new: missed >= MIN_MISSED_FAILURES
             && failures.iter().map(|it| it.stored).sum::<f64>() >= MIN_NEW_FAILURES,
@@ -143,18 +158,15 @@ fn build_group(
     })
 }
 
-/// Whether `other` is `description` with whole words masked in place of their values. Earlier
-/// releases stored `user='ada7'` as `?`, and that error must not become new when it is stored as
-/// `user=?`.
-fn is_masked_further(other: &str, description: &str) -> bool {
-    let mut other_words = other.split([' ', '\n']);
-    let mut words = description.split([' ', '\n']);
-    let all_match = words.all(|word| {
-        other_words
-            .next()
-            .is_some_and(|it| it == word || (it == "?" && word.contains('?')))
-    });
-    all_match && other_words.next().is_none() && other != description
+/// Whether the group `coarse` may have the same errors as the group `exact`, whose failures are
+/// `series`. During an upgrade, the processes of a cluster describe one error in both ways.
+fn may_stand_for(coarse: &str, exact: &str, series: &FailureSeries<'_>) -> bool {
+    let coarse = ErrorDescription::parse(coarse);
+    series.wrappers.iter().any(|wrapper| {
+        let mut exact = ErrorDescription::parse(exact);
+        exact.wrapper = wrapper;
+        coarse.may_stand_for(exact)
+    })
 }
 
 /// Whether a group has a failure in a step that starts at `time` or earlier.
@@ -177,24 +189,4 @@ fn most_frequent(series: &BTreeMap<&str, Series<'_>>, steps: Steps) -> Vec<Named
 
 fn total(steps: &[StepCounts]) -> f64 {
     steps.iter().map(|it| it.total).sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_masked_further;
-
-    #[test]
-    fn an_error_is_recognised_in_the_form_that_earlier_releases_stored() {
-        let description = "Error\nno Account(user=?, role=?) here";
-        for (other, expected) in [
-            ("Error\nno ? ? here", true),
-            ("Error\nno ? role=?) here", true),
-            ("Error\nno ? ? ?", false),
-            ("Error\nno ? ?", false),
-            ("Timeout\nno ? ? here", false),
-            (description, false),
-        ] {
-            assert_eq!(is_masked_further(other, description), expected, "{other}");
-        }
-    }
 }

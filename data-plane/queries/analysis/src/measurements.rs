@@ -1,12 +1,13 @@
 //! Divides sampled traces into *measurements*: the own time of each request, the time of each call, and each queue delay.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
 
 use takt_model::TraceId;
 use takt_query::scan::{ServiceMapNodeId, ServiceSelection};
 use takt_trace::services::{
-    self, CallOutcome, ENVIRONMENT, Node, NodeKind, ServiceCall, ServiceModel, UNKNOWN_SERVICE,
-    replace_ids,
+    self, CallOutcome, ENVIRONMENT, ErrorDescription, Node, NodeKind, ServiceCall, ServiceModel,
+    UNKNOWN_SERVICE, replace_ids,
 };
 use takt_trace::{AttrTable, Column, Projection, SpanColumns, SpanKind, ValueRef};
 use takt_trace_view::statement::{STATEMENT_KEYS, SYSTEM_KEYS, statement_pattern};
@@ -95,7 +96,7 @@ pub(crate) struct Measurement {
 
 #[derive(Debug, Clone)]
 pub(crate) struct CallMade {
-    pub(crate) operation: String,
+    pub(crate) operation: Arc<str>,
     pub(crate) is_statement: bool,
     pub(crate) seconds: f64,
 }
@@ -140,9 +141,10 @@ impl TraceSummary for MeasurementGroup {
                     .map(|it| trace_seconds(spans, it)),
             ),
             failures: origins
-                .map(|it| (it.row, it.description.as_str()))
+                .map(|it| (it.row, ErrorDescription::group_of(&it.description)))
                 .collect(),
             calls: HashMap::new(),
+            operations: HashSet::new(),
             groups: BTreeMap::new(),
         };
         for call in &model.calls {
@@ -154,11 +156,15 @@ impl TraceSummary for MeasurementGroup {
     }
 
     fn memory_bytes(&self) -> usize {
-        /// Allowance for the texts of a group, and for those of a call or failure.
+        /// Allowance for the names in a group.
         const GROUP_TEXTS: usize = 512;
-        const TEXT: usize = 96;
-        let bytes = |it: &Measurement| size_of::<Measurement>() + TEXT * (1 + it.calls.len());
-        size_of::<Self>() + GROUP_TEXTS + self.measurements.iter().map(bytes).sum::<usize>()
+        let bytes = |it: &Measurement| {
+            let failure = it.failure.as_ref().map_or(0, String::len);
+            size_of::<Measurement>() + failure + size_of::<CallMade>() * it.calls.capacity()
+        };
+        // The calls share a second copy of the operation.
+        let texts = GROUP_TEXTS + 2 * self.work.operation.len();
+        size_of::<Self>() + texts + self.measurements.iter().map(bytes).sum::<usize>()
     }
 }
 
@@ -171,6 +177,8 @@ struct GroupBuilder<'a> {
     failures: BTreeMap<u32, &'a str>,
     /// The calls of each request, by its row. `None` if one of them failed.
     calls: HashMap<u32, Option<Vec<CallMade>>>,
+    /// The operations of `calls`, which share their texts because statements can be long.
+    operations: HashSet<Arc<str>>,
     /// The groups by their work, and by the resources of their instances.
     groups: BTreeMap<(u32, Option<u32>, String, WorkKind), MeasurementGroup>,
 }
@@ -234,6 +242,10 @@ impl<'a> GroupBuilder<'a> {
                 (nanos, failure) = (nanos.max(waited), None);
             }
         }
+        // The callee is not to blame for a call that its caller cancelled.
+        if call.outcome == CallOutcome::Declined {
+            failure = None;
+        }
         let is_statement = callee.kind == NodeKind::Database;
         let measured = Measured {
             answer: call.answer,
@@ -242,11 +254,14 @@ impl<'a> GroupBuilder<'a> {
             ..self.measure(call.row, WorkKind::Call(callee), Some(nanos))
         };
         if let Some(request) = self.model.enclosing_request(call.row) {
+            let known = self.operations.get(&*measured.operation).cloned();
+            let operation = known.unwrap_or_else(|| Arc::from(&*measured.operation));
+            self.operations.insert(Arc::clone(&operation));
             let calls = self.calls.entry(request).or_insert(Some(Vec::new()));
             match (call.outcome, calls.as_mut()) {
                 (CallOutcome::Failed | CallOutcome::Unanswered, _) | (_, None) => *calls = None,
                 (_, Some(calls)) => calls.push(CallMade {
-                    operation: measured.operation.clone(),
+                    operation,
                     is_statement,
                     seconds,
                 }),
@@ -290,31 +305,32 @@ impl<'a> GroupBuilder<'a> {
         let Some(&weight) = self.weights.get(&spans.traces.id[trace]) else {
             return;
         };
-        let resource_of = |row: u32| spans.resource[row as usize];
-        let node_of = |resource: u32| model.nodes.get(model.resource_nodes[resource as usize]);
-        let instance = |resource: u32| {
+        let node_of = |row: u32| model.nodes.get(model.service_node(row));
+        let instance = |row: u32| {
+            let resource = model.resource(row);
             let attribute = |keys: &[&str]| text(&spans.resources.attrs, resource, keys).to_owned();
             Instance {
-                environment: node_of(resource).environment.clone(),
-                version: node_of(resource).version.clone(),
+                environment: node_of(row).environment.clone(),
+                version: node_of(row).version.clone(),
                 pod: attribute(&POD_KEYS),
                 node: attribute(&NODE_KEYS),
                 zone: attribute(&ZONE_KEYS),
             }
         };
-        let (resource, peer) = (resource_of(measured.row), measured.answer.map(resource_of));
+        let resource = model.resource(measured.row);
+        let peer = measured.answer.map(|row| model.resource(row));
         let key = (resource, peer, measured.operation, measured.kind);
         let group = self
             .groups
             .entry(key)
             .or_insert_with_key(|(.., operation, kind)| MeasurementGroup {
                 work: Work {
-                    service: ServiceMapNodeId::new(node_of(resource)).into(),
+                    service: ServiceMapNodeId::new(node_of(measured.row)).into(),
                     kind: kind.clone(),
                     operation: operation.clone(),
                 },
-                instance: instance(resource),
-                peer: peer.map(instance).unwrap_or_default(),
+                instance: instance(measured.row),
+                peer: measured.answer.map(instance).unwrap_or_default(),
                 address: measured
                     .address
                     .map(|it| ServiceMapNodeId::new(model.nodes.get(it)).into()),

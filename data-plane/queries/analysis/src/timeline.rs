@@ -1,6 +1,6 @@
 //! The *timeline*: a time series for each service, endpoint, call, queue and error group (ADR 115).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use takt_engine::{GroupStepValues, PartialMetrics};
@@ -11,6 +11,7 @@ use takt_query::scan::{
 };
 use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext};
 use takt_trace::rollup::{FINE_PER_COARSE, TALLIES, fine_bucket_duration};
+use takt_trace::services::ErrorDescription;
 use takt_trace::span_groups::MINUTE;
 
 use crate::services::edges::{CallEdgeBuilder, EdgeKey};
@@ -183,12 +184,14 @@ impl<'a> Series<'a> {
     }
 }
 
-/// The failures that began in one service, and have the same error type and message pattern.
+/// The failures that began in one service, and have the same cause, message pattern and frames.
 #[derive(Debug, Default)]
 pub(crate) struct FailureSeries<'a> {
     pub(crate) all: Series<'a>,
     pub(crate) by_version: BTreeMap<&'a str, Series<'a>>,
     pub(crate) by_operation: BTreeMap<&'a str, Series<'a>>,
+    /// The types of the exceptions that wrapped the cause. The empty string stands for none.
+    pub(crate) wrappers: BTreeSet<&'a str>,
 }
 
 /// A service, and the name of one of its endpoints or the description of one of its errors.
@@ -245,7 +248,10 @@ impl<'a> Timeline<'a> {
                     operation,
                     description,
                 } => {
-                    let group = timeline.failures.entry((service, description)).or_default();
+                    let key = (service, ErrorDescription::group_of(description));
+                    let group = timeline.failures.entry(key).or_default();
+                    let wrapper = ErrorDescription::parse(description).wrapper;
+                    group.wrappers.insert(wrapper);
                     group.all.add(&series);
                     group.by_version.entry(version).or_default().add(&series);
                     group

@@ -34,6 +34,7 @@ pub struct SpanStatusCode(pub u8);
 impl SpanStatusCode {
     /// The TraceQL name of each status code, indexed by its OTLP number.
     pub const NAMES: [&'static str; 3] = takt_model::STATUSES;
+    pub const UNSET: Self = Self(0);
     pub const ERROR: Self = Self(2);
 }
 

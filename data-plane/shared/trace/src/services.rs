@@ -6,12 +6,16 @@
 mod attributes;
 mod backends;
 mod calls;
+mod error_description;
+mod exceptions;
 mod failures;
 mod messages;
 mod names;
 mod node;
 mod own_time;
 mod requests;
+mod sidecars;
+mod stack_trace;
 pub mod tokens;
 mod tree;
 mod urls;
@@ -19,6 +23,7 @@ mod urls;
 pub use self::attributes::{ENVIRONMENT, NAMESPACE, columns, error_columns};
 pub(crate) use self::calls::CallFailureEffect;
 pub use self::calls::{CallOutcome, ServiceCall};
+pub use self::error_description::ErrorDescription;
 pub use self::failures::FailureOrigin;
 pub(crate) use self::messages::mask_pattern;
 pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids, uuid_length};
@@ -27,11 +32,13 @@ pub use self::own_time::HandledRequest;
 pub use self::requests::SpanWorkKind;
 pub use self::urls::{url_parts, without_credentials};
 
+use std::borrow::Cow;
+
 use self::attributes::SpanAttributes;
 use self::requests::RequestClassification;
 use self::tokens::LlmCall;
 use self::tree::CallTree;
-use crate::SpanColumns;
+use crate::{SpanColumns, SpanKind, SpanStatusCode};
 
 /// The requests, calls between services, failures and LLM calls found in a set of spans. Services and their
 /// dependencies are identified by their code in `nodes`, and spans by their row.
@@ -39,7 +46,11 @@ use crate::SpanColumns;
 pub struct ServiceModel<'a> {
     pub nodes: NodeTable,
     /// For each resource, the code in `nodes` of its service.
-    pub resource_nodes: Vec<u32>,
+    resource_nodes: Vec<u32>,
+    /// For each span, the resource of the application that it belongs to.
+    resources: Cow<'a, [u32]>,
+    /// The rows of the [unmarked failures](Self::is_unmarked_failure), in ascending order.
+    unmarked_failures: Vec<u32>,
     pub requests: Vec<HandledRequest>,
     pub calls: Vec<ServiceCall>,
     pub failure_origins: Vec<FailureOrigin>,
@@ -53,12 +64,19 @@ impl<'a> ServiceModel<'a> {
     #[must_use]
     pub fn new(spans: &'a SpanColumns) -> Self {
         let mut nodes = NodeTable::default();
-        let tree = CallTree::new(spans, &mut nodes);
         let attributes = SpanAttributes::new(spans);
+        let tree = CallTree::new(spans, &attributes, &mut nodes);
         let requests = requests::find_requests(&tree, &attributes);
         let mut calls = calls::find_calls(&tree, &attributes, &requests, &mut nodes);
         failures::record_request_outcomes(&tree, &attributes, &requests, &mut calls);
+        let unmarked_failures = (0..).take(spans.len()).filter(|&row| {
+            tree.has_failed(row)
+                && spans.status[row as usize] != SpanStatusCode::ERROR.0
+                && tree.kind(row) == SpanKind::SERVER
+                && requests.roles[row as usize] == SpanWorkKind::Request
+        });
         Self {
+            unmarked_failures: unmarked_failures.collect(),
             failure_origins: failures::find_failure_origins(&tree, &attributes),
             model_calls: tokens::find_llm_calls(&tree, &attributes),
             requests: own_time::measure_requests(&tree, &requests),
@@ -66,7 +84,27 @@ impl<'a> ServiceModel<'a> {
             calls,
             nodes,
             resource_nodes: tree.resource_nodes,
+            resources: tree.resources,
         }
+    }
+
+    /// Returns the resource of the span at `row`. For a span of a sidecar, that is the resource of
+    /// its application.
+    #[must_use]
+    pub fn resource(&self, row: u32) -> u32 {
+        self.resources[row as usize]
+    }
+
+    /// Returns the code in `nodes` of the service of the span at `row`.
+    #[must_use]
+    pub fn service_node(&self, row: u32) -> u32 {
+        self.resource_nodes[self.resource(row) as usize]
+    }
+
+    /// Whether the span at `row` is a request to a server that failed, although only its attributes
+    /// say so. A rollup's cells miss these failures, because they count by status.
+    pub(crate) fn is_unmarked_failure(&self, row: u32) -> bool {
+        self.unmarked_failures.binary_search(&row).is_ok()
     }
 
     /// Returns whether the span at `row` is a request, background work or neither.

@@ -235,7 +235,7 @@ impl<'a> WorkComparison<'_, 'a> {
             for request in self.side(side) {
                 for call in &request.calls {
                     per_request
-                        .entry((&call.operation, call.is_statement))
+                        .entry((&*call.operation, call.is_statement))
                         .or_default()[side] += request.weight / weight;
                 }
             }
@@ -247,7 +247,10 @@ impl<'a> WorkComparison<'_, 'a> {
         for ((operation, is_statement), _) in grown.into_iter().take(MAX_ADDED_OPERATIONS) {
             // The number of a request's calls, and their total time. Retries of failed calls are an effect, not a cause.
             let totals = |request: &Measurement| {
-                let calls = request.calls.iter().filter(|it| it.operation == operation);
+                let calls = request
+                    .calls
+                    .iter()
+                    .filter(|it| *it.operation == *operation);
                 let totals = calls.fold((0.0, 0.0), |(count, seconds), it| {
                     (count + 1.0, seconds + it.seconds)
                 });

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_trace::services::NodeKind;
+use takt_trace::services::{ErrorDescription, NodeKind};
 
 use super::anomalies::{Anomaly, AnomalyKind, Cell, Sides, find_anomalies, resolve_callees};
 use super::episodes::Episode;
 use super::report::{Cause, CauseDetails, CauseKind, Symptom, SymptomKind};
 use super::suspects::{Facet, Finding, Level, Scope, find_suspects, suffering_services};
-use super::text::{duration, error_name, number, percent};
+use super::text::{code, duration, error_details, error_name, number, percent};
 use crate::measurements::{Component, Instance, MeasurementGroup, WorkKind, weighted_quantile};
 
 pub(super) const MAX_CAUSES: usize = 3;
@@ -222,6 +222,17 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             .any(|it| it.measured[0].count > 0.0 && it.instance.version == version)
     }
 
+    /// Returns the version that has all anomalies, if it was deployed as the incident began. The
+    /// incident's first step can still have healthy requests to the version before it.
+    fn new_version(&self) -> Option<String> {
+        let scope = self.finding.suspect.scope;
+        let mut versions = self.anomalies().map(|it| &scope.member(it.0).1.version);
+        let version = versions.next().filter(|it| !it.is_empty())?;
+        let has_baseline = self.requests().any(|it| it.measured[0].count > 0.0);
+        (has_baseline && self.is_new(version) && versions.all(|it| it == version))
+            .then(|| version.clone())
+    }
+
     fn details(&self) -> CauseDetails {
         let (scope, cells) = (self.finding.suspect.scope, &self.finding.cells);
         // A value narrows a cause down if all of its cells have it, and the service also has other values.
@@ -247,7 +258,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
         let operation =
             self.worst(|cell, _| Some((cell.operation, cell.is_statement && names_statement)));
         CauseDetails {
-            version: of_instance(|it| &it.version),
+            version: of_instance(|it| &it.version).or_else(|| self.new_version()),
             // The last pod that still runs is not to blame for the others.
             pod: of_instance(|it| &it.pod).filter(|pod| {
                 self.requests()
@@ -259,8 +270,8 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             ),
             statement: operation.filter(|it| it.1).map(|it| it.0.to_owned()),
             exception: self.worst(|_, it| it.failure).and_then(|description| {
-                let (kind, message) = description.split_once('\n')?;
-                [kind, message]
+                let error = ErrorDescription::parse(description);
+                [error.kind, error.message]
                     .into_iter()
                     .find(|it| !it.is_empty())
                     .map(str::to_owned)
@@ -311,7 +322,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             }
             (AnomalyKind::Failure, Scope::Service(_, Facet::CallsTo(it))) => {
                 match &details.statement {
-                    Some(statement) => format!("fails to run `{statement}`"),
+                    Some(statement) => format!("fails to run {}", code(statement)),
                     None => format!("fails in its calls to {}", callee(it)),
                 }
             }
@@ -334,7 +345,9 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
                 (Facet::Network, _) => {
                     format!("has a slow network, which adds {added} to each call")
                 }
-                (Facet::CallsTo(_), Some(statement)) => format!("waits {times} for `{statement}`"),
+                (Facet::CallsTo(_), Some(statement)) => {
+                    format!("waits {times} for {}", code(statement))
+                }
                 (Facet::CallsTo(it), None) => {
                     format!("loses {added} in each call to {}", callee(it))
                 }
@@ -354,9 +367,8 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
     }
 
     fn calls_predicate(&self, details: &CauseDetails) -> String {
-        let operation = self
-            .worst(|cell, _| Some(cell.operation))
-            .unwrap_or_default();
+        let operation = self.worst(|cell, _| Some(cell.operation));
+        let operation = code(operation.unwrap_or_default());
         let verb = if details.statement.is_some() {
             "runs"
         } else {
@@ -367,12 +379,12 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             .map(|it| (it > 0.0).then(|| number(it)))
         {
             [Some(now), Some(usual)] => {
-                format!("{verb} `{operation}` {now} times per request instead of {usual}")
+                format!("{verb} {operation} {now} times per request instead of {usual}")
             }
             [Some(now), None] if now != "1" => {
-                format!("{verb} `{operation}` {now} times per request")
+                format!("{verb} {operation} {now} times per request")
             }
-            _ => format!("{verb} `{operation}` in more requests than before"),
+            _ => format!("{verb} {operation} in more requests than before"),
         }
     }
 
@@ -409,10 +421,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
         let finding = match suspect.kind {
             AnomalyKind::Failure => {
                 let description = self.worst(|_, it| it.failure).unwrap_or_default();
-                format!(
-                    "failed, most often with: {}",
-                    description.trim().replace('\n', ": ")
-                )
+                format!("failed, most often with: {}", error_details(description))
             }
             AnomalyKind::Slow => format!(
                 "were unusually slow, typically {} instead of {}",

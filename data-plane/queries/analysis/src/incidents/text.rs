@@ -1,5 +1,10 @@
 //! Formats the quantities in the sentences about an incident.
 
+use takt_trace::services::ErrorDescription;
+
+/// A sentence quotes this many bytes from each end of a long statement.
+const QUOTED_BYTES: usize = 150;
+
 /// Formats a number with at least two significant digits, unless it is below 0.01.
 pub(super) fn number(value: f64) -> String {
     let text = match value {
@@ -24,7 +29,8 @@ pub(super) fn duration(seconds: f64) -> String {
 
 /// Returns the type in the description of an error, or else its message in quotes.
 pub(super) fn error_name(description: &str) -> String {
-    match description.split_once('\n').unwrap_or_default() {
+    let error = ErrorDescription::parse(description);
+    match (error.kind, error.message) {
         ("", "") => "unspecified".to_owned(),
         ("", message) => format!("\"{message}\""),
         (kind, _) => {
@@ -36,4 +42,26 @@ pub(super) fn error_name(description: &str) -> String {
             class.unwrap_or(kind).to_owned()
         }
     }
+}
+
+/// Returns the type, the message and the innermost frame of an error, as far as they are known.
+pub(super) fn error_details(description: &str) -> String {
+    let error = ErrorDescription::parse(description);
+    let known = [error.kind, error.message].into_iter();
+    let text = Vec::from_iter(known.filter(|it| !it.is_empty())).join(": ");
+    match error.frames().next() {
+        Some(frame) => format!("{text} at {frame}"),
+        None => text,
+    }
+}
+
+/// Returns a statement or an operation as code. A long statement loses its middle, because its
+/// table and its conditions are at the end.
+pub(super) fn code(text: &str) -> String {
+    if text.len() <= 2 * QUOTED_BYTES {
+        return format!("`{text}`");
+    }
+    let start = &text[..text.floor_char_boundary(QUOTED_BYTES)];
+    let end = &text[text.ceil_char_boundary(text.len() - QUOTED_BYTES)..];
+    format!("`{start}…{end}`")
 }

@@ -7,7 +7,7 @@ use takt_engine::{GroupStepValues, PartialMetrics};
 use takt_query::QueryResponse;
 use takt_query::scan::{CELLS_PER_SLOT, ServiceMapNodeId, ServiceReportKey, ServiceSelection};
 use takt_trace::rollup::tally;
-use takt_trace::services::{ID_PATTERN, ID_PLACEHOLDER, NodeKind};
+use takt_trace::services::{ErrorDescription, ID_PATTERN, ID_PLACEHOLDER, NodeKind};
 
 use super::edges::{CallEdgeBuilder, EdgeKey};
 use super::environments::FailuresByEnvironment;
@@ -96,6 +96,8 @@ struct ErrorGroup {
     operation: String,
     r#type: String,
     message: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    frames: Vec<String>,
     current: f64,
     previous: f64,
 }
@@ -317,12 +319,13 @@ impl<'a> ReportBuilder<'a> {
                 operation,
                 description,
             } => {
-                let (kind, message) = description.split_once('\n').unwrap_or_default();
+                let error = ErrorDescription::parse(description);
                 let [current, previous] = stats().totals().map(|it| it.requests);
                 self.report.error_groups.push(ErrorGroup {
                     operation: operation.to_owned(),
-                    r#type: kind.to_owned(),
-                    message: message.to_owned(),
+                    r#type: error.kind.to_owned(),
+                    message: error.message.to_owned(),
+                    frames: error.frames().map(str::to_owned).collect(),
                     current,
                     previous,
                 });

@@ -12,6 +12,7 @@ mod compare;
 mod damage;
 mod differences;
 mod differential;
+mod error_groups;
 mod find;
 mod fixture;
 mod growth;

@@ -1,6 +1,7 @@
 //! The rules of `docs/developers/service-model.md`. Each test checks spans in memory, in a block and in a rollup.
 
 mod causes;
+mod proxies;
 
 use bytes::Bytes;
 use opentelemetry_proto::tonic::trace::v1::TracesData;

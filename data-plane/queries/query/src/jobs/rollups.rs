@@ -210,6 +210,8 @@ pub(super) fn usable_tiers(rollups: &RollupSet, plan: &QueryPlan) -> Vec<RollupT
     let attributes = match counter {
         _ if metrics.is_restricted => None,
         Some(_) if !rollups.has_service_activity() => None,
+        // In a timeline, the change of rules would look like a change in the services.
+        Some(counter) if counter.is_timeline() && rollups.has_earlier_rules() => None,
         Some(counter) => counter.rollup_attributes(),
         None => metrics.rollup_attributes(),
     };
@@ -393,4 +395,47 @@ pub(super) async fn read_stripe_rollups(
         });
     }
     join_all(reads).await.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use takt_block::Extent;
+    use takt_block::rollup::RollupSet;
+
+    use super::usable_tiers;
+    use crate::base::settings::Settings;
+    use crate::plan::compile_without_exemplars;
+    use crate::plan::services::{
+        ReportContent, ServiceReportQuery, ServiceSelection, build_count_query,
+    };
+
+    #[test]
+    fn only_totals_are_counted_from_the_rollups_of_an_earlier_revision() {
+        let extent = Extent::from_bytes(0, b"");
+        let tier =
+            json!({"minutes": 1, "attributes": 0, "head": 0, "counts": extent, "detail": extent});
+        for (content, revision, expected) in [
+            (ReportContent::Totals, 1, 1),
+            (ReportContent::Timeline, 1, 0),
+            (ReportContent::Failures, 1, 0),
+            (ReportContent::Timeline, u32::MAX, 1),
+        ] {
+            let set = json!({"version": 2, "revision": revision, "tiers": [tier]});
+            let set: RollupSet = serde_json::from_value(set).unwrap();
+            let request = ServiceReportQuery {
+                selection: &ServiceSelection::default(),
+                filter: None,
+                previous_start: 60,
+                start: 60,
+                end: 120,
+                step: 1,
+                content,
+            };
+            let query = build_count_query(request).unwrap();
+            let plan = compile_without_exemplars(&Settings::default(), &query, request.interval());
+            let tiers = usable_tiers(&set, &plan.unwrap());
+            assert_eq!(tiers.len(), expected, "{content:?} {revision}");
+        }
+    }
 }

@@ -165,7 +165,15 @@ pub(crate) fn enable_extrapolation(
     let is_sampled = tenants
         .iter()
         .any(|tenant| view.sampling.may_have_weighted_spans(tenant));
-    if (is_sampled || query.hint(BOUND).is_some()) && query.hint(EXTRAPOLATE).is_none() {
+    if is_sampled || query.hint(BOUND).is_some() {
+        extrapolate_by_default(query);
+    }
+}
+
+/// Adds the `extrapolate` hint, unless the query sets it. Analyses do this in every tenant, because
+/// a sender that lowers its sample rate must not look like a loss of traffic.
+pub(crate) fn extrapolate_by_default(query: &mut Query) {
+    if query.hint(EXTRAPOLATE).is_none() {
         query.hints.push(Hint {
             name: EXTRAPOLATE.to_owned(),
             value: Static::Bool(true),

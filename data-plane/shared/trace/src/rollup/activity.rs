@@ -5,7 +5,7 @@ use hashbrown::HashMap;
 
 use super::{DurationHistogram, HistogramSum};
 use crate::Dict;
-use crate::services::{NodeTable, SpanWorkKind, mask_pattern};
+use crate::services::{ErrorDescription, NodeTable, SpanWorkKind, mask_pattern};
 
 /// Number of counters in [`ActivityMeasures::tallies`]. The constants in [`tally`] say what each one counts.
 pub const TALLIES: usize = 4;
@@ -72,7 +72,8 @@ pub enum ActivityKind {
     Model { service: u32, model: u32 },
     /// The requests to one operation of a service. The recorded duration is their
     /// [own time](crate::services::HandledRequest), in [coarse
-    /// buckets](super::coarse_bucket_index).
+    /// buckets](super::coarse_bucket_index). The tally counts the failed requests whose status is
+    /// not `error`.
     OwnTime { service: u32, operation: u32 },
     /// The spans of a service that have one role. Only a
     /// [service summary](super::Rollup::summarize_services) has these entries, instead of cells.
@@ -229,15 +230,15 @@ impl ServiceActivity {
 
 /// Masks the message of the error description with this code, and returns the code of the result.
 fn mask_description(labels: &mut Dict, code: u32) -> u32 {
-    let Some((kind, pattern)) = labels.text(code).split_once('\n') else {
-        return code;
-    };
-    let masked = mask_pattern(pattern);
+    let stored = ErrorDescription::parse(labels.text(code));
+    let message = mask_pattern(stored.message);
     // Interning builds the dictionary's hash table, which most queries do not need.
-    if masked == pattern {
+    if message == stored.message {
         return code;
     }
-    let description = format!("{kind}\n{masked}");
+    let mut masked = stored;
+    masked.message = &message;
+    let description = masked.to_string();
     labels.intern(description.as_bytes())
 }
 

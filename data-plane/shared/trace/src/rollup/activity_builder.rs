@@ -52,7 +52,9 @@ impl<'a, F: Fn(u32) -> Option<(SpanGroupKey, f64)>> ActivityBuilder<'a, F> {
                 operation: self.operation(request.row),
             };
             let bucket = coarse_bucket_index(fine_bucket_index(request.own_nanos));
-            self.count(request.row, subject, bucket, &[]);
+            let mut amounts = [0; TALLIES];
+            amounts[tally::ERRORS] = u64::from(model.is_unmarked_failure(request.row));
+            self.count(request.row, subject, bucket, &amounts);
         }
     }
 
@@ -66,7 +68,9 @@ impl<'a, F: Fn(u32) -> Option<(SpanGroupKey, f64)>> ActivityBuilder<'a, F> {
                 role: self.model.role(at),
             };
             let mut amounts = [0; TALLIES];
-            amounts[tally::ERRORS] = u64::from(spans.status[at] == SpanStatusCode::ERROR.0);
+            amounts[tally::ERRORS] = u64::from(
+                spans.status[at] == SpanStatusCode::ERROR.0 || self.model.is_unmarked_failure(row),
+            );
             self.count(
                 row,
                 subject,
@@ -156,7 +160,7 @@ impl<'a, F: Fn(u32) -> Option<(SpanGroupKey, f64)>> ActivityBuilder<'a, F> {
 
     /// Returns the node of the service of the span at `row`.
     fn service(&self, row: u32) -> u32 {
-        self.model.resource_nodes[self.spans.resource[row as usize] as usize]
+        self.model.service_node(row)
     }
 
     /// Returns the label with the name of the span at `row`.

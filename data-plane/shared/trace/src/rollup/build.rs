@@ -221,7 +221,7 @@ impl<'a> RollupBuilder<'a> {
             .enumerate()
             .filter(|it| *it.1 != NO_ROW)
         {
-            let node = model.resource_nodes[columns.resource[row] as usize];
+            let node = model.service_node(u32::try_from(row).expect("rows have 32 bits"));
             let bucket = fine_bucket_index(columns.duration[row]);
             parts.record((*at, node, model.role(row)), bucket, self.weight(row));
             let cell = &mut self.rollup.cells[*at as usize].1;

@@ -45,8 +45,11 @@ span_attributes! {
     rpc_service: ["rpc.service"],
     rpc_method: ["rpc.method"],
     http_status: ["http.response.status_code", "http.status_code"],
-    grpc_status: ["rpc.grpc.status_code", "rpc.response.status_code"],
+    grpc_status: ["rpc.grpc.status_code", "rpc.response.status_code", "grpc.status_code"],
     error_type: ["error.type"],
+    is_error: ["error"],
+    proxy_flags: ["response_flags"],
+    sidecar_of: ["istio.canonical_service"],
     database_system: ["db.system.name", "db.system"],
     database_name: ["db.namespace", "db.name", "db.redis.database_index"],
     database_operation: ["db.operation.name", "db.operation"],
@@ -87,26 +90,25 @@ pub fn columns() -> Projection {
         Column::Name,
         Column::Kind,
         Column::Status,
+        Column::StatusMessage,
+        Column::Events,
         Column::Resource,
         Column::Scope,
         Column::Rest,
     ];
+    let [kind, message, _] = EXCEPTION_KEYS.map(|key| Column::EventAttr(key.to_owned()));
     Projection::only(
         keys.map(|key| Column::Attr((*key).to_owned()))
-            .chain(intrinsics),
+            .chain(intrinsics)
+            .chain([kind, message]),
     )
 }
 
-/// Returns the additional columns needed to describe errors. Without these columns, errors are reported without their
-/// messages.
+/// Returns the additional columns needed to describe errors. Without these columns, errors are
+/// reported without their causes and frames.
 #[must_use]
 pub fn error_columns() -> Projection {
-    let exception = EXCEPTION_KEYS.map(|key| Column::EventAttr(key.to_owned()));
-    Projection::only(
-        exception
-            .into_iter()
-            .chain([Column::Events, Column::StatusMessage]),
-    )
+    Projection::only(EXCEPTION_KEYS.map(|key| Column::EventAttr(key.to_owned())))
 }
 
 /// A sparse column with an index that finds the value of a row without a search.

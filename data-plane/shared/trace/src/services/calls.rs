@@ -9,6 +9,10 @@ use super::tree::CallTree;
 use super::{NodeKind, NodeTable};
 use crate::SpanKind;
 
+/// A cancelled call that has waited this many nanoseconds without a span of its callee counts as a
+/// timeout. A caller's timeout reaches the calls further down as a cancellation.
+const MIN_TIMEOUT_NANOS: u64 = 1_000_000_000;
+
 /// One call along an edge of the service map, such as from a service to another service or a database.
 #[derive(Debug, Clone, Copy)]
 pub struct ServiceCall {
@@ -145,7 +149,7 @@ impl<'a> CallFinder<'_, 'a> {
                 .attributes
                 .peer(client)
                 .map(|peer| self.backend_node(peer));
-            let outcome = self.client_outcome(client, tree.has_failed(server));
+            let outcome = self.client_outcome(client, Some(server));
             self.calls.push(ServiceCall {
                 address,
                 answer: Some(server),
@@ -256,7 +260,7 @@ impl<'a> CallFinder<'_, 'a> {
                 row,
                 self.tree.node(row),
                 callee,
-                self.client_outcome(row, false),
+                self.client_outcome(row, None),
             )
         });
     }
@@ -300,7 +304,23 @@ impl<'a> CallFinder<'_, 'a> {
         }
     }
 
-    fn client_outcome(&self, client: u32, has_server_failed: bool) -> CallOutcome {
+    /// Whether the caller cancelled a failed call before the callee, whose span is `server`, could
+    /// respond.
+    fn is_cancelled(&self, client: u32, server: Option<u32>) -> bool {
+        let (tree, attributes) = (self.tree, self.attributes);
+        let reports_cancellation = |row| {
+            attributes.has_client_disconnected(row)
+                || tree.exceptions.error(row, attributes).is_cancellation()
+        };
+        let is_callee_blameless = match server {
+            Some(server) => !tree.has_failed(server) || reports_cancellation(server),
+            None => tree.spans.duration[client as usize] < MIN_TIMEOUT_NANOS,
+        };
+        is_callee_blameless && !attributes.has_response(client) && reports_cancellation(client)
+    }
+
+    fn client_outcome(&self, client: u32, server: Option<u32>) -> CallOutcome {
+        let has_server_failed = server.is_some_and(|it| self.tree.has_failed(it));
         // Some libraries do not mark their client spans as failed. Browsers report a network error as status 0.
         let has_failed = self.tree.has_failed(client)
             || match self.attributes.http_status.number(client) {
@@ -310,7 +330,9 @@ impl<'a> CallFinder<'_, 'a> {
             };
         if !has_failed {
             CallOutcome::Succeeded
-        } else if self.attributes.has_caller_error_status(client) {
+        } else if self.attributes.has_caller_error_status(client)
+            || self.is_cancelled(client, server)
+        {
             CallOutcome::Declined
         } else if has_server_failed || self.attributes.has_response(client) {
             CallOutcome::Failed

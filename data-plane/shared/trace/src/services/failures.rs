@@ -2,9 +2,7 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use super::attributes::{Attribute, EXCEPTION_KEYS, SpanAttributes};
-use super::messages::{mask_pattern, message_pattern};
-use super::names::top_frame;
+use super::attributes::SpanAttributes;
 use super::requests::RequestClassification;
 use super::tree::CallTree;
 use super::{CallFailureEffect, CallOutcome, ServiceCall, url_parts};
@@ -30,18 +28,33 @@ const CANCELLATIONS: [&str; 2] = ["Cancel", "Abort"];
 /// A call counts as cancelled by another call's failure only if it ends at most this many nanoseconds after that
 /// failure.
 const MAX_CANCELLATION_NANOS: u64 = 10_000_000;
-const MAX_TYPE_BYTES: usize = 128;
+/// Envoy's flag for a request whose client closed the connection.
+const CLIENT_DISCONNECTED: &str = "DC";
+/// The operations with which the name of a span starts if it describes its statement.
+const SQL_OPERATIONS: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "CALL"];
 
 /// A span in which a failure began: the span failed, and did not inherit the failure from a descendant.
 #[derive(Debug)]
 pub struct FailureOrigin {
     pub row: u32,
-    /// The type of the error, a line break, and its message without the parts that vary. An exception without a message has
-    /// its top frame instead.
+    /// The text of an [`ErrorDescription`](super::ErrorDescription).
     pub description: String,
 }
 
 impl SpanAttributes<'_> {
+    /// Returns whether the span has a 5xx status or the attribute `error`, and its caller is not to
+    /// blame for that.
+    pub(super) fn report_failure(&self, row: u32) -> bool {
+        (matches!(self.http_status.number(row), Some(500..600)) || self.is_error.is_true(row))
+            && !self.has_caller_error_status(row)
+            && !self.has_client_disconnected(row)
+    }
+
+    pub(super) fn has_client_disconnected(&self, row: u32) -> bool {
+        let flags = self.proxy_flags.text(row).unwrap_or_default();
+        flags.split(',').any(|it| it == CLIENT_DISCONNECTED)
+    }
+
     /// Returns whether the span's HTTP or gRPC status means that the request was wrong or cancelled, as 404 does, so
     /// that the callee is not at fault.
     pub(super) fn has_caller_error_status(&self, row: u32) -> bool {
@@ -124,9 +137,11 @@ pub(super) fn record_request_outcomes(
                 path.or_else(|| attributes.database_operation.text(row)),
             );
             if !has_failed(call) {
-                successes
-                    .entry(operation)
-                    .or_insert_with(|| tree.start(row));
+                if !is_unspecific_statement(tree, attributes, row) {
+                    successes
+                        .entry(operation)
+                        .or_insert_with(|| tree.start(row));
+                }
             } else if successes
                 .get(&operation)
                 .is_none_or(|start| *start < tree.end(row))
@@ -139,6 +154,16 @@ pub(super) fn record_request_outcomes(
             }
         }
     }
+}
+
+/// Whether a span is a call to a database that names no operation. Some drivers give all statements
+/// one name, so such a call cannot count as a retry: it is usually the `ROLLBACK` after the failure.
+/// The text of the statement would tell, but is too large to read for every report.
+fn is_unspecific_statement(tree: &CallTree<'_>, attributes: &SpanAttributes<'_>, row: u32) -> bool {
+    let mut words = tree.name(row).split([' ', ':']);
+    attributes.database_system.text(row).is_some()
+        && attributes.database_operation.text(row).is_none()
+        && !words.any(|it| SQL_OPERATIONS.contains(&it))
 }
 
 /// Changes the outcome to `Declined` for the calls that a request cancelled because its call to another callee had just
@@ -171,33 +196,17 @@ fn mark_cancelled_calls(
     }
 }
 
-pub(super) fn find_failure_origins(
-    tree: &CallTree<'_>,
-    attributes: &SpanAttributes<'_>,
+pub(super) fn find_failure_origins<'a>(
+    tree: &CallTree<'a>,
+    attributes: &SpanAttributes<'a>,
 ) -> Vec<FailureOrigin> {
     let spans = tree.spans;
-    let [types, messages, stack_traces] =
-        EXCEPTION_KEYS.map(|key| Attribute::new(&spans.events.attrs, &[key]));
-    let describe = |row: u32| {
-        let mut events = spans.event_rows(row).rev();
-        let exception = events.find(|it| types.text(*it).or_else(|| messages.text(*it)).is_some());
-        let kind = exception
-            .and_then(|it| types.text(it))
-            .or_else(|| attributes.error_type.text(row));
-        let kind = kind.and_then(|it| it.lines().next()).unwrap_or_default();
-        let status_message = || Some(spans.messages.text(spans.status_message.get(row)?));
-        let message = exception.and_then(|it| messages.text(it));
-        let frame = exception
-            .filter(|_| message.is_none())
-            .and_then(|it| top_frame(stack_traces.text(it)?));
-        let kind = &kind[..kind.floor_char_boundary(MAX_TYPE_BYTES)];
-        match frame {
-            Some(frame) => format!("{kind}\nat {}", mask_pattern(frame)),
-            None => {
-                let message = message.or_else(status_message).unwrap_or_default();
-                format!("{kind}\n{}", message_pattern(message))
-            }
-        }
+    // During an outage, most failures have the same stack trace.
+    let mut descriptions = HashMap::new();
+    let mut describe = |row: u32| {
+        let error = tree.exceptions.error(row, attributes);
+        let description = descriptions.entry(error);
+        description.or_insert_with(|| error.describe()).clone()
     };
     let (mut has_failure_below, mut origins) = (vec![false; spans.len()], Vec::new());
     for &row in tree.top_down.iter().rev() {

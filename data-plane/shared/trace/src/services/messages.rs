@@ -3,6 +3,8 @@
 //! Patterns group errors, and appear in titles and notifications. They must not contain names or
 //! secrets.
 
+mod codes;
+
 const MAX_PATTERN_BYTES: usize = 200;
 /// Maximum length of the part of a message that is read.
 const MAX_LINE_BYTES: usize = 2048;
@@ -75,17 +77,21 @@ const GENERATED_KEYS: [&str; 3] = [" token", " cookie", " authorization"];
 const MAX_PLAIN_WORD_BYTES: usize = 12;
 
 /// Returns the first line of an error message, with `?` for each quoted string, each value of a key
-/// such as `password`, and each word with a digit, `@` or `/`.
+/// such as `password`, and each word with a digit, `@` or `/`. Status and error codes are kept.
 pub(super) fn message_pattern(message: &str) -> String {
     let line = message.trim_start().lines().next().unwrap_or_default();
     let line = &line[..line.floor_char_boundary(MAX_LINE_BYTES)];
     let varies =
         |text: &str| text.contains(|it: char| it.is_ascii_digit() || matches!(it, '@' | '/'));
 
+    let marked = mark_values(line);
+    let words = Vec::from_iter(marked.split_whitespace());
     let mut pattern = String::new();
-    for word in mark_values(line).split_whitespace() {
+    for (position, word) in words.iter().enumerate() {
         if word.starts_with(VALUE) || word.contains('@') {
             pattern.push('?');
+        } else if varies(word) && codes::has_code(&words, position) {
+            pattern.push_str(&word.replace(VALUE, "?"));
         } else {
             // Chinese and Japanese have no spaces, so a word also ends where their characters begin.
             for part in split_by_script(word) {
@@ -460,6 +466,49 @@ mod tests {
             ("(user=ada,password=Some(a b)) here", "(user=?) here"),
             ("(pwd=[a],user=[b c])", "(pwd=?,user=?)"),
             ("Server=db;Pwd={a;b};Pool=on", "Server=db;Pwd=?;Pool=on"),
+        ]);
+    }
+
+    #[test]
+    fn codes_are_kept() {
+        for message in [
+            "Request failed with status code 401",
+            "HTTP Error 503: Service Unavailable",
+            "429 Client Error: Too Many Requests",
+            "Response status code does not indicate success: 404 (Not Found).",
+            "upstream returned 502",
+            "[Errno 111] Connection refused",
+            "SQLSTATE[42S02]: Base table not found",
+            "deadlock detected (SQLSTATE 40P01)",
+            "ORA-00942: table or view does not exist",
+            "write failed: E11000 duplicate key",
+            "rpc error: code = 14 desc = closed",
+            "exit status 137",
+            "failed (StatusCode=500, errno=-104)",
+            "HRESULT: 0x80070005",
+        ] {
+            assert_patterns(&[(message, message)]);
+        }
+        assert_patterns(&[
+            ("(1213, 'Deadlock found')", "(1213, ?"),
+            ("Error 1062: no entry 17", "Error 1062: no entry ?"),
+            ("got HTTP/1.1 503 now", "got ? ? now"),
+        ]);
+    }
+
+    #[test]
+    fn other_numbers_are_not_taken_for_codes() {
+        assert_patterns(&[
+            ("user 404 not found", "user ? not found"),
+            ("wrong verification code 4711", "wrong verification code ?"),
+            ("query returned 500 rows", "query returned ? rows"),
+            ("error: 17 items failed", "error: ? items failed"),
+            ("status 1234567", "status ?"),
+            ("ORD-12345: no such order", "? no such order"),
+            ("no employee E12345", "no employee ?"),
+            ("id=7,status=500", "?"),
+            ("error: 10.0.0.1:443", "error: ?"),
+            ("(17, 4) is outside", "? ? is outside"),
         ]);
     }
 

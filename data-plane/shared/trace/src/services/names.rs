@@ -1,5 +1,4 @@
-//! Removes the parts of span names, URL paths and stack traces that differ from one request to the
-//! next.
+//! Removes the parts of span names and URL paths that differ from one request to the next.
 
 use std::borrow::Cow;
 
@@ -15,9 +14,6 @@ const MIN_NUMBER_DIGITS: usize = 4;
 const MIN_CODE_BYTES: usize = 8;
 const MIN_RANDOM_BYTES: usize = 16;
 const MAX_NAME_BYTES: usize = 256;
-const MAX_FRAME_BYTES: usize = 160;
-/// The names of functions in the runtimes of Java, .NET and Node.js start with one of these.
-const RUNTIME_PREFIXES: [&str; 4] = ["java.", "jdk.", "System.", "node:"];
 
 /// Replaces the numbers, UUIDs and other generated codes in a span name or a URL path with [`ID_PLACEHOLDER`].
 #[must_use]
@@ -43,29 +39,6 @@ pub(super) fn truncate_name(text: &str) -> &str {
 /// Whether a name contains a UUID or a long hexadecimal number.
 pub(super) fn has_random_id(name: &str) -> bool {
     words(name).any(|(_, word)| word.len() >= MIN_RANDOM_BYTES && is_hexadecimal(word))
-}
-
-/// Returns the innermost function of a stack trace that is not part of the language's runtime. It has no line number,
-/// because that changes between versions. Understands the formats of Java, .NET, JavaScript and Python.
-pub(super) fn top_frame(stack_trace: &str) -> Option<&str> {
-    let lines = stack_trace.lines().map(str::trim);
-    let calls = lines.clone().filter_map(|it| it.strip_prefix("at "));
-    let mut functions = calls.filter(|it| !it.contains("(node:")).map(|call| {
-        let name = call.split('(').next().unwrap_or_default().trim_end();
-        // An anonymous function of JavaScript has only a file, a line and a column.
-        match name.contains(':') {
-            true => name.trim_end_matches(|it: char| it.is_ascii_digit() || it == ':'),
-            false => name,
-        }
-    });
-    let is_own = |name: &&str| !RUNTIME_PREFIXES.iter().any(|it| name.starts_with(it));
-    // Python lists the innermost frame last.
-    let in_python = || {
-        let frame = lines.rev().find(|it| it.starts_with("File \""))?;
-        Some(frame.rsplit_once(", in ")?.1)
-    };
-    let name = functions.find(is_own).or_else(in_python)?;
-    Some(&name[..name.floor_char_boundary(MAX_FRAME_BYTES)]).filter(|it| !it.is_empty())
 }
 
 /// Splits `text` into words, and returns each with its byte offset. A word is a UUID or a sequence of ASCII letters and
@@ -133,32 +106,6 @@ mod tests {
             "chat gpt-4o",
         ] {
             assert_eq!(replace_ids(name), name);
-        }
-    }
-
-    #[test]
-    fn the_top_frame_is_the_innermost_function_of_the_application() {
-        for (stack_trace, expected) in [
-            (
-                "java.lang.NullPointerException\n\tat java.base/java.util.Objects.requireNonNull(Objects.java:233)\n\tat shop.Card.charge(Card.java:77)",
-                Some("shop.Card.charge"),
-            ),
-            (
-                "Error\n    at charge (/app/card.js:7:3)\n    at main (/app/main.js:1:1)",
-                Some("charge"),
-            ),
-            ("Error\n    at /app/card.js:7:3", Some("/app/card.js")),
-            (
-                "Error\n    at Object.openSync (node:fs:573:18)\n    at load (/app/card.js:7:3)",
-                Some("load"),
-            ),
-            (
-                "Traceback (most recent call last):\n  File \"a.py\", line 3, in main\n    charge()\n  File \"a.py\", line 1, in charge\nAssertionError",
-                Some("charge"),
-            ),
-            ("goroutine 1 [running]:", None),
-        ] {
-            assert_eq!(top_frame(stack_trace), expected);
         }
     }
 }

@@ -76,6 +76,11 @@ fn find_entry_spans(tree: &CallTree<'_>, attributes: &SpanAttributes<'_>) -> Ent
             }
             // The messages of a batch count one by one.
             (Some(_), NestedEntrySpans::Several(inner)) => !is_nested(inner),
+            // The application's span names the endpoint, so it counts instead of its sidecar's,
+            // unless only the sidecar reports a failure.
+            (_, NestedEntrySpans::One(inner)) if attributes.sidecar_of.text(row).is_some() => {
+                !is_nested(inner) || (tree.has_failed(row) && !tree.has_failed(inner))
+            }
             // If only the inner one of two nested spans reports the failure, that one counts.
             (_, NestedEntrySpans::One(inner)) => {
                 !(is_nested(inner) && tree.has_failed(inner) && !tree.has_failed(row))

@@ -4,7 +4,10 @@ use std::borrow::Cow;
 
 use hashbrown::HashMap;
 
+use super::attributes::SpanAttributes;
+use super::exceptions::Exceptions;
 use super::node::{NodeTable, resource_nodes};
+use super::sidecars::application_resources;
 use crate::reorder::ParentResolver;
 use crate::{NO_ROW, SpanColumns, SpanKind, SpanStatusCode};
 
@@ -18,7 +21,11 @@ const END_SLACK: u64 = 50_000_000;
 /// The call trees of several traces: the parent and the service of each span.
 pub(super) struct CallTree<'a> {
     pub(super) spans: &'a SpanColumns,
+    pub(super) exceptions: Exceptions<'a>,
     parents: Cow<'a, [u32]>,
+    has_failed: Vec<bool>,
+    /// For each span, the resource of the application that it belongs to.
+    pub(super) resources: Cow<'a, [u32]>,
     /// The parent of each span if it belongs to the same service, and otherwise [`NO_ROW`].
     same_service_parents: Vec<u32>,
     /// The rows of all spans, ordered so that each span comes after its parent.
@@ -29,7 +36,11 @@ pub(super) struct CallTree<'a> {
 }
 
 impl<'a> CallTree<'a> {
-    pub(super) fn new(spans: &'a SpanColumns, nodes: &mut NodeTable) -> Self {
+    pub(super) fn new(
+        spans: &'a SpanColumns,
+        attributes: &SpanAttributes<'_>,
+        nodes: &mut NodeTable,
+    ) -> Self {
         let resource_nodes = resource_nodes(spans, nodes);
         let parents = match spans.parent.len() == spans.len() {
             true => Cow::Borrowed(&spans.parent[..]),
@@ -43,14 +54,21 @@ impl<'a> CallTree<'a> {
                 .or_insert(next)
         };
         let resource_services = Vec::from_iter(resource_nodes.iter().map(service_number));
-        let service = |row: usize| resource_services[spans.resource[row] as usize];
+        let resources = application_resources(spans, &parents, attributes);
+        let service = |row: usize| resource_services[resources[row] as usize];
         let same_service_parents = parents.iter().enumerate().map(|(row, &parent)| {
             let is_same = parent != NO_ROW && service(parent as usize) == service(row);
             if is_same { parent } else { NO_ROW }
         });
         let same_service_parents = same_service_parents.collect();
+        let has_failed = (0..)
+            .take(spans.len())
+            .map(|row| has_failed(spans, attributes, row));
         Self {
             spans,
+            exceptions: Exceptions::new(spans),
+            has_failed: has_failed.collect(),
+            resources,
             top_down: rows_parents_first(&parents),
             parents,
             same_service_parents,
@@ -82,11 +100,11 @@ impl<'a> CallTree<'a> {
     }
 
     pub(super) fn service(&self, row: u32) -> usize {
-        self.resource_services[self.spans.resource[row as usize] as usize]
+        self.resource_services[self.resources[row as usize] as usize]
     }
 
     pub(super) fn node(&self, row: u32) -> u32 {
-        self.resource_nodes[self.spans.resource[row as usize] as usize]
+        self.resource_nodes[self.resources[row as usize] as usize]
     }
 
     pub(super) fn kind(&self, row: u32) -> SpanKind {
@@ -103,7 +121,7 @@ impl<'a> CallTree<'a> {
     }
 
     pub(super) fn has_failed(&self, row: u32) -> bool {
-        self.spans.status[row as usize] == SpanStatusCode::ERROR.0
+        self.has_failed[row as usize]
     }
 
     pub(super) fn start(&self, row: u32) -> u64 {
@@ -132,6 +150,17 @@ impl<'a> CallTree<'a> {
         let slack = self.spans.duration[ancestor as usize] / END_SLACK_DIVISOR + END_SLACK;
         self.start(row) <= end && self.end(row) <= end.saturating_add(slack)
     }
+}
+
+/// Whether a span has failed. Proxies such as Envoy and nginx leave the status unset, and report a
+/// failure only in attributes.
+fn has_failed(spans: &SpanColumns, attributes: &SpanAttributes<'_>, row: u32) -> bool {
+    let status = SpanStatusCode(spans.status[row as usize]);
+    let kind = SpanKind(spans.kind[row as usize]);
+    status == SpanStatusCode::ERROR
+        || (status == SpanStatusCode::UNSET
+            && matches!(kind, SpanKind::SERVER | SpanKind::CLIENT)
+            && attributes.report_failure(row))
 }
 
 fn resolve_parents(spans: &SpanColumns) -> Vec<u32> {

@@ -12,7 +12,7 @@ use crate::Extent;
 /// The revision of the rules by which this build counts spans and chooses the rollups to store.
 /// Raising it makes the index job rebuild the stored rollups. Unlike after a new format version,
 /// earlier releases can still read the results.
-const REVISION: u32 = 1;
+const REVISION: u32 = 2;
 
 /// The rollups of the same spans in different resolutions. `T` stands for a stored part: its location, or its bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,13 +102,19 @@ impl<T> RollupSet<T> {
         self.version > 1
     }
 
+    /// Whether the rollups have an earlier format or revision, and so may count other things than a
+    /// scan does.
+    #[must_use]
+    pub fn has_earlier_rules(&self) -> bool {
+        (self.version, self.revision) < (VERSION, Some(REVISION))
+    }
+
     /// Whether the rollups have an earlier format or revision, or were built before the tenant
     /// added one of `extra`.
     #[must_use]
     pub fn is_outdated(&self, extra: &[String]) -> bool {
         let is_new = |key: &String| self.attributes().all(|it| it != key);
-        (self.version, self.revision) < (VERSION, Some(REVISION))
-            || (self.version == VERSION && extra.iter().any(is_new))
+        self.has_earlier_rules() || (self.version == VERSION && extra.iter().any(is_new))
     }
 
     /// Converts each part. `convert` also gets the part's rollup, and whether the part is a detail

@@ -85,6 +85,68 @@ async fn a_call_that_is_cancelled_after_another_fails_is_no_cause() {
 }
 
 #[tokio::test]
+async fn a_call_that_its_caller_cancels_does_not_make_the_callee_unreachable() {
+    let cancelled = ["app 5 5 failing", "stock 5 0"];
+    let unanswered = ["stock 5 0 unreachable", "app 5 5 failing because of stock"];
+    for (error, expected) in [
+        ("context canceled", cancelled),
+        ("This operation was aborted", cancelled),
+        ("request canceled (Client.Timeout exceeded)", unanswered),
+        ("Connection aborted", unanswered),
+    ] {
+        let spans = five(|n| {
+            [
+                step(n, 1, 0, "app", SERVER).failed(error),
+                call(n, 2, "stock").failed(error),
+                step(n, 3, 2, "stock", SERVER),
+            ]
+        });
+        assert_eq!(services(&report(&spans).await), expected, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_long_wait_for_a_silent_callee_is_a_timeout_even_if_it_is_cancelled() {
+    for (millis, expected) in [
+        (50, "app 5 5 failing"),
+        (5000, "app 5 5 failing because of external:stock"),
+    ] {
+        let spans = five(|n| {
+            let call = call(n, 2, "stock").event("exception");
+            let call = call.saying("exception.type", "asyncio.CancelledError");
+            [step(n, 1, 0, "app", SERVER), call].map(|it| it.at(NOW, millis).failed(""))
+        });
+        assert_eq!(services(&report(&spans).await), [expected]);
+    }
+}
+
+#[tokio::test]
+async fn a_rollback_is_not_a_retry() {
+    for (name, second_statement, expected) in [
+        (
+            "query",
+            "ROLLBACK",
+            "app 5 5 failing because of database:postgresql",
+        ),
+        ("UPDATE stock", "UPDATE stock SET n = 1", "app 5 5 failing"),
+    ] {
+        let spans = five(|n| {
+            let query = |id, statement: &str| {
+                let span = step(n, id, 1, "app", CLIENT).named(name);
+                span.with("db.system", "postgresql")
+                    .with("db.statement", statement)
+            };
+            [
+                step(n, 1, 0, "app", SERVER).at(NOW, 2000).failed("failed"),
+                query(2, "UPDATE stock SET n = 1").failed("deadlock"),
+                query(3, second_statement).at(NOW + 1, 1),
+            ]
+        });
+        assert_eq!(services(&report(&spans).await), [expected]);
+    }
+}
+
+#[tokio::test]
 async fn a_cause_is_found_behind_a_sidecar_an_sdk_and_a_timeout() {
     let failed = |span: Span| span.failed("failed");
     let spans = five(|n| {

@@ -62,10 +62,17 @@ impl<'a> CountsByReportKey<'a> {
                     self.add_request_count(id(service), slot, &measures.durations);
                     continue;
                 }
-                ActivityKind::OwnTime { service, operation } => ServiceReportKey::OwnTime {
-                    service: id(service),
-                    name: &operations[operation as usize],
-                },
+                ActivityKind::OwnTime { service, operation } => {
+                    let (service, name) = (id(service), &*operations[operation as usize]);
+                    // The tally has the failed requests that the cells do not count as errors.
+                    for requests in [
+                        ServiceReportKey::Requests(service),
+                        ServiceReportKey::Endpoint { service, name },
+                    ] {
+                        self.add_tallies(requests, slot, &measures.tallies);
+                    }
+                    ServiceReportKey::OwnTime { service, name }
+                }
                 ActivityKind::Errors {
                     service,
                     operation,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use takt_trace::rollup::{ActivityKind, DurationHistogram, Rollup, WeightedCount, tally};
-use takt_trace::services::{Node, SpanWorkKind};
+use takt_trace::services::{ErrorDescription, Node, SpanWorkKind};
 use takt_trace::{SpanKind, SpanStatusCode};
 
 use super::CountsByReportKey;
@@ -13,7 +13,6 @@ impl<'a> CountsByReportKey<'a> {
     /// Counts a rollup's spans. `names` maps span names to operations, and is empty unless the
     /// report is about one service.
     pub(super) fn add_spans(&mut self, rollup: &'a Rollup, names: &'a [Cow<'_, str>]) {
-        let counter = self.counter;
         for (key, cell) in &rollup.cells {
             let Some(slot) = self.time_slot(key.minute, key.resource) else {
                 continue;
@@ -23,19 +22,42 @@ impl<'a> CountsByReportKey<'a> {
                 let durations = &part.durations;
                 let errors = (key.status == SpanStatusCode::ERROR.0).then(|| durations.total());
                 self.add_service_spans(node, part.role, slot, durations, errors.as_slice());
-                if !counter.is_in_environment(node) || !counter.is_selected_service(node) {
+                if !self.counts_operations_of(node) {
                     continue;
                 }
-                let kind = SpanKind::NAMES
-                    .get(usize::from(key.kind))
-                    .unwrap_or(&SpanKind::NAMES[0]);
                 let name = &names[key.name as usize];
-                let operation = ServiceReportKey::Operation { name, kind };
+                let operation = operation_key(name, SpanKind(key.kind));
                 self.add(operation, slot, durations, errors.as_slice());
                 if part.role == SpanWorkKind::Request && !node.version.is_empty() {
                     let version = ServiceReportKey::Version(&node.version);
                     self.add(version, slot, durations, errors.as_slice());
                 }
+            }
+        }
+    }
+
+    fn counts_operations_of(&self, node: &Node) -> bool {
+        self.counter.is_in_environment(node) && self.counter.is_selected_service(node)
+    }
+
+    /// Counts the failed requests to a server that the cells do not count as errors. `name` is
+    /// `None` unless the report is about one service.
+    fn add_unmarked_failures(
+        &mut self,
+        node: &'a Node,
+        name: Option<&'a str>,
+        slot: u32,
+        tallies: &[WeightedCount],
+    ) {
+        if tallies[tally::ERRORS].count == 0 {
+            return;
+        }
+        let no_durations = DurationHistogram::default();
+        self.add_service_spans(node, SpanWorkKind::Request, slot, &no_durations, tallies);
+        if let Some(name) = name.filter(|_| self.counts_operations_of(node)) {
+            self.add_tallies(operation_key(name, SpanKind::SERVER), slot, tallies);
+            if !node.version.is_empty() {
+                self.add_tallies(ServiceReportKey::Version(&node.version), slot, tallies);
             }
         }
     }
@@ -95,6 +117,11 @@ impl<'a> CountsByReportKey<'a> {
                 self.add_service_spans(node(service), role, slot, durations, &measures.tallies);
                 continue;
             }
+            if let ActivityKind::OwnTime { service, operation } = key.subject {
+                let name = operations.get(operation as usize).map(|it| &**it);
+                self.add_unmarked_failures(node(service), name, slot, &measures.tallies);
+                continue;
+            }
             if let (ActivityKind::Calls { caller, callee, .. }, 1..) = (key.subject, slot) {
                 self.add_affected_requests(node(caller), id(callee), &measures.tallies);
             }
@@ -109,7 +136,7 @@ impl<'a> CountsByReportKey<'a> {
                     description,
                 } if counter.is_selected_service(node(service)) => ServiceReportKey::Errors {
                     operation: &operations[operation as usize],
-                    description: activity.labels.text(description),
+                    description: ErrorDescription::group_of(activity.labels.text(description)),
                 },
                 other => match ServiceReportKey::from_edge(other, id) {
                     Some(edge) => edge,
@@ -155,4 +182,11 @@ impl<'a> CountsByReportKey<'a> {
         let tallies = (FIRST_TALLY..).zip(tallies.iter().copied());
         self.add_indexed_counts(subject, slot, buckets.chain(tallies));
     }
+}
+
+fn operation_key(name: &str, kind: SpanKind) -> ServiceReportKey<'_> {
+    let kind = SpanKind::NAMES
+        .get(usize::from(kind.0))
+        .unwrap_or(&SpanKind::NAMES[0]);
+    ServiceReportKey::Operation { name, kind }
 }

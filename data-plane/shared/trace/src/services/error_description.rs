@@ -1,0 +1,135 @@
+//! The description of an error, which identifies its group in rollups and in the results of jobs.
+
+use std::fmt;
+
+const FRAME_SEPARATOR: &str = "\t";
+/// Number of lines of a description that identify its group.
+const IDENTIFYING_LINES: usize = 3;
+
+/// An error, written as one line for each field. Empty lines after the message are left out, so an
+/// error without a stack trace has the two lines that earlier releases wrote for every error.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ErrorDescription<'a> {
+    /// The type of the innermost cause.
+    pub kind: &'a str,
+    /// The message of the innermost cause, with `?` for each value.
+    pub message: &'a str,
+    pub(super) frames: &'a str,
+    /// The type of the reported exception, if that wraps the cause. It is not part of the group.
+    pub wrapper: &'a str,
+}
+
+impl<'a> ErrorDescription<'a> {
+    #[must_use]
+    pub fn parse(text: &'a str) -> Self {
+        let mut lines = text.split('\n');
+        let [kind, message, frames, wrapper] =
+            std::array::from_fn(|_| lines.next().unwrap_or_default());
+        Self {
+            kind,
+            message,
+            frames,
+            wrapper,
+        }
+    }
+
+    /// Returns the description of the group that the error with this description belongs to.
+    #[must_use]
+    pub fn group_of(text: &str) -> &str {
+        match text.match_indices('\n').nth(IDENTIFYING_LINES - 1) {
+            Some((end, _)) => text[..end].strip_suffix('\n').unwrap_or(&text[..end]),
+            None => text,
+        }
+    }
+
+    pub(super) fn join_frames(frames: &[String]) -> String {
+        frames.join(FRAME_SEPARATOR)
+    }
+
+    /// Returns the functions in which the error was thrown, the innermost first.
+    pub fn frames(self) -> impl Iterator<Item = &'a str> {
+        let frames = self.frames.split(FRAME_SEPARATOR);
+        frames.filter(|it| !it.is_empty())
+    }
+
+    /// Whether this may be a less exact description of the error `other`. A process of an earlier
+    /// release reads neither causes nor frames, and masks codes and more of some words.
+    #[must_use]
+    pub fn may_stand_for(self, other: Self) -> bool {
+        if !self.frames.is_empty() || !self.wrapper.is_empty() {
+            return false;
+        }
+        if !other.wrapper.is_empty() && self.kind == other.wrapper {
+            return true;
+        }
+        // Those releases wrote the top frame in place of a missing message.
+        let is_frame = self.message.starts_with("at ") && !other.frames.is_empty();
+        self.kind == other.kind && (is_frame || is_masked_further(self.message, other.message))
+    }
+}
+
+/// Whether `coarse` is `exact`, apart from whole words that it masks in place of a value or a code.
+fn is_masked_further(coarse: &str, exact: &str) -> bool {
+    /// A pattern of this length may have been truncated.
+    const TRUNCATED_BYTES: usize = 196;
+
+    let is_truncated = coarse.len().max(exact.len()) >= TRUNCATED_BYTES;
+    let [coarse, exact] = [coarse, exact].map(|it| Vec::from_iter(it.split(' ')));
+    let compared = coarse.len().min(exact.len()) - usize::from(is_truncated);
+    let has_value = |word: &str| word.contains(|it: char| it == '?' || it.is_ascii_digit());
+
+    let mut pairs = coarse.iter().zip(&exact).take(compared);
+    (is_truncated || coarse.len() == exact.len())
+        && pairs.all(|(coarse, exact)| coarse == exact || (*coarse == "?" && has_value(exact)))
+}
+
+impl fmt::Display for ErrorDescription<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}\n{}", self.kind, self.message)?;
+        match (self.frames, self.wrapper) {
+            ("", "") => Ok(()),
+            (frames, "") => write!(out, "\n{frames}"),
+            (frames, wrapper) => write!(out, "\n{frames}\n{wrapper}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wrapper_is_not_part_of_the_group() {
+        for (text, group) in [
+            ("\n", "\n"),
+            ("Error\nfull", "Error\nfull"),
+            ("Error\n\na\tb", "Error\n\na\tb"),
+            ("Error\nfull\na\nWrapper", "Error\nfull\na"),
+            ("Error\n\n\nWrapper", "Error\n"),
+        ] {
+            assert_eq!(ErrorDescription::parse(text).to_string(), text);
+            assert_eq!(ErrorDescription::group_of(text), group);
+        }
+    }
+
+    #[test]
+    fn an_error_is_recognised_in_the_form_that_earlier_releases_stored() {
+        let account = "Error\nno Account(user=?, role=?) here";
+        for (earlier, current, expected) in [
+            ("Error\nno ? ? here", account, true),
+            ("Error\nno ? role=?) here", account, true),
+            ("Error\nno ? ? ?", account, false),
+            ("Error\nno ? ?", account, false),
+            ("Timeout\nno ? ? here", account, false),
+            ("Error\nstatus ?", "Error\nstatus 401\nlogin", true),
+            ("Error\nstatus 429", "Error\nstatus 401", false),
+            ("Error\nat Cart.add", "Error\n\nCart.add", true),
+            ("Wrapper\nfailed", "Error\nfull\nwrite\nWrapper", true),
+            ("Error\nfull\nread", "Error\nfull\nwrite", false),
+            ("\nfailed", "Error\nfull", false),
+        ] {
+            let [earlier, current] = [earlier, current].map(ErrorDescription::parse);
+            assert_eq!(earlier.may_stand_for(current), expected, "{earlier}");
+        }
+    }
+}
