@@ -24,6 +24,9 @@ const numberColumn = (name: string, cell: (row: StatementStats) => string) => ({
   cell,
 });
 
+/** Shortens a long statement in the middle, because its table and its conditions are at the end. */
+const withoutMiddle = (statement: string) => statement.replace(/^(.{30}).{10,}(.{90})$/su, "$1…$2");
+
 /** Lists the database statements on which a service spends the most time. Hidden if there are none. */
 export function StatementsSection({ service, search }: { service: ServiceStats; search: TracesSearch }) {
   const params = { service: service.name, namespace: service.namespace ?? "" };
@@ -37,7 +40,7 @@ export function StatementsSection({ service, search }: { service: ServiceStats; 
       width: "auto",
       cell: ({ statement, example }) => (
         <Link to="/traces/$trace" params={{ trace: example }} search={search} className={css.error} title={statement}>
-          <code>{statement || "(no statement)"}</code>
+          <code>{withoutMiddle(statement) || "(no statement)"}</code>
         </Link>
       ),
     },
