@@ -144,6 +144,14 @@ test("a stopped service gets the blame, and not its caller", async ({ page, star
   await expect(page.getByRole("row", { name: /app/ })).toHaveCount(6);
 });
 
+test("the page of an error group shows its function and its stack trace", async ({ page, start }) => {
+  const takt = await start();
+  await sendRepeatedly(takt.otlp, 1, failedCheckout());
+  await page.goto(`${takt.console}errors`);
+  await page.getByRole("link", { name: "KeyError ? at create_invoice (invoices/views.py)" }).click();
+  await expect(page.getByRole("main").locator("pre")).toContainText("rate = rates[order.currency]");
+});
+
 test("services of the same name in two namespaces have their own rows, pages and traces", async ({ page, start }) => {
   const takt = await start();
   await sendRepeatedly(takt.otlp, 1, failedCheckout());

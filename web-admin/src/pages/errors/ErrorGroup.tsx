@@ -23,17 +23,16 @@ import { useReport } from "../traces/useReport";
 import { CountsSection } from "./Counts";
 import { failureConditions, operationConditions } from "./conditions";
 import { ErrorExamples } from "./Examples";
-import { type ErrorGroupStats, type ErrorReport, errorGroupId } from "./report";
+import { type ErrorGroupStats, type ErrorReport, findLinkedGroup } from "./report";
 
-/** One error group with its trend, versions, affected endpoints and example traces. */
+/** One error group with its trend, versions, stack trace, affected endpoints and example traces. */
 export function ErrorGroupPage() {
   const { service } = route.useParams();
-  const { namespace = "", type = "", message = "", ...search } = route.useSearch();
+  const { namespace = "", type = "", message = "", frames, ...search } = route.useSearch();
   const { environments, isPending } = useEnvironments(search);
   const params = { service, namespace };
   const { data, failureReason } = useReport<ErrorReport>("errors", search, { params, enabled: !isPending });
-  const id = errorGroupId({ service, namespace, type, message });
-  const group = data?.groups.find((one) => errorGroupId(one) === id);
+  const group = findLinkedGroup(data?.groups ?? [], { service, namespace, type, message }, frames);
   const title = (
     <>
       <Breadcrumb to="/errors" search={search} activeOptions={{ exact: true }}>
@@ -58,10 +57,14 @@ export function ErrorGroupPage() {
   );
 }
 
+/** Returns a row of the group's summary, or none if there are no values. */
+const listEntry = (label: string, values: string[] | undefined, separator: string): [string, string][] =>
+  values ? [[label, values.join(separator)]] : [];
+
 type DetailsProps = { group: ErrorGroupStats; report: ErrorReport; search: TracesSearch };
 
 function GroupDetails({ group, report: { start, end, stepSeconds }, search }: DetailsProps) {
-  const { service: name, namespace, trend } = group;
+  const { service: name, namespace, trend, frames, wrappers } = group;
   const zone = useTimeZone();
   const time = (moment: number) => `${formatMinuteInZone(moment, zone)} ${zoneName(zone)}`;
   const spans = searchWithConditions(
@@ -85,6 +88,8 @@ function GroupDetails({ group, report: { start, end, stepSeconds }, search }: De
           of={[
             ["Status", group.isNew ? <StatusBadge tone="bad">New</StatusBadge> : "Seen before"],
             ["Began in", <NodeLink key="service" node={{ kind: "service", name, namespace }} search={search} />],
+            ...listEntry("Thrown in", frames, ", called by "),
+            ...listEntry("Wrapped in", wrappers, ", "),
             ["Count", formatCount(Math.round(group.count))],
             ["First seen", time(group.firstSeen)],
             ["Last seen", time(group.lastSeen)],

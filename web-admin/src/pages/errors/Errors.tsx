@@ -24,7 +24,7 @@ function listVersions({ versions }: ErrorGroupStats): string {
   return names.slice(0, MAX_VERSIONS).join(", ") + more || "–";
 }
 
-/** Lists the failures of all services, grouped by service, type and message. New groups come first. */
+/** Lists the failures of all services, grouped by service, cause and function. New groups come first. */
 export function ErrorsPage() {
   const search = route.useSearch();
   const zone = useTimeZone();

@@ -9,15 +9,17 @@ import css from "../services/Services.module.css";
 import { ExampleTraces } from "../traces/ExampleTraces";
 import { inEnvironment } from "../traces/environment";
 import { rangeBounds, rangeFromSearch, type TracesSearch } from "../traces/range";
+import traceCss from "../traces/Trace.module.css";
 import { CountsSection } from "./Counts";
 
 const MAX_TRACES = 100;
 const MAX_EXAMPLES = 3;
+const STACK_TRACE = "exception.stacktrace";
 
-/** Shows the newest traces of the search `failures`, and the endpoints at which those traces begin. */
+/** Shows the newest traces of the search `failures`, their newest stack trace, and the endpoints at which they begin. */
 export function ErrorExamples({ failures }: { failures: TracesSearch }) {
   const { tenant } = failures;
-  const q = inEnvironment(failures.q ?? "{ }", failures);
+  const q = `${inEnvironment(failures.q ?? "{ }", failures)} | select(event.${STACK_TRACE})`;
   const range = rangeFromSearch(failures);
   const { data, failureReason } = useQuery({
     queryKey: ["search", "error examples", q, range, tenant],
@@ -31,8 +33,17 @@ export function ErrorExamples({ failures }: { failures: TracesSearch }) {
     counts.set(name, (counts.get(name) ?? 0) + 1);
   }
   const endpoints = [...counts].map(([name, count]) => ({ name, count })).sort((a, b) => b.count - a.count);
+  const attributes = traces.flatMap(({ spanSets }) => spanSets?.[0]?.spans?.[0]?.attributes ?? []);
+  const stackTrace = attributes.find(({ key, value }) => key === STACK_TRACE && value.stringValue)?.value.stringValue;
   return (
     <>
+      {stackTrace && (
+        <Section title="Newest stack trace">
+          <pre className={traceCss.stack} tabIndex={0}>
+            <code>{stackTrace}</code>
+          </pre>
+        </Section>
+      )}
       <Section title="Example traces">
         <QueryError error={failureReason} />
         {traces.length > 0 ? (

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { failureConditions, messageRegex, operationConditions } from "./conditions";
+import { failureConditions, frameRegexes, messageRegex, operationConditions } from "./conditions";
 
 const matches = (pattern: string, message: string) => new RegExp(`^${messageRegex(pattern)}$`, "s").test(message);
 
@@ -11,13 +11,25 @@ test("a pattern matches the messages that it stands for, and no longer ones", ()
   expect(matches("x".repeat(200), "x".repeat(300))).toBe(true);
 });
 
-test("an empty type or message adds no condition", () => {
-  expect(failureConditions({ type: "", message: "" })).toEqual(["status = error"]);
+test("a failure without a type or a message can also be a proxy's", () => {
+  expect(failureConditions({ type: "", message: "" })).toEqual([expect.stringContaining('span.error = "true"')]);
 });
 
-test("a top frame is looked for in the stack trace", () => {
-  const [, condition] = failureConditions({ type: "", message: "at Card.charge" });
-  expect(condition).toContain(String.raw`event.exception.stacktrace =~ "(?s).*Card\\.charge.*"`);
+test("a frame matches its line in every build", () => {
+  for (const [frame, line] of [
+    ["shop.Cart.add", "at shop.Cart$2.lambda$add$0(Cart.java:1)"],
+    ["add (main.js)", "at add$1 (https://shop.example/main.3f2a9c1b.js:1:2)"],
+    ["get (cart/views.py)", 'File "/srv/cart/views.py", line 1, in get'],
+  ] as const) {
+    const isIn = (text: string) => frameRegexes(frame).every((regex) => new RegExp(regex).test(text));
+    expect([isIn(line), isIn("at shop.Mail.add(Mail.java:1)")]).toEqual([true, false]);
+  }
+});
+
+test("a wrapped cause is looked for in the stack trace", () => {
+  const [, type, message] = failureConditions({ type: "Full", message: "disk", wrappers: ["Failed"] });
+  expect(type).toContain('event.exception.stacktrace =~ "(?s).*Full.*"');
+  expect(message).toContain('event.exception.stacktrace =~ "(?s).*disk.*"');
 });
 
 test("an operation matches with any ID", () => {

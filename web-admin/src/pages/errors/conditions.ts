@@ -1,30 +1,50 @@
 // Translates an error group into TraceQL conditions.
 
 import { equalsCondition, escapeRegex } from "../../trace/filters";
-import type { ErrorGroupKey, NamedCount } from "./report";
+import type { ErrorGroupStats, NamedCount } from "./report";
 
 /** The server truncates a message at 200 bytes, so a pattern of this length may be incomplete. */
 const TRUNCATED_BYTES = 196;
 
-/** Returns a regular expression for the messages whose first line has this pattern. */
-export function messageRegex(pattern: string): string {
+function wordsRegex(pattern: string): string {
   const words = pattern.split(" ").map((word) => word.split("?").map(escapeRegex).join(String.raw`[^\n]+`));
-  const rest = new TextEncoder().encode(pattern).length >= TRUNCATED_BYTES ? ".*" : String.raw`\s*(?:\n.*)?`;
-  return String.raw`\s*${words.join(String.raw`\s+`)}${rest}`;
+  return words.join(String.raw`\s+`);
 }
 
+/** Returns a regular expression for the messages whose first line has this pattern. */
+export function messageRegex(pattern: string): string {
+  const rest = new TextEncoder().encode(pattern).length >= TRUNCATED_BYTES ? ".*" : String.raw`\s*(?:\n.*)?`;
+  return String.raw`\s*${wordsRegex(pattern)}${rest}`;
+}
+
+/** Proxies such as Envoy and nginx can leave the status unset, and report a failure only in attributes. */
+const FAILED_PROXY =
+  '(status = error || (status = unset && (span.error = "true" || span.error = true || span.http.status_code >= 500 || span.http.status_code =~ "5.." || span.http.response.status_code >= 500)))';
+
+const inStackTrace = (regex: string) => `event.exception.stacktrace =~ ${JSON.stringify(`(?s).*${regex}.*`)}`;
+
 /**
- * Returns the conditions for a failure of this type and message. Either can come from an event or from the span. The
- * message `at FUNCTION` can also be the top frame of an exception that has no message.
+ * Returns regular expressions for the function and the file of a frame, such as `add (cart.js)`. A stack trace has their
+ * words in the same order, but also the parts that the server has removed.
  */
-export function failureConditions({ type, message }: Pick<ErrorGroupKey, "type" | "message">): string[] {
+export const frameRegexes = (frame: string): string[] =>
+  frame.split(" (").flatMap((part) => part.match(/[\p{L}\p{N}_]+/gu)?.join(String.raw`[^\n]*`) ?? []);
+
+type Failure = Pick<ErrorGroupStats, "type" | "message" | "frames" | "wrappers">;
+
+/**
+ * Returns the conditions for a failure of an error group. Its type and message can come from an event or from the span.
+ * Those of a wrapped cause are only in the stack trace.
+ */
+export function failureConditions({ type, message, frames = [], wrappers }: Failure): string[] {
   const regex = JSON.stringify(`(?s)${messageRegex(message)}`);
-  const frame = JSON.stringify(`(?s).*${escapeRegex(message.slice(3))}.*`);
-  const orFrame = message.startsWith("at ") ? ` || event.exception.stacktrace =~ ${frame}` : "";
+  const orCause = (regex: string) => (wrappers ? ` || ${inStackTrace(regex)}` : "");
+  const isType = `${equalsCondition("event.exception.type", type)} || ${equalsCondition("span.error.type", type)}`;
   return [
-    "status = error",
-    type && `(${equalsCondition("event.exception.type", type)} || ${equalsCondition("span.error.type", type)})`,
-    message && `(event.exception.message =~ ${regex} || statusMessage =~ ${regex}${orFrame})`,
+    type || message ? "status = error" : FAILED_PROXY,
+    type && `(${isType}${orCause(escapeRegex(type))})`,
+    message && `(event.exception.message =~ ${regex} || statusMessage =~ ${regex}${orCause(wordsRegex(message))})`,
+    ...frames.flatMap(frameRegexes).map(inStackTrace),
   ].filter(Boolean);
 }
 

@@ -3,9 +3,18 @@ import type { ReportStatus } from "../traces/useReport";
 
 export type NamedCount = { name: string; count: number };
 /** `type` or `message` can be empty. `message` has `?` in place of the words that vary. */
-export type ErrorGroupKey = { service: string; namespace?: string | undefined; type: string; message: string };
+export type ErrorGroupKey = {
+  service: string;
+  namespace?: string | undefined;
+  type: string;
+  message: string;
+  /** The functions of the application that threw the error, the innermost first. */
+  frames?: string[] | undefined;
+};
 /** Failures of one kind that began in one service. Times are Unix seconds. */
 export type ErrorGroupStats = ErrorGroupKey & {
+  /** The types of the exceptions in which this cause was reported. */
+  wrappers?: string[];
   count: number;
   isNew: boolean;
   firstSeen: number;
@@ -26,11 +35,27 @@ export type ErrorReport = ReportStatus & {
   groups: ErrorGroupStats[];
 };
 
-export const errorGroupId = ({ service, namespace = "", type, message }: ErrorGroupKey) =>
-  JSON.stringify([service, namespace, type, message]);
+export const errorGroupId = ({ service, namespace = "", type, message, frames = [] }: ErrorGroupKey) =>
+  JSON.stringify([service, namespace, type, message, frames]);
 
-export const errorGroupLink = ({ service, namespace, type, message }: ErrorGroupKey, search: TracesSearch) => ({
+/** Separates the frames in the URL of a group's page. */
+const FRAME_SEPARATOR = " < ";
+
+export const errorGroupLink = ({ service, namespace, type, message, frames }: ErrorGroupKey, search: TracesSearch) => ({
   to: "/errors/$service" as const,
   params: { service },
-  search: { ...readTracesSearch(search), namespace, type: type || undefined, message: message || undefined },
+  search: {
+    ...readTracesSearch(search),
+    namespace,
+    type: type || undefined,
+    message: message || undefined,
+    frames: frames?.join(FRAME_SEPARATOR),
+  },
 });
+
+/** Returns the group that a link names. A link from an earlier release has no frames, and leads to the first match. */
+export function findLinkedGroup(groups: readonly ErrorGroupStats[], key: ErrorGroupKey, frames: string | undefined) {
+  const matches = groups.filter((group) => errorGroupId({ ...group, frames: [] }) === errorGroupId(key));
+  const exact = matches.find((group) => group.frames?.join(FRAME_SEPARATOR) === frames);
+  return exact ?? (frames ? undefined : matches[0]);
+}

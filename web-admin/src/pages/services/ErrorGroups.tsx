@@ -24,13 +24,13 @@ const COLUMNS: Column<ErrorGroup>[] = [
 
 type Props = { groups: readonly ErrorGroup[]; service: ServiceStats; search: TracesSearch };
 
-/** The failures that began in a service, grouped by operation, type and message. */
+/** The failures that began in a service, grouped by operation, cause and function. */
 export const ErrorGroupsSection = ({ groups, service: { name: service, namespace }, search }: Props) => (
   <Section title="Errors that began here">
     <SimpleTable
       label="Errors that began here"
       rows={groups}
-      id={({ operation, type, message }) => JSON.stringify([operation, type, message])}
+      id={({ operation, type, message, frames }) => JSON.stringify([operation, type, message, frames])}
       empty=""
       columns={[
         {

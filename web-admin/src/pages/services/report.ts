@@ -34,7 +34,14 @@ export type ServiceEdge = RequestMetrics & {
 /** `firstSeen` is present if the version replaced or joined another one within the time range. */
 export type VersionStats = RequestMetrics & { version: string; firstSeen?: number };
 /** Failures of one kind that began in a service, with their number in each period. */
-export type ErrorGroup = { operation: string; type: string; message: string; current: number; previous: number };
+export type ErrorGroup = {
+  operation: string;
+  type: string;
+  message: string;
+  frames?: string[];
+  current: number;
+  previous: number;
+};
 export type TokenUsage = { calls: number; inputTokens: number; outputTokens: number };
 export type ModelUsage = Periods<TokenUsage> & { service: ServiceNode; model: string };
 
