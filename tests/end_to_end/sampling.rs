@@ -174,7 +174,7 @@ impl SamplerCounts {
     }
 }
 
-fn try_takt_sampling(server: &Server, arguments: &[&str]) -> Output {
+pub(super) fn try_takt_sampling(server: &Server, arguments: &[&str]) -> Output {
     Command::new(binary())
         .args(["sampling", "--endpoint", server.client().base_url()])
         .args(arguments)

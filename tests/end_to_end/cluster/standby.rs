@@ -8,8 +8,8 @@ use super::{
     partial_count, send, wait_for_three_voters,
 };
 use crate::maintenance::TENANT;
-use crate::sampling::keep_errors_and_half;
-use crate::sampling::traffic::{kept_spans, send_traces, test_traces};
+use crate::sampling::traffic::{TestTrace, kept_spans, send_traces, test_traces};
+use crate::sampling::{keep_errors_and_half, try_takt_sampling};
 use crate::shop_requests;
 
 async fn patient_fixture(options: &str) -> Fixture {
@@ -56,6 +56,11 @@ async fn a_standby_samples_the_undecided_traces_of_a_killed_process() {
 
     kill_without_takeover(&fixture, &mut a, "a");
     assert_eq!(complete_count(&b, hints).await, kept_spans(&traces));
+
+    // The standby's decisions are provisional, so a restore must not store their result.
+    let restore = try_takt_sampling(&b, &["restore", &TestTrace::DROPPED.id()]);
+    let error = String::from_utf8_lossy(&restore.stderr);
+    assert!(error.contains("journal `a."), "{restore:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

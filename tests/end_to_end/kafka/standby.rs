@@ -6,8 +6,8 @@ use takt_testkit::{Deployment, Server, TIMEOUT, eventually, settle};
 use super::{TENANT, batch_spans, batch_traces, send_batches_with_retries, shared_deployment};
 use crate::cluster::count;
 use crate::directory;
-use crate::sampling::keep_errors_and_half;
 use crate::sampling::traffic::kept_spans;
+use crate::sampling::{keep_errors_and_half, try_takt_sampling};
 
 /// Polls until the counts of kept and dropped spans are complete, and have the first `batches`.
 async fn wait_for_counts(gateway: &Server, batches: u32) {
@@ -52,6 +52,12 @@ async fn results_are_complete_without_a_sampler_even_if_its_lease_cannot_move() 
     first.kill().unwrap();
     send_batches_with_retries(&gateway, 4..6).await;
     wait_for_counts(&gateway, 6).await;
+
+    // A restore does not read a standby, whose copy of a trace outlives a redaction's flush.
+    let dropped = batch_traces(4..6).into_iter().find(|it| !it.is_kept());
+    let restore = try_takt_sampling(&gateway, &["restore", &dropped.unwrap().id()]);
+    let error = String::from_utf8_lossy(&restore.stderr);
+    assert!(error.contains("the sampler of partition"), "{restore:?}");
 
     // The owner now samples the same spans, and each still counts once.
     control.run().await.unwrap();

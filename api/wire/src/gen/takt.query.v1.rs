@@ -742,6 +742,9 @@ pub struct OpenRequest {
     /// The name of another process's journal. If set, the process reads that journal as a standby, instead of its own lanes.
     #[prost(string, tag = "5")]
     pub standby_for: ::prost::alloc::string::String,
+    /// Whether the response may include the lanes with which the process stands in for unavailable Kafka samplers.
+    #[prost(bool, tag = "6")]
+    pub include_standby_samplers: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OpenResponse {

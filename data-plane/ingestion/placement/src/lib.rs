@@ -154,11 +154,14 @@ impl Placement {
 #[async_trait]
 impl RecentSpanLocator for Placement {
     fn lanes(&self) -> Vec<LaneReader> {
-        let mut lanes = self.local_lanes().lanes();
-        if let Self::Kafka(cluster) = self {
-            lanes.extend(cluster.standby_lanes());
+        self.local_lanes().lanes()
+    }
+
+    fn standby_samplers(&self) -> Vec<LaneReader> {
+        match self {
+            Self::Kafka(cluster) => cluster.standby_lanes(),
+            Self::Local(_) | Self::Bucket(_) => Vec::new(),
         }
-        lanes
     }
 
     fn usage_meter(&self) -> Option<Arc<dyn ReadMeter>> {

@@ -27,6 +27,11 @@ pub trait RecentSpanLocator: fmt::Debug + Send + Sync {
     /// comes first.
     fn lanes(&self) -> Vec<LaneReader>;
 
+    /// Returns the lanes with which this process stands in for unavailable Kafka samplers.
+    fn standby_samplers(&self) -> Vec<LaneReader> {
+        Vec::new()
+    }
+
     /// Returns the meter in which queries record billable usage, if this process has one.
     fn usage_meter(&self) -> Option<Arc<dyn ReadMeter>>;
 

@@ -181,6 +181,9 @@ pub(crate) async fn restore_traces(
     tenant: &TenantId,
     traces: Vec<(TraceId, RestoreCause)>,
 ) -> Result<RestoreCounts, QueryError> {
+    // A redaction does not reach a standby's copies until it has finished. A standby may also drop
+    // spans that the journal's owner keeps.
+    let context = &context.clone().with_standbys(false);
     let running = context.begin_query(std::slice::from_ref(tenant));
     let mut lease = running.handle().new_memory_lease();
     let (mut restored, mut parts, mut bytes) = (RestoreCounts::default(), Vec::new(), 0);
@@ -240,22 +243,18 @@ async fn spans_to_restore(
     else {
         return Ok(None);
     };
+    // A kept span that this read misses would be stored and billed a second time.
     let kept = read_trace(context, tenant, id, &Projection::All).await?;
-    let (reason, kept) = match cause {
-        RestoreCause::UserRequest => (RestoreReason::REQUESTED, kept.spans),
-        RestoreCause::LateSpan(decision) => (RestoreReason::for_late_match(&decision), kept.spans),
-        RestoreCause::Split => {
-            let kept = kept.require_complete()?;
-            match kept
-                .as_ref()
-                .and_then(|kept| RestoreReason::for_split_trace(kept, &dropped))
-            {
-                Some(reason) => (reason, kept),
-                None => return Ok(None),
-            }
-        }
+    let kept = kept.require_complete()?;
+
+    let reason = match cause {
+        RestoreCause::UserRequest => Some(RestoreReason::REQUESTED),
+        RestoreCause::LateSpan(decision) => Some(RestoreReason::for_late_match(&decision)),
+        RestoreCause::Split => kept
+            .as_ref()
+            .and_then(|kept| RestoreReason::for_split_trace(kept, &dropped)),
     };
-    Ok(reason.prepare_restored_spans(kept, dropped))
+    Ok(reason.and_then(|reason| reason.prepare_restored_spans(kept, dropped)))
 }
 
 /// Writes restored spans as a block, and removes the block again if another process has redacted them in the meantime.

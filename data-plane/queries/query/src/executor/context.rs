@@ -40,6 +40,8 @@ pub struct RequestContext {
     cell_scope: CellScope,
     /// Whether the caller wants an error instead of a result that lacks data.
     fails_on_missing_data: bool,
+    /// Whether a standby may serve the recent spans of an unavailable process.
+    reads_standbys: bool,
 }
 
 /// The traces that a request reads.
@@ -83,6 +85,7 @@ impl RequestContext {
             dataset: KeptOrDropped::Kept,
             cell_scope: CellScope::All,
             fails_on_missing_data: false,
+            reads_standbys: true,
         }
     }
 
@@ -134,6 +137,14 @@ impl RequestContext {
             return Err(QueryError::MissingData(reasons.join("; ")));
         }
         Ok(())
+    }
+
+    /// Sets whether a standby may serve the recent spans of an unavailable process. Without
+    /// standbys, the result is partial until that process is back or has been replaced.
+    #[must_use]
+    pub fn with_standbys(mut self, reads_standbys: bool) -> Self {
+        self.reads_standbys = reads_standbys;
+        self
     }
 
     /// Replaces the configured `journal_wait`.
@@ -217,6 +228,10 @@ impl RequestContext {
 
     pub(crate) fn cell_scope(&self) -> CellScope {
         self.cell_scope
+    }
+
+    pub(crate) fn reads_standbys(&self) -> bool {
+        self.reads_standbys
     }
 
     pub(crate) fn journal_wait(&self) -> Duration {

@@ -72,6 +72,7 @@ impl RecentSpansService {
         let tenants: Vec<TenantId> = tenants.collect::<Result<_, _>>()?;
         let trace_id = request.trace_id.as_slice().try_into().ok().map(TraceId);
         let context = RequestContext::new(&self.executor)
+            .with_standbys(request.include_standby_samplers)
             .with_journal_wait(Duration::from_nanos(request.wait_nanoseconds));
         let context = context
             .for_dropped_traces()

@@ -216,7 +216,10 @@ pub(crate) async fn local_snapshot(
     );
     let is_sent =
         context.kept_or_dropped() == KeptOrDropped::Dropped || placement.catch_up(wait).await;
-    let lanes = placement.lanes();
+    let mut lanes = placement.lanes();
+    if context.reads_standbys() {
+        lanes.extend(placement.standby_samplers());
+    }
     let progress = lanes
         .iter()
         .map(|lane| lane_progress(context, lane, tenants));

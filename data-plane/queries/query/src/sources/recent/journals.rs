@@ -80,7 +80,7 @@ impl JournalRead<'_> {
             all.discard_journal(journal);
         }
 
-        if !coverage.is_unsure {
+        if !coverage.is_unsure && self.context.reads_standbys() {
             stalled.retain(|journal| !all.has_read(journal));
             stalled.extend(coverage.missing.iter().cloned());
             let standbys = stalled.iter().map(|it| self.read_from_standby(it, &peers));

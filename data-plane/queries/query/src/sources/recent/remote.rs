@@ -94,6 +94,7 @@ fn open_request(
         wait_nanoseconds: u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX),
         trace_id: trace_id.map(|id| id.0.to_vec()).unwrap_or_default(),
         standby_for: String::new(),
+        include_standby_samplers: context.reads_standbys(),
     }
 }
 
