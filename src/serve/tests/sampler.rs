@@ -81,14 +81,14 @@ impl Cluster {
 
     /// Starts a sampler on a new journal, or on the journal of a `crashed` process.
     async fn start_sampler(&self, crashed: Option<&Process>) -> Process {
-        self.start_sampler_with(crashed, None).await
+        self.start_sampler_with(crashed, |_| {}).await
     }
 
-    /// Starts a sampler that saves its `decisions` in another journal than its own.
+    /// Starts a sampler after `replace` has changed some of its topics.
     async fn start_sampler_with(
         &self,
         crashed: Option<&Process>,
-        decisions: Option<OpenedLog>,
+        replace: impl FnOnce(&mut JournalTopics),
     ) -> Process {
         let tasks = Tasks::default();
         let now = self.server.clock.now();
@@ -100,10 +100,11 @@ impl Cluster {
             }
         };
         let topics = Box::pin(JournalTopics::open(&journal, &journal));
-        let topics = topics.await.unwrap();
+        let mut topics = topics.await.unwrap();
+        replace(&mut topics);
         let deps = SamplerDeps {
             arrivals: topics.arrivals,
-            decisions: decisions.unwrap_or(topics.decisions),
+            decisions: topics.decisions,
             spans: topics.spans.clone(),
             dropped: topics.dropped.clone(),
             learned: None,
@@ -127,6 +128,14 @@ impl Cluster {
             dropped: topics.dropped,
             tasks,
         }
+    }
+
+    /// Opens `topic` in a bucket of its own.
+    async fn open_separately(&self, topic: Topic, tasks: &Tasks) -> (StoreProxy, OpenedLog) {
+        let (store, journals) = new_bucket(Duration::from_millis(300));
+        let journal = journals.create_journal("a", self.server.clock.now(), tasks);
+        let journal = journal.await.unwrap();
+        (store, journal.open(topic).await.unwrap())
     }
 
     async fn send(&self, process: &Process, spans: impl IntoIterator<Item = Span>) {
@@ -320,15 +329,40 @@ async fn crashes_at_any_stage_of_the_pipeline_copy_each_span_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_late_span_is_among_the_kept_spans_before_it_is_among_the_dropped_ones() {
+    let cluster = Cluster::start(Duration::ZERO).await;
+    let tasks = Tasks::default();
+    let (kept_store, kept) = cluster.open_separately(Topic::SPANS, &tasks).await;
+    let process = cluster.start_sampler_with(None, |topics| topics.spans = kept);
+    let process = process.await;
+    cluster.send(&process, (1..=20).map(|it| span(it, 1))).await;
+    time_until(async || process.sampler.reader.has_copied_all_spans().await).await;
+    let (&id, _) = span_counts(&process.dropped)
+        .await
+        .first_key_value()
+        .unwrap();
+    let trace = u64::try_from(u128::from_be_bytes(id.0)).unwrap();
+
+    // One write hangs, so both copies of the late span wait for the next one.
+    kept_store.set_unavailable(true);
+    cluster.send(&process, [span(100, 1).failed("")]).await;
+    sleep(SECOND).await;
+    cluster.send(&process, [span(trace, 2).failed("")]).await;
+    sleep(40 * SECOND).await;
+    kept_store.set_unavailable(false);
+
+    time_until(async || span_counts(&process.dropped).await[&id] == 2).await;
+    assert_eq!(span_counts(&process.kept).await.get(&id), Some(&1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stalled_sampler_rejects_only_the_tenant_with_the_large_backlog() {
     let cluster = Cluster::start(Duration::ZERO).await;
     let clock = &cluster.server.clock;
-    let (decision_store, journals) = new_bucket(Duration::ZERO);
     let tasks = Tasks::default();
-    let journal = journals.create_journal("a", clock.now(), &tasks).await;
-    let journal = journal.unwrap();
-    let decisions = journal.open(Topic::DECISIONS).await.unwrap();
-    let process = cluster.start_sampler_with(None, Some(decisions)).await;
+    let (decision_store, decisions) = cluster.open_separately(Topic::DECISIONS, &tasks).await;
+    let process = cluster.start_sampler_with(None, |topics| topics.decisions = decisions);
+    let process = process.await;
     decision_store.set_unavailable(true);
 
     let request = |bytes: usize| -> Bytes {

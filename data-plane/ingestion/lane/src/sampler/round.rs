@@ -1,5 +1,7 @@
 //! The work that the stages of a sampler hand to each other.
 
+use std::collections::BTreeSet;
+
 use takt_journal::{NewRecord, Offset};
 use takt_sampling::{PendingCounts, SpanCopyOffsets};
 use tokio::sync::watch;
@@ -38,6 +40,8 @@ pub(super) struct RoundProgress {
 /// Copies of spans that wait to be written.
 #[derive(Debug)]
 pub(super) struct Copies {
+    /// The kept spans from the `Ahead` pass. `kept` has those from the other passes.
+    pub(super) ahead: Vec<NewRecord>,
     pub(super) kept: Vec<NewRecord>,
     pub(super) dropped: Vec<NewRecord>,
     /// How far the arrivals are copied once these records are written.
@@ -77,6 +81,7 @@ impl Merge for RoundProgress {
 
 impl Merge for Copies {
     fn merge(&mut self, later: Self) {
+        self.ahead.extend(later.ahead);
         self.kept.extend(later.kept);
         self.dropped.extend(later.dropped);
         self.copied = later.copied;
@@ -97,6 +102,7 @@ fn merge_into<T: Merge>(slot: &mut Option<T>, later: T) {
 impl Copies {
     pub(super) fn empty(copied: SpanCopyOffsets) -> Self {
         Self {
+            ahead: Vec::new(),
             kept: Vec::new(),
             dropped: Vec::new(),
             copied,
@@ -106,7 +112,15 @@ impl Copies {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        body_bytes(&self.kept) + body_bytes(&self.dropped)
+        body_bytes(&self.ahead) + body_bytes(&self.kept) + body_bytes(&self.dropped)
+    }
+
+    /// Returns whether `ahead` and `dropped` have copies of the same arrival record. That happens
+    /// only if writing is behind by more than the decision wait.
+    pub(super) fn may_keep_and_drop_a_span(&self) -> bool {
+        let source = |record: &NewRecord| record.origin.map(|origin| origin.offset);
+        let dropped: BTreeSet<_> = self.dropped.iter().map(source).collect();
+        self.ahead.iter().any(|it| dropped.contains(&source(it)))
     }
 }
 

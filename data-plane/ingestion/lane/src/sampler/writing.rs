@@ -83,10 +83,10 @@ impl Sampler {
         copies: &Handoff<Copies>,
     ) -> Result<SpanCopyOffsets, SamplerError> {
         let is_full = |waiting: &Copies| waiting.bytes() >= MAX_WAITING_COPY_BYTES;
-        for kept in round.ahead {
+        for ahead in round.ahead {
             copies.wait_for_capacity(is_full).await;
             copies.put(Copies {
-                kept,
+                ahead,
                 ..Copies::empty(cursor)
             });
         }
@@ -139,9 +139,20 @@ impl Sampler {
 
     /// Writes `copies` to the journals of kept and dropped spans, and publishes the progress.
     pub(super) async fn write_copies(&self, copies: &Handoff<Copies>, tasks: &Tasks) {
-        while let Some(batch) = copies.take().await {
+        while let Some(mut batch) = copies.take().await {
+            // A late span of a restored trace goes to both journals. If a restore found it only
+            // among the dropped spans, it would store the span a second time.
+            if batch.may_keep_and_drop_a_span() {
+                let ahead = std::mem::take(&mut batch.ahead);
+                if !self.store_kept_spans(ahead, tasks).await {
+                    return;
+                }
+            }
+
+            let mut kept = batch.ahead;
+            kept.extend(batch.kept);
             let store_dropped = self.store_dropped_spans(batch.dropped);
-            let store_kept = self.store_kept_spans(batch.kept, tasks);
+            let store_kept = self.store_kept_spans(kept, tasks);
             let is_written = if batch.has_held_spans {
                 // A restart skips the arrivals before these copies, so finish those first.
                 let save_usage = self.save_usage_before(Offset(batch.copied.held));
