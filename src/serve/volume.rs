@@ -16,7 +16,7 @@ use takt_distributor::Distributor;
 use takt_follower::{Role, TenantState};
 use takt_gateway::Gateway;
 use takt_http::Peer;
-use takt_kit::{ApiError, ErrorCode, ReadCaller, blocking};
+use takt_kit::{ApiError, ErrorCode, FairSemaphore, ReadCaller, blocking};
 use takt_model::{TenantId, TimeRange};
 use takt_policy::recommendation::KeptBytes;
 use takt_query::{Executor, QueryError, ReadRequest};
@@ -25,7 +25,6 @@ use takt_server::{AttributeRates, CurrentVolume, MeasuredNames, VolumeQuery, Vol
 use takt_volume::{Profile, ProfileStore, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
-use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::peer_http::{OtherProcesses, Responses};
@@ -35,7 +34,8 @@ const UNSAVED_PATH: &str = "/takt/v1/volume/unsaved";
 const SAVE_PATH: &str = "/takt/v1/volume/save";
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of analyses that run at once. Each has up to two months of profiles in memory.
+/// Number of analyses that run at once, unless a second tenant borrows a permit. Each has up to two
+/// months of profiles in memory.
 const CONCURRENT_ANALYSES: usize = 1;
 
 #[derive(Debug)]
@@ -45,7 +45,7 @@ struct VolumeSource {
     others: OtherProcesses,
     gateway: Gateway,
     executor: Executor,
-    permits: Arc<Semaphore>,
+    permits: FairSemaphore,
 }
 
 impl ServerBuilder<'_> {
@@ -79,7 +79,7 @@ impl ServerBuilder<'_> {
             others: storage.other_processes(),
             gateway: gateway.clone(),
             executor: executor.clone(),
-            permits: Arc::new(Semaphore::new(CONCURRENT_ANALYSES)),
+            permits: FairSemaphore::new(CONCURRENT_ANALYSES),
         });
         if let Some(admin) = &mut control.admin {
             admin.services = admin.services.clone().with_volume_reader(source.clone());
@@ -126,7 +126,7 @@ impl VolumeSource {
         range: TimeRange,
         report: impl FnOnce(&VolumeAnalysis) -> T + Send + 'static,
     ) -> Result<(T, Vec<String>), QueryError> {
-        let permit = Arc::clone(&self.permits).acquire_owned().await;
+        let permit = self.permits.acquire(tenant, None).await;
 
         // Read the store last, so that a batch that is saved meanwhile is in one of the two places.
         let (mut profiles, mut missing) = self.collect_unsaved(tenant).await;

@@ -198,11 +198,16 @@ impl FairReservation {
     /// Fails if the credential, the tenant or all tenants together would use too much. The reservation is then
     /// unchanged.
     pub fn grow(&mut self, more: usize) -> Result<(), FairBudgetError> {
-        let FairBudgetState {
-            limit,
-            reserve,
-            usage,
-        } = &*self.handle.budget.0;
+        self.grow_with_reserve(more, self.handle.budget.0.reserve)
+    }
+
+    /// Like [`grow`](Self::grow), but may use the reserve even beyond the tenant's fair share.
+    pub(crate) fn grow_into_reserve(&mut self, more: usize) -> Result<(), FairBudgetError> {
+        self.grow_with_reserve(more, 0)
+    }
+
+    fn grow_with_reserve(&mut self, more: usize, reserve: usize) -> Result<(), FairBudgetError> {
+        let FairBudgetState { limit, usage, .. } = &*self.handle.budget.0;
         let mut usage = usage.lock();
         let share = limit / (usage.tenants.len() + 1);
         let (used, free) = (usage.bytes, limit.saturating_sub(usage.bytes));
@@ -217,7 +222,7 @@ impl FairReservation {
                 requested: more,
             }));
         }
-        let left = free.saturating_sub(*reserve);
+        let left = free.saturating_sub(reserve);
         tenant
             .all
             .check_fair_share(more, share, left, FairShareScope::Tenant)?;

@@ -18,6 +18,7 @@ pub mod ids;
 mod metrics;
 mod panics;
 pub mod problems;
+mod queue_budget;
 pub mod rate;
 #[cfg(debug_assertions)]
 pub mod simulation;
@@ -38,6 +39,7 @@ pub use fair_semaphore::{FairPermit, FairSemaphore};
 pub use hedge::Hedger;
 pub use panics::catch_panic;
 pub use problems::{Problem, Problems};
+pub use queue_budget::{QueueBudget, QueueReservation};
 pub use store_access::{StoreAccess, StoreAccessLevel};
 pub use tasks::Tasks;
 pub use tenants::PerTenantMetrics;

@@ -41,7 +41,7 @@ pub(super) fn read_section(
         let queue_bytes: ByteSize = fields.value(
             "queue_bytes",
             "64MiB",
-            "Maximum size of the data waiting to be written to disk. Above it, writes are rejected with a retry hint.",
+            "Maximum size of the data waiting to be written to disk. Above it, writes are rejected with a retry hint. Tenants within their fair share get a quarter more.",
         );
         let reserve_bytes: ByteSize = fields.value(
             "reserve_bytes",

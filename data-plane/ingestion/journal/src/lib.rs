@@ -200,14 +200,6 @@ pub enum AppendError {
     Fenced,
 }
 
-/// Returns whether a write queue with a size limit of `limit`, in which `queued` bytes are waiting, accepts `bytes` more.
-///
-/// A queue that is at most a third full accepts a write of any size. Under steady traffic a queue is never empty, so
-/// the largest requests would otherwise never fit.
-fn queue_accepts(queued: usize, bytes: usize, limit: usize) -> bool {
-    queued <= limit / 3 || queued + bytes <= limit
-}
-
 /// Why records cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {

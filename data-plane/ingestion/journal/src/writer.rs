@@ -9,6 +9,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
+use takt_kit::{QueueBudget, QueueReservation};
+use takt_model::TenantId;
 use tokio::sync::oneshot;
 
 use crate::disk::Disk;
@@ -16,16 +18,16 @@ use crate::local::{Fsync, Settings, SharedSegmentFiles};
 use crate::metrics::saturating_i64;
 use crate::record::{self, SyncMarker};
 use crate::segment::{SegmentFile, WrittenEntry};
-use crate::{AppendError, Checkpoint, CheckpointState, Metrics, NewRecord, Offset, queue_accepts};
+use crate::{AppendError, Checkpoint, CheckpointState, Metrics, NewRecord, Offset};
 
 type WriteResult = Result<Offset, AppendError>;
 
 /// The handle of the writer thread. It queues items, and joins the thread when it is closed or dropped.
 #[derive(derive_more::Debug)]
-#[debug("Writer {{ limit: {limit}, .. }}")]
+#[debug("Writer {{ budget: {budget:?}, .. }}")]
 pub(crate) struct Writer {
     queue: Arc<Queue>,
-    limit: usize,
+    budget: QueueBudget,
     metrics: Metrics,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
@@ -38,8 +40,7 @@ struct Queue {
 
 #[derive(Default)]
 struct WriteQueueState {
-    items: VecDeque<WriterRequest>,
-    bytes: usize,
+    items: VecDeque<(WriterRequest, QueueReservation)>,
     closed: bool,
 }
 
@@ -56,16 +57,18 @@ pub(crate) enum WriteOp {
 }
 
 impl WriterRequest {
-    /// Returns the approximate size on disk of the item's records.
+    /// Returns the tenant and the approximate size on disk of each of the item's records.
+    fn record_sizes(&self) -> impl Iterator<Item = (&TenantId, usize)> {
+        let records = match &self.op {
+            WriteOp::Records(records) => records.as_slice(),
+            WriteOp::Checkpoints(_) | WriteOp::Roll => &[],
+        };
+        let size = |record: &NewRecord| record.body.len() + record.tenant.as_str().len() + 32;
+        records.iter().map(move |it| (&it.tenant, size(it)))
+    }
+
     fn size(&self) -> usize {
-        match &self.op {
-            WriteOp::Records(records) => {
-                let size =
-                    |record: &NewRecord| record.body.len() + record.tenant.as_str().len() + 32;
-                records.iter().map(size).sum()
-            }
-            WriteOp::Checkpoints(_) | WriteOp::Roll => 0,
-        }
+        self.record_sizes().map(|(_, bytes)| bytes).sum()
     }
 
     fn has_records(&self) -> bool {
@@ -82,7 +85,7 @@ impl Writer {
         metrics: Metrics,
     ) -> io::Result<Self> {
         let queue = Arc::new(Queue::default());
-        let limit = settings.queue_bytes;
+        let budget = QueueBudget::new(settings.queue_bytes);
         let work = WriterThread {
             settings,
             shared,
@@ -101,7 +104,7 @@ impl Writer {
             .spawn(move || work.run())?;
         Ok(Self {
             queue,
-            limit,
+            budget,
             metrics,
             thread: Mutex::new(Some(thread)),
         })
@@ -118,12 +121,10 @@ impl Writer {
         if waiting.closed {
             return Err(AppendError::Closed);
         }
-        if item.has_records() && !queue_accepts(waiting.bytes, item.size(), self.limit) {
-            return Err(AppendError::Busy);
-        }
-        waiting.bytes += item.size();
+        let reservation = self.budget.reserve(item.record_sizes());
+        let reservation = reservation.or(Err(AppendError::Busy))?;
         self.metrics.waiting.inc_by(saturating_i64(item.size()));
-        waiting.items.push_back(item);
+        waiting.items.push_back((item, reservation));
         drop(waiting);
         self.queue.wake.notify_one();
         Ok(answer)
@@ -234,12 +235,12 @@ impl WriterThread {
         }
         let mut items = Vec::new();
         let mut bytes = 0;
-        while let Some(item) = waiting.items.pop_front() {
+        while let Some((item, reservation)) = waiting.items.pop_front() {
             if matches!(item.op, WriteOp::Roll) {
                 if items.is_empty() {
                     return NextAction::Roll(item.done);
                 }
-                waiting.items.push_front(item);
+                waiting.items.push_front((item, reservation));
                 break;
             }
             bytes += item.size();
@@ -248,7 +249,6 @@ impl WriterThread {
                 break;
             }
         }
-        waiting.bytes -= bytes;
         self.metrics.waiting.dec_by(saturating_i64(bytes));
         NextAction::Group(items)
     }

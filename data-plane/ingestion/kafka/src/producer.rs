@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord, Producer as _};
 use takt_journal::{AppendError, NewRecord, Topic};
-use takt_kit::{MemoryBudget, MemoryReservation};
+use takt_kit::{QueueBudget, QueueReservation};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -36,7 +36,7 @@ type ProducerClient = Client<FutureProducer<CallbackContext>>;
 pub(crate) struct Producer {
     /// The producer client. It is created on the first write, so a process that only reads needs no write permission.
     sender: Mutex<Option<ProducerClient>>,
-    buffer: MemoryBudget,
+    buffer: QueueBudget,
     queues: Mutex<BTreeMap<(Topic, u32), mpsc::Sender<PendingProduce>>>,
     /// Permits for in-flight requests, by broker ID.
     brokers: Mutex<BTreeMap<i32, Arc<Semaphore>>>,
@@ -49,7 +49,7 @@ pub(crate) struct Producer {
 struct PendingProduce {
     records: Vec<EncodedRecord>,
     done: oneshot::Sender<Result<(), AppendError>>,
-    _reservation: MemoryReservation,
+    _reservation: QueueReservation,
 }
 
 fn total_bytes(records: &[EncodedRecord]) -> usize {
@@ -60,7 +60,7 @@ impl Producer {
     pub(crate) fn new(settings: &Settings) -> Self {
         Self {
             sender: Mutex::default(),
-            buffer: MemoryBudget::new(settings.max_buffered_bytes),
+            buffer: QueueBudget::new(settings.max_buffered_bytes),
             queues: Mutex::default(),
             brokers: Mutex::default(),
             known_partitions: tokio::sync::Mutex::default(),
@@ -163,22 +163,22 @@ impl Kafka {
         encoded: BTreeMap<u32, Vec<EncodedRecord>>,
     ) -> Result<(), AppendError> {
         let (settings, producer) = (&self.0.settings, &self.0.producer);
-        // An append counts as at most two thirds of the buffer, so that one of any size fits beside small ones.
-        let max = (producer.buffer.limit() / 3 * 2 / encoded.len().max(1)).max(MIN_WRITE_BYTES);
-        let counted = encoded
-            .values()
-            .map(|it| total_bytes(it).clamp(MIN_WRITE_BYTES, max));
-        let room = counted.map(|bytes| producer.buffer.reserve(bytes));
-        let room: Result<Vec<_>, _> = room.collect();
+        let mut reservations = Vec::with_capacity(encoded.len());
+        for records in encoded.values() {
+            let min_bytes = MIN_WRITE_BYTES.div_ceil(records.len().max(1));
+            let size = |record: &EncodedRecord| record.value.len().max(min_bytes);
+            let sizes = records.iter().map(|it| (&it.tenant, size(it)));
+            let reservation = producer.buffer.reserve_part(sizes, encoded.len());
+            reservations.push(reservation.or(Err(AppendError::Busy))?);
+        }
+
         let mut answers = Vec::new();
-        for ((partition, records), room) in
-            encoded.into_iter().zip(room.or(Err(AppendError::Busy))?)
-        {
+        for ((partition, records), reservation) in encoded.into_iter().zip(reservations) {
             let (done, answer) = oneshot::channel();
             let waiting = PendingProduce {
                 records,
                 done,
-                _reservation: room,
+                _reservation: reservation,
             };
             let queued = self.partition_queue(topic, partition)?.try_send(waiting);
             queued.or(Err(AppendError::Closed))?;
@@ -209,7 +209,9 @@ impl Kafka {
                 none.insert(made.map_err(|error| AppendError::Failed(error.to_string()))?)
             }
         };
-        let (queue, waiting) = mpsc::channel(producer.buffer.limit() / MIN_WRITE_BYTES + 1);
+        // The buffer is full before this queue is.
+        let capacity = 2 * self.0.settings.max_buffered_bytes / MIN_WRITE_BYTES;
+        let (queue, waiting) = mpsc::channel(capacity);
         let (kafka, sender) = (self.clone(), sender.clone());
         let writing = async move {
             kafka

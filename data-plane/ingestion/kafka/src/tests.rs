@@ -115,5 +115,12 @@ async fn a_full_producer_buffer_rejects_an_append_as_busy() {
     };
     let results = [1, 2, 3, 4].map(start_append);
     assert_eq!(results, [None, None, None, Some(Err(AppendError::Busy))]);
+
+    let of_other_tenant = NewRecord {
+        tenant: TenantId::new("other").unwrap(),
+        ..record_with_span(3000)
+    };
+    let append = kafka.append(Topic::SPANS, vec![(0, of_other_tenant)]);
+    assert_eq!(append.now_or_never(), None);
     tasks.stop();
 }

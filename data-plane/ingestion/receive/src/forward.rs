@@ -21,7 +21,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use reqwest::{Client, ClientBuilder};
 use takt_follower::ViewHandle;
-use takt_kit::{Backoff, FairBudget, FairReservation, Tasks};
+use takt_kit::{Backoff, FairBudget, FairReservation, FairSemaphore, Tasks};
 use takt_model::{SecretUrl, TenantId};
 use takt_sampling::SpanSelector;
 use takt_trace::SpanColumns;
@@ -91,7 +91,7 @@ struct Forwarder {
     destination: Destination,
     client: watch::Receiver<Client>,
     permits: Semaphore,
-    selecting: Semaphore,
+    selecting: FairSemaphore,
     outcomes: ForwarderMetrics,
 }
 
@@ -149,7 +149,7 @@ impl Forwarders {
                 destination,
                 client,
                 permits,
-                selecting: Semaphore::new(MAX_CONCURRENT_FILTERS),
+                selecting: FairSemaphore::new(MAX_CONCURRENT_FILTERS),
                 outcomes,
             };
             tasks.spawn("forwarder", forwarder.run(copies, tasks.clone()));
@@ -194,7 +194,7 @@ impl Forwarders {
 
 /// Returns the bytes that a request counts towards a queue's `limit`: its length, but at most two thirds of the limit.
 /// So a request of any size fits beside some small ones, but not beside a second large one.
-pub(crate) fn counted_bytes(request: &[u8], limit: usize) -> usize {
+fn counted_bytes(request: &[u8], limit: usize) -> usize {
     request.len().min(limit / 3 * 2)
 }
 
@@ -276,7 +276,8 @@ impl Forwarder {
                 .to_owned();
         let outcome = timeout(RETRY_FOR, async {
             // The reserved memory covers only one version of the request, so do not keep the original.
-            let request = match self.filter_spans(std::mem::take(&mut copy.request)).await {
+            let request = std::mem::take(&mut copy.request);
+            let request = match self.filter_spans(&copy.tenant, request).await {
                 Ok(request) => request?,
                 Err(malformed) => {
                     why = malformed.to_string();
@@ -308,9 +309,13 @@ impl Forwarder {
         }
     }
 
-    async fn filter_spans(&self, request: Bytes) -> Result<Option<Bytes>, ProtobufError> {
+    async fn filter_spans(
+        &self,
+        tenant: &TenantId,
+        request: Bytes,
+    ) -> Result<Option<Bytes>, ProtobufError> {
         let selectors = self.destination.selectors.clone();
-        let _turn = self.selecting.acquire().await;
+        let _turn = self.selecting.acquire(tenant, None).await;
         takt_kit::blocking(move || retain_matching_spans(request, &selectors)).await
     }
 

@@ -18,13 +18,12 @@ use prometheus_client::registry::Registry;
 use prost::Message as _;
 use takt_cells::{CELL_REFUSED, CellClient, CellRouter, PerCellCounter};
 use takt_distributor::{PushError, PushResponse};
-use takt_kit::{ApiError, ErrorCode, MemoryBudget, Tasks};
+use takt_kit::{ApiError, ErrorCode, QueueBudget, Tasks};
 use takt_model::TenantId;
 use tonic_types::RpcStatusExt as _;
 use tonic_types::pb::Status;
 
 use crate::error::{CELL_RATE_LIMITED, is_rate_limit};
-use crate::forward::counted_bytes;
 use mirror::MirrorQueue;
 
 /// Maximum total size of the requests that are being sent to one cell. The limit leaves the receivers memory for other
@@ -51,7 +50,7 @@ pub struct CellSenders(BTreeMap<String, CellSender>);
 
 #[derive(Debug)]
 struct CellSender {
-    in_flight: MemoryBudget,
+    in_flight: QueueBudget,
     mirror: MirrorQueue,
 }
 
@@ -63,7 +62,7 @@ impl CellSenders {
         let start = |cell: &Arc<CellClient>| {
             let (mirror, sending) = MirrorQueue::new(Arc::clone(cell), metrics.clone());
             tasks.spawn_until_stopped("mirror", sending);
-            let in_flight = MemoryBudget::new(MAX_IN_FLIGHT_BYTES);
+            let in_flight = QueueBudget::new(MAX_IN_FLIGHT_BYTES);
             (cell.name().to_owned(), CellSender { in_flight, mirror })
         };
         Self(cells.remote_cells().map(start).collect())
@@ -76,8 +75,8 @@ impl CellSenders {
         tenant: &TenantId,
         request: Bytes,
     ) -> Result<PushResponse, PushError> {
-        let bytes = counted_bytes(&request, MAX_IN_FLIGHT_BYTES);
-        let pushed = match self.0[cell.name()].in_flight.reserve(bytes) {
+        let in_flight = &self.0[cell.name()].in_flight;
+        let pushed = match in_flight.reserve([(tenant, request.len())]) {
             Ok(_reserved) => export(cell, tenant, request.clone()).await,
             Err(full) => Err(cell.record_unavailable(&format!(
                 "too much data is already being sent to the cell: {full}"

@@ -21,12 +21,11 @@ use takt_formats::{Format, ZipkinOptions};
 use takt_gateway::{AuthorizedCaller, Gateway};
 use takt_http::{Acceptor, BodyError, Peer, read_body};
 use takt_kit::fair_budget::TenantBudgetHandle;
-use takt_kit::{ApiError, Clock, FairBudget, FairReservation};
+use takt_kit::{ApiError, Clock, FairBudget, FairReservation, FairSemaphore};
 use takt_model::TenantId;
 use takt_policy::enforced_attribute::EnforcedAttribute;
 use takt_policy::scope::Scope;
 use takt_trace::encode::{from_otlp_json, repair_json};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::attribute_rules::{apply_rules, rewriter_for, without_quotes};
@@ -73,7 +72,7 @@ struct Inner {
     in_flight: FairBudget,
     /// Limits the concurrent conversions of datagrams and Kafka messages. A thousand can arrive at once, and each
     /// conversion needs a thread.
-    conversions: Semaphore,
+    conversions: FairSemaphore,
     metrics: Metrics,
     misdirections: RecentMisdirectedRequests,
     span_estimator: SpanEstimator,
@@ -171,7 +170,7 @@ impl Receiver {
             settings,
             deps,
             in_flight,
-            conversions: Semaphore::new(MAX_CONVERSIONS),
+            conversions: FairSemaphore::new(MAX_CONVERSIONS),
             misdirections: RecentMisdirectedRequests::default(),
             span_estimator: SpanEstimator::default(),
         }))
@@ -369,7 +368,12 @@ impl Receiver {
             parse_string_tags: self.settings().parse_string_tags,
             keep_bytes: has_rules,
         };
-        let turn = (!arrived.transport.has_connections()).then(|| self.0.conversions.acquire());
+        let acquire = || {
+            self.0
+                .conversions
+                .acquire(arrived.sender.account.tenant(), None)
+        };
+        let turn = (!arrived.transport.has_connections()).then(acquire);
         let _turn = OptionFuture::from(turn).await;
         decode_to_otlp(arrived, limit, options, !has_rules).await
     }

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
+use takt_kit::{QueueBudget, QueueReservation};
 use takt_model::{TenantId, UnixNano};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{Instant, sleep};
@@ -20,7 +21,6 @@ use crate::faults::JournalFault;
 use crate::metrics::saturating_i64;
 use crate::{
     AppendError, Appender, Checkpoint, Log, LogBatch, LogId, NewRecord, Offset, ReadError, Record,
-    queue_accepts,
 };
 
 /// If the write of an entry takes longer than this, new client requests are rejected instead of queued.
@@ -37,6 +37,7 @@ pub(super) struct BucketLog {
     fences: Vec<u64>,
     pub(super) objects: EntryStore,
     pub(super) settings: Settings,
+    budget: QueueBudget,
     state: Mutex<BucketLogState>,
     /// Wakes the writer when an item is queued.
     wake: Notify,
@@ -69,11 +70,13 @@ pub(super) struct PendingWrite {
     pub(super) checkpoints: Vec<Checkpoint>,
     pub(super) ends: bool,
     bytes: usize,
+    reservation: Option<QueueReservation>,
     done: Option<oneshot::Sender<Result<(), AppendError>>>,
 }
 
 impl PendingWrite {
     pub(super) fn complete(&mut self, result: Result<(), AppendError>) {
+        self.reservation = None;
         if let Some(done) = self.done.take() {
             let _nobody_waits = done.send(result);
         }
@@ -134,6 +137,7 @@ impl BucketLog {
             term: head.fences.len() as u64,
             fences: head.fences.clone(),
             objects,
+            budget: QueueBudget::new(settings.queue_bytes),
             settings,
             state: Mutex::new(state),
             wake: Notify::new(),
@@ -154,10 +158,8 @@ impl BucketLog {
             if is_request {
                 state.check_accepts_appends()?;
             }
-            let held = state.queued + state.sent;
-            if waiting.bytes > 0 && !queue_accepts(held, waiting.bytes, self.settings.queue_bytes) {
-                return Err(AppendError::Busy);
-            }
+            let sizes = waiting.records.iter().map(|it| (&it.tenant, it.body.len()));
+            waiting.reservation = Some(self.budget.reserve(sizes).or(Err(AppendError::Busy))?);
             state.queued += waiting.bytes;
             self.objects
                 .metrics

@@ -90,6 +90,22 @@ async fn all_that_wait_share_one_entry_and_more_than_the_bound_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_queue_that_one_tenant_has_filled_accepts_another() {
+    let world = World::new();
+    let (_journal, log) = world.begin().await;
+    let [heavy, light] = ["heavy", "light"].map(|it| TenantId::new(it).unwrap());
+    let appends = [&heavy, &heavy, &heavy, &light].map(|tenant| {
+        let bytes = if *tenant == heavy { 500 } else { 100 };
+        log.appender
+            .append(tenant, UnixNano(1), vec![1; bytes].into())
+    });
+    assert_eq!(
+        join_all(appends).await,
+        [Ok(()), Ok(()), Err(AppendError::Busy), Ok(())]
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_record_as_large_as_the_queue_is_accepted_while_small_ones_wait() {
     let world = World::new();
     let (_held, taken) = world.begin().await;

@@ -769,12 +769,20 @@ fn the_queue_of_a_stalled_disk_is_limited_and_has_a_metric() {
     barrier.wait();
     let rejected: Vec<_> = (0..12).filter_map(|_| start_write()).collect();
     let queued_bytes = metrics.waiting.get();
+    let of_other_tenant = NewRecord {
+        tenant: TenantId::new("other").unwrap(),
+        ..fresh(vec![0; 1000], None)
+    };
+    let other_result = journal
+        .write(WriteOp::Records(vec![of_other_tenant]))
+        .now_or_never();
     barrier.wait();
     runtime().block_on(journal.close());
 
     // With their headers, nine records fit into the queue.
     assert_eq!(rejected, vec![Err(AppendError::Busy); 3]);
     assert!((9000..=10_000).contains(&queued_bytes), "{queued_bytes}");
-    assert_eq!(bodies(&journal, 0).len(), 10);
+    assert_eq!(other_result, None, "another tenant's write is queued");
+    assert_eq!(bodies(&journal, 0).len(), 11);
     assert_eq!(metrics.waiting.get(), 0);
 }

@@ -6,16 +6,16 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream;
 use takt_cells::CellClient;
-use takt_kit::{MemoryBudget, MemoryReservation, blocking};
+use takt_kit::{QueueBudget, QueueReservation, blocking};
 use takt_model::{TenantId, TraceId};
 use takt_trace::scan::{ScannedSpan, scan};
 use tokio::sync::mpsc;
 
 use super::Metrics;
-use crate::forward::counted_bytes;
 
-const MAX_QUEUED_REQUESTS: usize = 4096;
 const MAX_QUEUED_BYTES: usize = 32 << 20;
+/// A smaller request counts as this many bytes, which limits the number of queued requests.
+const MIN_REQUEST_BYTES: usize = 8 << 10;
 const CONCURRENT_REQUESTS: usize = 8;
 
 #[derive(Debug)]
@@ -23,14 +23,14 @@ struct QueuedMirrorRequest {
     tenant: TenantId,
     fraction: f64,
     request: Bytes,
-    _memory: MemoryReservation,
+    _memory: QueueReservation,
 }
 
 /// The queue of requests that are mirrored to one other cell (a separate Takt or Tempo deployment).
 #[derive(Debug)]
 pub(super) struct MirrorQueue {
     copies: mpsc::Sender<QueuedMirrorRequest>,
-    memory: MemoryBudget,
+    memory: QueueBudget,
     cell: Arc<CellClient>,
     metrics: Metrics,
 }
@@ -41,10 +41,11 @@ impl MirrorQueue {
         cell: Arc<CellClient>,
         metrics: Metrics,
     ) -> (Self, impl Future<Output = ()> + Send) {
-        let (copies, queued) = mpsc::channel(MAX_QUEUED_REQUESTS);
+        // The budget is full before this channel is.
+        let (copies, queued) = mpsc::channel(2 * MAX_QUEUED_BYTES / MIN_REQUEST_BYTES);
         let mirror = Self {
             copies,
-            memory: MemoryBudget::new(MAX_QUEUED_BYTES),
+            memory: QueueBudget::new(MAX_QUEUED_BYTES),
             cell: Arc::clone(&cell),
             metrics: metrics.clone(),
         };
@@ -61,7 +62,7 @@ impl MirrorQueue {
     pub(super) fn enqueue(&self, tenant: &TenantId, fraction: f64, request: &Bytes) {
         let copy = self
             .memory
-            .reserve(counted_bytes(request, MAX_QUEUED_BYTES))
+            .reserve([(tenant, request.len().max(MIN_REQUEST_BYTES))])
             .map(|memory| QueuedMirrorRequest {
                 tenant: tenant.clone(),
                 fraction,
@@ -169,6 +170,8 @@ mod tests {
         for _ in 0..10 {
             queue.enqueue(&TenantId::for_single_tenant_mode(), 1.0, &request);
         }
+        // Another tenant's copy still fits.
+        queue.enqueue(&TenantId::new("other").unwrap(), 1.0, &request);
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
         let dropped = "takt_cells_mirror_dropped_requests_total{cell=\"other\"} 2\n";

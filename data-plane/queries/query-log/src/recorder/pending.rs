@@ -1,7 +1,7 @@
 //! The entries that wait to be written to the object store.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prometheus_client::metrics::counter::Counter;
@@ -12,7 +12,7 @@ use takt_model::TenantId;
 use crate::format::TARGET_BYTES;
 use crate::{EntryFilter, QueryLogEntry, ReadApi, ReadOutcome};
 
-/// Maximum size of the waiting entries. Beyond it, the oldest are dropped.
+/// Maximum size of the waiting entries. Beyond it, the tenant with the most bytes loses its oldest.
 const MAX_WAITING_BYTES: usize = 16 << 20;
 
 /// Waiting entries that fit in one object.
@@ -28,11 +28,19 @@ pub(super) struct PendingEntries {
     waiting: BTreeMap<u64, Arc<QueryLogEntry>>,
     next_number: u64,
     waiting_bytes: usize,
+    /// The waiting entries by the tenants that they have read.
+    by_tenants: BTreeMap<Vec<TenantId>, TenantEntries>,
     /// The sums of the recent evaluations of each rule.
     summaries: BTreeMap<SummaryKey, Arc<QueryLogEntry>>,
     summary_bytes: usize,
     waiting_bytes_metric: Gauge,
     lost_entries: Counter,
+}
+
+#[derive(Default)]
+struct TenantEntries {
+    numbers: BTreeSet<u64>,
+    bytes: usize,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -97,18 +105,32 @@ impl PendingEntries {
 
     fn push(&mut self, entry: Arc<QueryLogEntry>) {
         self.set_waiting_bytes(self.waiting_bytes + entry.size());
+        let own = self.by_tenants.entry(entry.tenants.clone()).or_default();
+        own.numbers.insert(self.next_number);
+        own.bytes += entry.size();
         self.waiting.insert(self.next_number, entry);
         self.next_number += 1;
 
-        while self.waiting_bytes > MAX_WAITING_BYTES {
-            self.remove_oldest();
+        while self.waiting_bytes > MAX_WAITING_BYTES
+            && let Some(largest) = self.by_tenants.values().max_by_key(|it| it.bytes)
+            && let Some(&oldest) = largest.numbers.first()
+        {
+            self.remove_entry(oldest);
             self.lost_entries.inc();
         }
     }
 
-    fn remove_oldest(&mut self) {
-        if let Some((_, entry)) = self.waiting.pop_first() {
-            self.set_waiting_bytes(self.waiting_bytes - entry.size());
+    fn remove_entry(&mut self, number: u64) {
+        let Some(entry) = self.waiting.remove(&number) else {
+            return;
+        };
+        self.set_waiting_bytes(self.waiting_bytes - entry.size());
+        if let Some(own) = self.by_tenants.get_mut(&entry.tenants) {
+            own.numbers.remove(&number);
+            own.bytes -= entry.size();
+            if own.numbers.is_empty() {
+                self.by_tenants.remove(&entry.tenants);
+            }
         }
     }
 
@@ -144,8 +166,8 @@ impl PendingEntries {
 
     /// Removes the entries of `batch` and all older ones.
     pub(super) fn remove(&mut self, batch: &PendingBatch) {
-        while self.waiting.range(..=batch.last_number).next().is_some() {
-            self.remove_oldest();
+        while let Some((&number, _)) = self.waiting.range(..=batch.last_number).next() {
+            self.remove_entry(number);
         }
     }
 

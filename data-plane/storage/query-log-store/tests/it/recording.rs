@@ -61,6 +61,7 @@ async fn a_long_outage_drops_and_counts_the_oldest_entries() {
     let process = Process::new();
     let access = process.store.access();
     access.set(StoreAccessLevel::ReadOnly("the store is down".to_owned()));
+    process.read("bank", "the oldest entry");
     let padding = "x".repeat(8000);
     for number in 0..3000 {
         process.read("shop", &format!("{number} {padding}"));
@@ -83,6 +84,7 @@ async fn a_long_outage_drops_and_counts_the_oldest_entries() {
     let stored = process.peer().queries("shop").await;
     assert_eq!(stored.len() as u64, 3000 - lost);
     assert!(stored[0].starts_with("2999 "));
+    assert_eq!(process.peer().queries("bank").await, ["the oldest entry"]);
 }
 
 #[tokio::test(start_paused = true)]
