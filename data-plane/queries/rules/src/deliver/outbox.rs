@@ -144,7 +144,6 @@ impl Outbox {
         }
 
         let mut state = self.state.lock();
-        state.receipts.remove_expired();
         let mut result = Ok(());
         for notification in notifications {
             if state.receipts.check_repeat(tenant, notification) {

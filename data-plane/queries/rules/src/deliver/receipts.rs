@@ -15,12 +15,18 @@ use crate::alert::AlertNotification;
 /// Time until a webhook gets an unchanged alert again. It equals the default `repeat_interval` of
 /// Alertmanager.
 pub(super) const REPEAT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
+/// Minimum time between two scans for expired receipts.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// One period in which an alert fires: its tenant, the fingerprint of its labels, and its start.
 type AlertPeriod = (TenantId, String, UnixNano);
 
 #[derive(Debug, Default)]
-pub(super) struct Receipts(BTreeMap<AlertPeriod, Receipt>);
+pub(super) struct Receipts {
+    /// Includes the receipts that have expired since the last sweep.
+    by_period: BTreeMap<AlertPeriod, Receipt>,
+    swept_at: Option<Instant>,
+}
 
 #[derive(Debug)]
 struct Receipt {
@@ -40,37 +46,39 @@ pub(crate) struct StoredReceipt {
 
 impl Receipts {
     pub(super) fn insert(&mut self, tenant: &TenantId, accepted: &AlertNotification) {
+        let now = Instant::now();
+        if self.swept_at.is_none_or(|at| now >= at + SWEEP_INTERVAL) {
+            self.by_period.retain(|_, receipt| now < receipt.expires);
+            self.swept_at = Some(now);
+        }
+
         let receipt = Receipt {
             is_resolved: accepted.is_resolved,
-            expires: Instant::now() + REPEAT_INTERVAL,
+            expires: now + REPEAT_INTERVAL,
         };
-        self.0.insert(period(tenant, accepted), receipt);
+        self.by_period.insert(period(tenant, accepted), receipt);
     }
 
     /// Returns whether `new` repeats an accepted notification. If it contradicts one instead, that
     /// receipt is removed.
     pub(super) fn check_repeat(&mut self, tenant: &TenantId, new: &AlertNotification) -> bool {
-        if self.0.is_empty() {
+        if self.by_period.is_empty() {
             return false;
         }
         let period = period(tenant, new);
-        let receipt = self.0.get(&period);
+        let receipt = self.by_period.get(&period);
+        let receipt = receipt.filter(|it| Instant::now() < it.expires);
         let is_repeat = receipt.is_some_and(|it| it.is_resolved == new.is_resolved);
         if !is_repeat {
-            self.0.remove(&period);
+            self.by_period.remove(&period);
         }
         is_repeat
-    }
-
-    pub(super) fn remove_expired(&mut self) {
-        let now = Instant::now();
-        self.0.retain(|_, receipt| now < receipt.expires);
     }
 
     pub(super) fn to_stored(&self, now: UnixNano) -> Vec<StoredReceipt> {
         let instant = Instant::now();
         let mut stored = Vec::new();
-        for ((tenant, fingerprint, starts_at), receipt) in &self.0 {
+        for ((tenant, fingerprint, starts_at), receipt) in &self.by_period {
             if let Some(remaining) = receipt.expires.checked_duration_since(instant) {
                 stored.push(StoredReceipt {
                     tenant: tenant.clone(),
@@ -98,7 +106,10 @@ impl Receipts {
                 receipt,
             )
         };
-        Self(stored.iter().map(restore).collect())
+        Self {
+            by_period: stored.iter().map(restore).collect(),
+            swept_at: None,
+        }
     }
 }
 
