@@ -148,7 +148,11 @@ impl OtherProcesses {
     }
 }
 
-async fn post<T: DeserializeOwned>(
+/// Posts a JSON document to another process, and returns the document in its response.
+///
+/// # Errors
+/// As [`get`].
+pub(super) async fn post<T: DeserializeOwned>(
     peer: &Peer,
     path: &str,
     document: &(impl Serialize + Sync),

@@ -1,11 +1,11 @@
-//! Sets up the ruler, which evaluates alerting and recording rules on the local query frontend. In a cluster, every
-//! query frontend keeps a copy of the ruler's state.
+//! Sets up the ruler, which evaluates alerting and recording rules. In a cluster, every query
+//! frontend runs the rule queries of some tenants, and keeps a copy of the ruler's state.
 
+mod evaluator;
 mod incidents;
+mod query;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,21 +14,15 @@ use axum::extract::Query;
 use axum::routing::get;
 use axum::{Json, Router};
 use futures::FutureExt as _;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-use reqwest::Url;
 use takt_follower::{AsyncAction, ViewHandle};
-use takt_model::{TenantId, TimeRange, format_float};
 use takt_peers::{Peer, Peers};
-use takt_query::request::MetricsRequest;
-use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
+use takt_query::Executor;
 use takt_rules::{
-    IncidentQuery, InstantSample, QueryEvaluator, RuleQueryError, RuleStateAvailability,
-    RuleStateSnapshot, RuleStateStore, RuleStateVersion, Ruler, Settings,
+    RuleStateAvailability, RuleStateSnapshot, RuleStateStore, RuleStateVersion, Ruler, Settings,
 };
-use takt_wire::tempopb::PartialStatus;
 use tokio::time::sleep;
 
+use self::evaluator::RuleQueryEvaluator;
 use super::{ServerBuilder, SpanStorage, peer_http, singletons};
 use crate::config::ProcessRole;
 
@@ -42,7 +36,7 @@ const STATE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct RulerSetup {
     /// The rules and alerts APIs.
     pub(super) api: Router,
-    /// Serves the state of the rules to other processes.
+    /// Serves the state of the rules to other processes, and runs queries for their ruler.
     pub(super) for_nodes: Router,
     /// Evaluates rules. `None` unless the ruler is enabled in this process.
     pub(super) work: Option<AsyncAction<Infallible>>,
@@ -75,7 +69,7 @@ impl ServerBuilder<'_> {
                 let (board, now) = (board.clone(), clock.now());
                 takt_kit::blocking(move || board.snapshot(known, now)).map(Json)
             };
-            rules.for_nodes = Router::new().route(STATE_PATH, get(state));
+            rules.for_nodes = evaluator::peer_router(frontend).route(STATE_PATH, get(state));
         }
         let multitenancy = settings.multitenancy.enabled;
         rules.api = takt_rules::router(board, storage.view.clone(), multitenancy);
@@ -93,11 +87,12 @@ impl ServerBuilder<'_> {
         if peers.is_some() {
             settings.max_failover = 2 * self.settings.control.reconciler.waits.lost_after;
         }
+        let registry = &mut self.registry;
         let parts = takt_rules::RulerDeps {
-            evaluator: RuleQueryEvaluator::new(frontend, &settings),
+            evaluator: RuleQueryEvaluator::new(frontend, peers.clone(), &settings, registry),
             view: storage.view.clone(),
             clock: Arc::clone(&self.clock),
-            metrics: takt_rules::Metrics::register(&mut self.registry),
+            metrics: takt_rules::Metrics::register(registry),
             problems: self.problems.clone(),
             board: board.clone(),
         };
@@ -171,110 +166,5 @@ async fn follow_active_ruler(board: RuleStateStore, peers: Peers, view: ViewHand
             }
         }
         sleep(COPY_EVERY).await;
-    }
-}
-
-/// Evaluates rule queries on the local query frontend.
-#[derive(Debug)]
-struct RuleQueryEvaluator {
-    context: RequestContext,
-    external_url: Url,
-}
-
-impl RuleQueryEvaluator {
-    /// Creates an evaluator for the rules of a ruler with `settings`. A query waits up to half of its timeout for
-    /// a lagging live store, because a rule cannot use a partial result. The other half leaves time to report why the
-    /// query failed.
-    fn new(frontend: &Executor, settings: &Settings) -> Self {
-        let ruler = takt_kit::ReadCaller {
-            name: takt_query_log::RULER.to_owned(),
-            address: None,
-        };
-        Self {
-            context: RequestContext::new(frontend)
-                .with_reader(ruler, takt_query::ReadApi::Rule)
-                .with_journal_wait(settings.evaluation_timeout / 2),
-            external_url: settings.external_url.clone(),
-        }
-    }
-}
-
-impl QueryEvaluator for RuleQueryEvaluator {
-    async fn query_instant(
-        &self,
-        tenant: &TenantId,
-        query: &str,
-        window: TimeRange,
-    ) -> Result<Vec<InstantSample>, RuleQueryError> {
-        let request = ReadRequest::new("rule").with_parameter("q", query);
-        let read = TrackedRead::begin(&self.context, vec![tenant.clone()], request);
-        // Erasing the deeply nested type keeps the compiler within its recursion limit.
-        let evaluation = self.evaluate(read.context(), tenant, query, window).boxed();
-
-        let evaluated = read.run(async { Ok(evaluation.await) }).await;
-        if let Ok(Err(error)) = &evaluated {
-            read.fail(&error.to_string());
-        }
-        let evaluated = read.finish(evaluated);
-        evaluated.map_err(|cancelled| RuleQueryError::Failed(Box::new(cancelled)))?
-    }
-}
-
-impl RuleQueryEvaluator {
-    async fn evaluate(
-        &self,
-        context: &RequestContext,
-        tenant: &TenantId,
-        query: &str,
-        window: TimeRange,
-    ) -> Result<Vec<InstantSample>, RuleQueryError> {
-        if let Some(query) = IncidentQuery::parse(query) {
-            return incidents::evaluate(context, &self.external_url, tenant, query, window).await;
-        }
-        let tenants = slice::from_ref(tenant);
-        let response =
-            takt_query::query_instant(context, tenants, instant_request(query, window)).await;
-        let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
-        if response.status() == PartialStatus::Partial {
-            return Err(RuleQueryError::Partial(response.message));
-        }
-        let samples = response.series.into_iter().map(|series| InstantSample {
-            labels: series.labels.into_iter().map(label_pair).collect(),
-            value: series.value,
-            annotations: BTreeMap::new(),
-        });
-        Ok(samples.collect())
-    }
-}
-
-/// Builds an instant metrics query that evaluates `query` over the whole `window` as a single step. Rates are thus
-/// averages over the window.
-fn instant_request(query: &str, window: TimeRange) -> MetricsRequest {
-    MetricsRequest {
-        query: query.to_owned(),
-        step: window.end.0 - window.start.0 + 1,
-        window,
-        instant: true,
-        exemplars: 0,
-        max_series: 0,
-    }
-}
-
-fn label_pair(label: KeyValue) -> (String, String) {
-    (
-        label.key,
-        label.value.map_or_else(String::new, format_label_value),
-    )
-}
-
-/// Formats a label value: a scalar as plain text, and anything else as JSON.
-fn format_label_value(value: AnyValue) -> String {
-    match value.value {
-        None => String::new(),
-        Some(Value::StringValue(text)) => text,
-        Some(Value::BoolValue(value)) => value.to_string(),
-        Some(Value::IntValue(value)) => value.to_string(),
-        Some(Value::DoubleValue(value)) => format_float(value),
-        Some(value) => serde_json::to_string(&value).unwrap_or_default(),
     }
 }

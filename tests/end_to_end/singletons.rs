@@ -5,14 +5,15 @@ use std::slice;
 
 use anyhow::{Context as _, ensure};
 use serde_json::json;
-use takt_testkit::{Deployment, Server, TIMEOUT, eventually};
+use takt_testkit::spans::prelude::{encode, service};
+use takt_testkit::{Deployment, Server, Signal, TIMEOUT, eventually};
 use tempfile::TempDir;
 
 use super::billing::COSTS_BY_SERVICE;
 use super::cluster::Fixture;
 use super::kafka::shared_deployment;
 use super::rules::{RulerReceivers, set_rules};
-use super::sampling::traffic::{send_traces, test_traces};
+use super::sampling::traffic::{TestTrace, send_traces, test_traces};
 use super::{directory, start};
 
 const RULES: &str = "
@@ -167,6 +168,69 @@ async fn one_ruler_of_a_cluster_evaluates_and_its_alert_survives_every_failure()
         assert_alert_continues(&receivers, 2).await;
         wait_until_all_list_alert(&servers).await;
     }
+}
+
+/// Waits until the rule of each tenant has been evaluated again, successfully and with its own value.
+async fn wait_for_evaluations(server: &Server, tenants: &[String]) {
+    let read_rule = async |tenant: &str| {
+        let client = server.client().with_tenant(tenant);
+        let rules = client.get("/prometheus/api/v1/rules").await?.json()?;
+        anyhow::Ok(rules["data"]["groups"][0]["rules"][0].clone())
+    };
+    let mut earlier = Vec::new();
+    for tenant in tenants {
+        earlier.push(read_rule(tenant).await.unwrap());
+    }
+
+    for (index, tenant) in tenants.iter().enumerate() {
+        let evaluated = eventually(TIMEOUT, || async {
+            let rule = read_rule(tenant).await?;
+            let is_new = rule["lastEvaluation"] != earlier[index]["lastEvaluation"];
+            ensure!(is_new && rule["health"] == "ok", "{rule}");
+            let spans = &rule["alerts"][0]["annotations"]["spans"];
+            ensure!(*spans == (index + 1).to_string(), "{rule}");
+            Ok(())
+        });
+        evaluated.await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rule_queries_of_tenants_are_spread_and_survive_a_frozen_frontend() {
+    const RULE: &str = r#"[{"name":"g","interval":"1s","query_window":"24h","query_offset":"0s",
+        "rules":[{"alert":"A","expr":"{ } | count_over_time() > 0",
+                  "annotations":{"spans":"{{ $value }}"}}]}]"#;
+    let fixture = Fixture::new("multitenancy: { enabled: true }\nruler: { enabled: true }\n").await;
+    let servers = fixture.start(["a", "b", "c"]).await;
+    let ruler = wait_for_election(&servers, "ruler").await;
+    let frozen = &servers[(ruler + 1) % 3];
+    let ruler = &servers[ruler];
+
+    // The tenant with index N has N + 1 spans.
+    let tenants = Vec::from_iter((0..12).map(|index| format!("tenant-{index}")));
+    for (count, tenant) in (1..).zip(&tenants) {
+        ruler.admin().create_tenant(tenant).await.unwrap();
+        let spans = test_traces(0..count).into_iter().map(TestTrace::root);
+        let mut sender = ruler.sender().await.unwrap().with_tenant(tenant);
+        let request = encode([service("shop", spans)]);
+        sender.send(request.into()).await.unwrap();
+        let rules = [("rules.groups", RULE)];
+        ruler.admin().set_overrides(tenant, &rules).await.unwrap();
+    }
+    ruler.settle().await.unwrap();
+    wait_for_evaluations(ruler, &tenants).await;
+
+    let metric = async |name| ruler.metric(name).await.unwrap();
+    let fallbacks = metric("takt_rules_remote_query_fallbacks_total").await;
+    assert!(metric("takt_rules_remote_queries_total").await > fallbacks);
+
+    frozen.signal(Signal::Stop).unwrap();
+    let fell_back = eventually(TIMEOUT, || async {
+        ensure!(metric("takt_rules_remote_query_fallbacks_total").await > fallbacks);
+        Ok(())
+    });
+    fell_back.await.unwrap();
+    wait_for_evaluations(ruler, &tenants).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

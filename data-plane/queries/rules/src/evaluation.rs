@@ -1,6 +1,6 @@
 //! Evaluates one rule group: runs its queries, applies the results to the rules, and queues alerts and samples.
 
-use takt_kit::{FairPermit, FairSemaphore, Tasks};
+use takt_kit::Tasks;
 use takt_model::rules::{Rule, RuleGroup, RuleKind};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use tokio::time::{Instant, timeout};
@@ -11,6 +11,7 @@ use crate::evaluator::{InstantSample, QueryEvaluator};
 use crate::group::{
     EvaluationTimes, RemovedRuleOutput, RuleEvaluationError, RuleGroupState, RuleHealth, RuleStatus,
 };
+use crate::query_permits::{QueryPermit, QueryPermits};
 use crate::record::RecordedSample;
 use crate::ruler::RulerDeps;
 use crate::schedule::GroupSchedule;
@@ -27,9 +28,7 @@ pub(crate) struct EvaluationContext<E> {
     pub(crate) settings: Settings,
     pub(crate) deps: RulerDeps<E>,
     pub(crate) deliveries: Deliveries,
-    /// Limits the number of concurrent queries. A permit covers one query rather than a group, so
-    /// that tenants take turns however many rules their groups have.
-    pub(crate) query_permits: FairSemaphore,
+    pub(crate) query_permits: QueryPermits,
 }
 
 impl<E: QueryEvaluator> EvaluationContext<E> {
@@ -40,7 +39,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
     ) -> Result<Self, reqwest::Error> {
         Ok(Self {
             deliveries: Deliveries::spawn(&settings, &deps.metrics.queues, &deps.problems, tasks)?,
-            query_permits: FairSemaphore::new(settings.concurrency),
+            query_permits: QueryPermits::new(settings.concurrency),
             settings,
             deps,
         })
@@ -76,7 +75,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
             if standing.applied_until >= Some(at) {
                 continue;
             }
-            let permit = self.query_permits.acquire(&key.0, None).await;
+            let permit = self.acquire_permit(&key.0).await;
             if !self.is_rule_defined(&key.0, shown.group.spec(), rule) {
                 continue;
             }
@@ -110,6 +109,11 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         }
         let took = began.elapsed().as_secs_f64();
         self.deps.metrics.group_seconds.observe(took);
+    }
+
+    async fn acquire_permit(&self, tenant: &TenantId) -> QueryPermit {
+        let process = self.deps.evaluator.process_for(tenant);
+        self.query_permits.acquire(process, tenant).await
     }
 
     /// Whether `tenant` still has `rule` in `group`. The queries of deleted rules must not keep its
@@ -165,7 +169,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         before: &RuleStatus,
         timing: GroupSchedule,
         at: UnixNano,
-        mut permit: FairPermit,
+        mut permit: QueryPermit,
     ) -> Result<(), RuleEvaluationError> {
         if matches!(rule.kind, RuleKind::Record(_)) && self.deliveries.samples.is_none() {
             return Err(RuleEvaluationError::NoRemoteWrite);
@@ -176,7 +180,7 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
                     self.query_and_update_rule(key, (index, rule), timing, moment)
                         .await?;
                     drop(permit);
-                    permit = self.query_permits.acquire(&key.0, None).await;
+                    permit = self.acquire_permit(&key.0).await;
                 }
             }
             let replayed = |group: &mut RuleGroupState| group.status_mut(index).replayed = true;

@@ -3,11 +3,18 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::future::Future;
+use std::sync::Arc;
 
 use takt_model::{TenantId, TimeRange};
 
 /// Runs a rule's query, and returns one value for each series.
 pub trait QueryEvaluator: Send + Sync + 'static {
+    /// Returns the address of the process that runs the queries of `tenant`, or `None` for this
+    /// process. The ruler limits the concurrent queries of each process separately.
+    fn process_for(&self, _tenant: &TenantId) -> Option<Arc<str>> {
+        None
+    }
+
     /// Evaluates `query` on the spans in `window`, including both ends.
     ///
     /// # Errors

@@ -23,6 +23,7 @@ mod incidents;
 mod labels;
 mod links;
 mod metrics;
+mod query_permits;
 mod record;
 mod ruler;
 mod schedule;

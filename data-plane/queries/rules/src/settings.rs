@@ -17,8 +17,8 @@ pub struct Settings {
     pub query_offset: Duration,
     /// How long one query may take.
     pub evaluation_timeout: Duration,
-    /// Maximum number of queries that run at once. Tenants without a running query may exceed it,
-    /// up to twice this number.
+    /// Maximum number of queries that run at once in each process. Tenants without a running query
+    /// may exceed it, up to twice this number.
     pub concurrency: usize,
     /// Minimum time before a notification about the same alert is resent.
     pub resend_delay: Duration,

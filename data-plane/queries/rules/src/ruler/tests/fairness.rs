@@ -58,6 +58,21 @@ async fn more_heavy_tenants_than_permits_take_turns_with_a_light_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_process_has_permits_of_its_own() {
+    let world = start(3);
+    let processes = [("heavy-0", "a"), ("heavy-1", "b"), ("heavy-2", "b")];
+    let processes = processes.map(|(tenant, address)| (tenant.to_owned(), address.into()));
+    world.told.0.lock().processes = processes.into();
+    world.pass_to(41).await;
+    assert_eq!(take_evaluations(&world, "light").len(), 20);
+
+    // Four queries in each of `a` and `b`, and the light one here. In `b`, the tenant that starts
+    // second may borrow a permit.
+    let at_once = world.told.0.lock().at_once;
+    assert!((9..=10).contains(&at_once), "{at_once}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn waiting_rules_that_are_deleted_run_no_query() {
     let rules = heavy_rules().replace(r#","for":"1h""#, "");
     let world = World::start(&rules, Told::default());

@@ -1,0 +1,120 @@
+//! Runs a rule's query on the local query frontend.
+
+use std::collections::BTreeMap;
+use std::slice;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use reqwest::Url;
+use serde::{Deserialize, Serialize};
+use takt_model::{TenantId, TimeRange, UnixNano, format_float};
+use takt_query::request::MetricsRequest;
+use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
+use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
+use takt_wire::tempopb::PartialStatus;
+
+use super::incidents;
+
+/// One evaluation of a rule's query. It includes the ruler's settings, because the process that
+/// runs it may have no ruler.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct RuleQuery {
+    pub(super) tenant: TenantId,
+    pub(super) expr: String,
+    pub(super) start: UnixNano,
+    pub(super) end: UnixNano,
+    /// How long the query waits for a lagging live store.
+    pub(super) journal_wait: Duration,
+    /// The URL at which users reach Takt, for links to incidents.
+    pub(super) external_url: String,
+}
+
+impl RuleQuery {
+    /// Runs the query, and records it in the query log.
+    pub(super) async fn run(
+        &self,
+        frontend: &Executor,
+    ) -> Result<Vec<InstantSample>, RuleQueryError> {
+        let ruler = takt_kit::ReadCaller {
+            name: takt_query_log::RULER.to_owned(),
+            address: None,
+        };
+        let context = RequestContext::new(frontend)
+            .with_reader(ruler, takt_query::ReadApi::Rule)
+            .with_journal_wait(self.journal_wait);
+        let request = ReadRequest::new("rule").with_parameter("q", self.expr.as_str());
+        let read = TrackedRead::begin(&context, vec![self.tenant.clone()], request);
+        // Erasing the deeply nested type keeps the compiler within its recursion limit.
+        let evaluation = self.evaluate(read.context()).boxed();
+
+        let evaluated = read.run(async { Ok(evaluation.await) }).await;
+        if let Ok(Err(error)) = &evaluated {
+            read.fail(&error.to_string());
+        }
+        let evaluated = read.finish(evaluated);
+        evaluated.map_err(|cancelled| RuleQueryError::Failed(Box::new(cancelled)))?
+    }
+
+    async fn evaluate(
+        &self,
+        context: &RequestContext,
+    ) -> Result<Vec<InstantSample>, RuleQueryError> {
+        let window = TimeRange {
+            start: self.start,
+            end: self.end,
+        };
+        if let Some(query) = IncidentQuery::parse(&self.expr) {
+            let external_url = Url::parse(&self.external_url);
+            let external_url = external_url.map_err(|it| RuleQueryError::Failed(Box::new(it)))?;
+            return incidents::evaluate(context, &external_url, &self.tenant, query, window).await;
+        }
+
+        let tenants = slice::from_ref(&self.tenant);
+        let request = instant_request(&self.expr, window);
+        let response = takt_query::query_instant(context, tenants, request).await;
+        let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
+        if response.status() == PartialStatus::Partial {
+            return Err(RuleQueryError::Partial(response.message));
+        }
+        let samples = response.series.into_iter().map(|series| InstantSample {
+            labels: series.labels.into_iter().map(label_pair).collect(),
+            value: series.value,
+            annotations: BTreeMap::new(),
+        });
+        Ok(samples.collect())
+    }
+}
+
+/// Builds an instant metrics query that evaluates `query` over the whole `window` as a single step. Rates are thus
+/// averages over the window.
+fn instant_request(query: &str, window: TimeRange) -> MetricsRequest {
+    MetricsRequest {
+        query: query.to_owned(),
+        step: window.end.0 - window.start.0 + 1,
+        window,
+        instant: true,
+        exemplars: 0,
+        max_series: 0,
+    }
+}
+
+fn label_pair(label: KeyValue) -> (String, String) {
+    (
+        label.key,
+        label.value.map_or_else(String::new, format_label_value),
+    )
+}
+
+/// Formats a label value: a scalar as plain text, and anything else as JSON.
+fn format_label_value(value: AnyValue) -> String {
+    match value.value {
+        None => String::new(),
+        Some(Value::StringValue(text)) => text,
+        Some(Value::BoolValue(value)) => value.to_string(),
+        Some(Value::IntValue(value)) => value.to_string(),
+        Some(Value::DoubleValue(value)) => format_float(value),
+        Some(value) => serde_json::to_string(&value).unwrap_or_default(),
+    }
+}
