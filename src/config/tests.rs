@@ -40,6 +40,22 @@ fn a_small_journal_has_smaller_segments() {
 }
 
 #[test]
+fn only_a_cluster_limits_the_age_of_connections() {
+    let max_age = |text: &str| {
+        let settings = read(text).unwrap().settings;
+        crate::serve::wiring::receiver_settings(&settings).max_connection_age
+    };
+    let age = |age: &str| format!("receivers: {{ otlp: {{ max_connection_age: {age} }} }}\n");
+    let cluster = "cluster: { enabled: true }\n\
+                   storage: { local: { path: /shared } }\n\
+                   control: { listen_address: '127.0.0.1:9096' }\n";
+
+    assert_eq!(max_age(&age("10s")), None);
+    assert_eq!(max_age(cluster), Some(std::time::Duration::from_secs(60)));
+    assert_eq!(max_age(&(age("0s") + cluster)), None);
+}
+
+#[test]
 fn allowed_hosts_that_match_nothing_or_other_domains_are_rejected() {
     let config = |host: &str| format!("server:\n  allowed_hosts: [\"{host}\"]\n");
     for host in ["takt.example.com", "*.example.com", "*"] {

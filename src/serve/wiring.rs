@@ -273,7 +273,7 @@ fn sampler_settings(settings: &Settings) -> takt_sampling::Settings {
     }
 }
 
-pub(super) fn receiver_settings(settings: &Settings) -> takt_receive::Settings {
+pub(crate) fn receiver_settings(settings: &Settings) -> takt_receive::Settings {
     let receivers = &settings.receivers;
     // A single process has no other process to which a sender could move.
     let limits_age = settings.cluster.is_some() && !receivers.max_connection_age.is_zero();
