@@ -6,8 +6,8 @@ BENCH_BINARY := $(or $(BINARY),$(RELEASE_DIR)/takt)
 INSTALL_CLICKHOUSE := $(TOOLS)/bench-python/bin/python -m pip install --quiet --no-compile \
 	--disable-pip-version-check --requirement tests/bench/growth/requirements-clickhouse.txt
 
-.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-growth bench-company bench-volume bench-rules \
-	bench-sampling bench-generator bench-root-cause compare-imports
+.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-maintenance bench-growth bench-company bench-volume bench-rules \
+	bench-availability bench-sampling bench-generator bench-root-cause compare-imports
 
 bench: ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
 	$(BUILD_RELEASE) $(if $(BINARY),,--bin takt) --bin takt-bench
@@ -24,6 +24,12 @@ bench-roles: $(KAFKA) ## Measure separate roles with Kafka: CPU time, delay unti
 	$(BUILD_RELEASE) --bin takt --bin takt-bench
 	$(RELEASE_DIR)/takt-bench --roles $(dir $(KAFKA)) --takt $(RELEASE_DIR)/takt $(BENCH_ARGS)
 
+bench-availability: EVENTS = events --modes $(MODE) --cases $(CASES) $(BEFORE:%=--before %)
+bench-availability: $(BENCH_PYTHON) $(if $(filter kafka,$(or $(MODE),kafka)),$(KAFKA)) ## Measure what clients see while a cluster restarts, fails or upgrades (MODE=bucket|sampling|kafka, CASES, BINARY, BEFORE, BENCH_ARGS=--help)
+	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
+	PYTHONPATH=tests/bench/growth $(TOOLS)/bench-python/bin/python tests/bench/availability --takt $(BENCH_BINARY) \
+		--dir $(CARGO_TARGET_DIR)/bench-availability --kafka-jars $(dir $(KAFKA)) $(or $(BENCH_ARGS),$(EVENTS))
+
 bench-control: ## Measure the control plane with long histories, large logs and three voters
 	$(BUILD_RELEASE) --bin takt-bench-control
 	$(RELEASE_DIR)/takt-bench-control $(BENCH_ARGS)
@@ -31,6 +37,9 @@ bench-control: ## Measure the control plane with long histories, large logs and 
 bench-blocks: ## Measure lookups among 100,000 blocks of 1,000 tenants, with a store latency of 20 ms
 	$(BUILD_QUICK) --bin takt-bench-blocks
 	$(QUICK)-bench-blocks $(BENCH_ARGS)
+
+bench-maintenance: test-tools ## Measure the ceilings of compaction, indexing and planning, in simulated time
+	$(NEXTEST) --lib --run-ignored only --no-capture --filterset 'package(takt-compact) & test(scale::)'
 
 bench-growth: $(BENCH_PYTHON) ## Measure queries on 100 million traces, and compare with DuckDB and ClickHouse (BENCH_ARGS=--help, BINARY, BEFORE)
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)

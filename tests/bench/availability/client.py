@@ -190,7 +190,7 @@ class Client:
 
     async def check_lookup(self, batch: Batch) -> Result:
         result = await self.cluster.balancer.look_up(self.tenant, batch.failed_trace_id)
-        return result.expecting(f"a trace of second {batch.second}", SPANS_PER_TRACE, SPANS_PER_TRACE)
+        return result.expecting(batch.describe_failed_trace(), SPANS_PER_TRACE, SPANS_PER_TRACE)
 
     def is_healthy_since(self, moment: float) -> bool:
         """Whether all requests since `moment` have succeeded, and none is stalled."""

@@ -106,3 +106,8 @@ class Batch:
     def acknowledged(self) -> float:
         """The time since which all spans are acknowledged."""
         return max(part.acknowledged for part in self.parts)
+
+    def describe_failed_trace(self) -> str:
+        started = time.strftime("%H:%M:%S", time.gmtime(self.second))
+        children, root = (f"{part.acknowledged - self.second:.0f} s" for part in self.parts)
+        return f"a trace of {started} UTC (children acknowledged after {children}, root after {root})"
