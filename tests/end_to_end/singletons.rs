@@ -188,7 +188,8 @@ async fn wait_for_evaluations(server: &Server, tenants: &[String]) {
             let is_new = rule["lastEvaluation"] != earlier[index]["lastEvaluation"];
             ensure!(is_new && rule["health"] == "ok", "{rule}");
             let spans = &rule["alerts"][0]["annotations"]["spans"];
-            ensure!(*spans == (index + 1).to_string(), "{rule}");
+            let expected = (index + 1).to_string();
+            ensure!(*spans == expected, "{rule}");
             Ok(())
         });
         evaluated.await.unwrap();
