@@ -197,12 +197,17 @@ impl ServerBuilder<'_> {
             max_request_bytes: self.settings.journal.max_record_bytes,
             lane: wiring::ingestion_lane_settings(self.settings),
         };
+        let peers = self.build_peers(JournalTracker::Bucket(journal_registry.clone()), &view);
+        let lane = takt_lane::LaneDeps {
+            shard_sizes: peers.shard_sizes().clone(),
+            ..parts.lane
+        };
         let parts = bucket::BucketClusterDeps {
-            peers: self.build_peers(JournalTracker::Bucket(journal_registry.clone()), &view),
+            peers,
             bucket,
             registry: journal_registry,
             control: self.control_client(parts.control),
-            lane: parts.lane,
+            lane,
             spool: spool.as_ref().map(|(spool, _)| spool.clone()),
             generators: Some(parts.generators),
             meters: takt_meter::Metrics::register(&mut self.registry),

@@ -65,6 +65,7 @@ impl ServerBuilder<'_> {
             kept: self.stores.kept.clone(),
             dropped: self.stores.dropped.clone(),
             view: view.clone(),
+            shard_sizes: takt_peers::ShardSizes::default(),
             clock: Arc::clone(&self.clock),
             metrics: takt_lane::Metrics::register(&mut self.registry, self.problems.clone()),
         };

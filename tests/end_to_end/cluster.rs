@@ -1,5 +1,6 @@
 //! Tests clusters that depend only on a bucket. `make scale-test` and `make sim-journal` test them under faults.
 
+mod pool;
 mod restore;
 mod standby;
 
@@ -28,6 +29,8 @@ use super::{
 const SHORT_INTERVAL: &str = ", interval: 20ms";
 /// Replaces `query: {`, so that a query waits for acknowledged spans even on a slow machine.
 const LONG_JOURNAL_WAIT: &str = "query: { journal_wait: 20s,";
+/// Replaces `ingestion: {`, so that a fourth process owns traces however little traffic there is.
+const FOUR_OWNERS: &str = "ingestion: { tenant_shard_size: 4,";
 const NO_COMPACTION: &str = "compaction: { enabled: false }\n";
 
 /// The directory, the bucket and the configuration that the processes of a test share.
@@ -205,7 +208,8 @@ async fn a_cluster_stores_a_request_of_64_mib_with_the_default_rate_limit() {
 
 /// Compares every `step`th result with Tempo's while the spans move from live stores to blocks.
 async fn check_results_while_processes_join_and_leave(step: usize) {
-    let (fixture, corpus) = (Fixture::new(NO_COMPACTION).await, shop());
+    let (mut fixture, corpus) = (Fixture::new(NO_COMPACTION).await, shop());
+    fixture.config = fixture.config.replace("ingestion: {", FOUR_OWNERS);
     let sample = recorded_sample(&fixture.dir, step);
     let [mut a, mut b, mut c] = fixture.start(["a", "b", "c"]).await;
 

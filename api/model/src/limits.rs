@@ -375,7 +375,7 @@ limits! {
     retry_info_enabled = "ingestion.retry_info_enabled": FLAG as bool, default true, zero Allowed;
     /// Maximum number of live traces. At the limit, requests are rejected with a retry hint. 0 means unlimited.
     max_live_traces = "ingestion.max_traces_per_user": COUNT as u64, default 0, zero Unbounded;
-    /// Number of processes in a cluster that store the tenant's recent spans and write its blocks. A low number makes small tenants cheaper. 0 means all.
+    /// Number of processes in a cluster that store the tenant's recent spans and write its blocks. With 0, the number follows the traffic, or is all partitions with Kafka.
     shard_size = "ingestion.tenant_shard_size": COUNT as u64, default 0, zero Unbounded;
     /// Maximum size of a trace. Further spans are dropped and counted, apart from a reserve for root and failed spans. Reading a larger trace reports that it exceeds the limit. 0 means unlimited.
     max_bytes_per_trace = "global.max_bytes_per_trace": BYTES as ByteSize, default ByteSize(5_000_000), zero Unbounded;

@@ -10,7 +10,7 @@ use takt_journal::bucket::{self, BucketJournals, JournalName};
 use takt_journal::{JournalEngine as _, Offset, OpenedLog, Topic};
 use takt_kit::Tasks;
 use takt_lane::JournalTopics;
-use takt_lane::sampler::{Sampler, SamplerDeps, SamplerHandle};
+use takt_lane::sampler::{Sampler, SamplerDeps, SamplerGroup, SamplerHandle};
 use takt_model::{TenantId, TraceId};
 use takt_recent::MAX_SAMPLER_LAG;
 use takt_test_spans::prelude::*;
@@ -111,7 +111,7 @@ impl Cluster {
             view: self.server.following.view().clone(),
             clock: Arc::clone(&self.server.clock),
             meter: None,
-            samplers: |_, _| 1,
+            samplers: SamplerGroup::Partitions,
             metrics: takt_lane::sampler::Metrics::default(),
             warnings: takt_lane::sampler::SamplingWarnings::default(),
         };

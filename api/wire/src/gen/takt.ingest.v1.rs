@@ -19,7 +19,7 @@ pub struct AppendResponse {
     #[prost(bool, tag = "3")]
     pub too_many_traces: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GreetRequest {
     /// Where the caller is reached, as `host:port`.
     #[prost(string, tag = "1")]
@@ -30,6 +30,9 @@ pub struct GreetRequest {
     /// The caller's link to the bucket is much slower than that of other processes, so it must get no spans and no work.
     #[prost(bool, tag = "3")]
     pub has_slow_link: bool,
+    /// Absent if the caller divides every tenant's traces among all processes, as earlier releases do.
+    #[prost(message, optional, tag = "4")]
+    pub shard_sizes: ::core::option::Option<ShardSizeReport>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GreetResponse {
@@ -41,6 +44,26 @@ pub struct GreetResponse {
     /// As in the request, for the responding process.
     #[prost(bool, tag = "3")]
     pub has_slow_link: bool,
+    /// As in the request, for the responding process.
+    #[prost(message, optional, tag = "4")]
+    pub shard_sizes: ::core::option::Option<ShardSizeReport>,
+}
+/// How many processes the traffic needs (ADR 56). A size is sent as the time until it has shrunk to one process: up to
+/// five minutes mean three processes, and each further five minutes double that.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ShardSizeReport {
+    /// The size of the pool of processes that receive spans.
+    #[prost(uint64, tag = "1")]
+    pub pool_seconds: u64,
+    /// The sizes of the shards that have more than one process, by tenant.
+    #[prost(btree_map = "string, uint64", tag = "2")]
+    pub tenant_seconds: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// The time for which every shard still has at least three processes, because the whole cluster has just started.
+    #[prost(uint64, tag = "3")]
+    pub warm_up_seconds: u64,
 }
 /// The numbers of live traces in one Kafka partition.
 #[derive(Clone, PartialEq, ::prost::Message)]

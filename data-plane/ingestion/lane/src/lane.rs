@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use takt_follower::{View, ViewHandle};
+use takt_follower::ViewHandle;
 use takt_journal::{Appender, Offset, OpenedLog};
 use takt_live::LiveStore;
 use takt_meter::Meter;
-use takt_model::TenantId;
 use takt_peers::JournalEpoch;
 use takt_recent::{LaneReader, LiveStoreReader};
 use takt_store::Catalogue;
@@ -17,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::QueryAdapter;
 use crate::builder::{self, BlockBuilder};
 use crate::count_saver::CountSaver;
-use crate::sampler::{self, Sampler, SamplerHandle};
+use crate::sampler::{self, Sampler, SamplerGroup, SamplerHandle};
 use crate::setup::LaneMetrics;
 use crate::{JournalTopics, LaneDeps, LaneStageTasks, LiveAndBuilderSettings, Settings};
 
@@ -83,7 +82,8 @@ impl Lane {
         cx: &LaneContext<'_>,
     ) -> Self {
         let (spans, kept) = (topics.spans.clone(), settings.kept.clone());
-        let (sampler, dropped) = spawn_sampler(topics, meter, count_members, settings, cx);
+        let samplers = SamplerGroup::Processes(cx.deps.shard_sizes.clone());
+        let (sampler, dropped) = spawn_sampler(topics, meter, samplers, settings, cx);
         let dropped = Arc::new(dropped);
         Self {
             kind: LaneKind::Complete { sampler, dropped },
@@ -99,8 +99,7 @@ impl Lane {
         settings: Settings,
         cx: &LaneContext<'_>,
     ) -> Self {
-        let samplers =
-            |view: &View, tenant: &TenantId| view.tenant_partitions(tenant, u32::MAX).len();
+        let samplers = SamplerGroup::Partitions;
         let (sampler, dropped) = spawn_sampler(topics, meter, samplers, settings, cx);
         Self {
             kind: LaneKind::Sampler(sampler),
@@ -287,11 +286,6 @@ impl Lane {
     }
 }
 
-/// Returns the number of processes of a bucket cluster that sample a tenant's traces.
-pub(crate) fn count_members(view: &View, tenant: &TenantId) -> usize {
-    view.tenant_member_numbers(tenant, |_| true).len()
-}
-
 pub(crate) fn new_live_store(
     spans: &OpenedLog,
     settings: takt_live::Settings,
@@ -340,12 +334,11 @@ fn spawn_builder(
     lane
 }
 
-/// Starts a sampler, and the lane that stores the spans that the sampler drops. `samplers` returns the number of
-/// samplers in the cluster among which a tenant's sampling budgets are divided.
+/// Starts a sampler, and the lane that stores the spans that the sampler drops.
 fn spawn_sampler(
     topics: JournalTopics,
     meter: &Meter,
-    samplers: fn(&View, &TenantId) -> usize,
+    samplers: SamplerGroup,
     settings: Settings,
     cx: &LaneContext<'_>,
 ) -> (SamplerHandle, Lane) {

@@ -27,3 +27,4 @@ pub use setup::{
     JournalTopics, LaneDeps, LaneStageTasks, LiveAndBuilderSettings, Metrics, Settings,
 };
 pub use standby::StandbyLane;
+pub use takt_peers::ShardSizes;

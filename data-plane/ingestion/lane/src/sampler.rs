@@ -38,6 +38,7 @@ use takt_journal::{NewRecord, Offset, OpenedLog, ReadError};
 use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
 use takt_model::TenantId;
+use takt_peers::ShardSizes;
 use takt_recent::{SamplerLag, SamplerProgress, SamplerReader};
 use takt_sampling::{ResumeOffsets, SamplingWindow, SpanCopyOffsets, TrafficStatsByTenant};
 use tokio::sync::{Semaphore, watch};
@@ -79,10 +80,27 @@ pub struct SamplerDeps {
     pub clock: Arc<dyn Clock>,
     /// Counts the tenants' usage, if present.
     pub meter: Option<Meter>,
-    /// Returns the number of samplers in the cluster among which a tenant's traces and sampling budgets are divided.
-    pub samplers: fn(&View, &TenantId) -> usize,
+    pub samplers: SamplerGroup,
     pub metrics: Metrics,
     pub warnings: SamplingWarnings,
+}
+
+/// The samplers among which a tenant's traces and sampling budgets are divided.
+#[derive(Debug, Clone)]
+pub enum SamplerGroup {
+    /// One for each process in the tenant's shard.
+    Processes(ShardSizes),
+    /// One for each of the tenant's Kafka partitions.
+    Partitions,
+}
+
+impl SamplerGroup {
+    fn count(&self, view: &View, tenant: &TenantId) -> usize {
+        match self {
+            Self::Processes(sizes) => sizes.tenant_members(view, tenant, |_| true).len(),
+            Self::Partitions => view.tenant_partitions(tenant, u32::MAX).len(),
+        }
+    }
 }
 
 /// Applies tail sampling to one journal of arrivals (acknowledged spans that wait for a sampling decision).

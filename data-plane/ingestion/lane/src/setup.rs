@@ -8,6 +8,7 @@ use takt_follower::{FirstViewGate, ViewHandle};
 use takt_generator::Generators;
 use takt_journal::{JournalEngine, OpenError, OpenedLog, Topic};
 use takt_kit::{Clock, Problems, Tasks};
+use takt_peers::ShardSizes;
 use takt_store::Catalogue;
 
 use crate::{builder, sampler};
@@ -47,6 +48,8 @@ pub struct LaneDeps {
     pub kept: Catalogue,
     pub dropped: Catalogue,
     pub view: ViewHandle,
+    /// The sizes of the tenants' shards in a cluster without Kafka.
+    pub shard_sizes: ShardSizes,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
 }

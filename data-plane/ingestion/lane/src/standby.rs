@@ -14,8 +14,8 @@ use takt_peers::JournalEpoch;
 use takt_recent::LaneReader;
 use tokio::sync::watch;
 
-use crate::lane::{count_members, new_live_store};
-use crate::sampler::{Sampler, SamplerDeps, SamplerHandle};
+use crate::lane::new_live_store;
+use crate::sampler::{Sampler, SamplerDeps, SamplerGroup, SamplerHandle};
 use crate::{JournalTopics, LaneDeps, Metrics, QueryAdapter, Settings};
 
 /// The spans of a journal's snapshot that are not in blocks.
@@ -56,7 +56,7 @@ impl StandbyLane {
             view: deps.view.clone(),
             clock: Arc::clone(&deps.clock),
             meter: None,
-            samplers: count_members,
+            samplers: SamplerGroup::Processes(deps.shard_sizes.clone()),
             metrics: metrics.sampler,
             warnings: metrics.sampling_warnings,
         };

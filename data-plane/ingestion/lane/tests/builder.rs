@@ -146,6 +146,7 @@ impl Run {
         let parts = LaneDeps {
             kept: catalogue.clone(),
             dropped: catalogue.clone(),
+            shard_sizes: takt_lane::ShardSizes::default(),
             view: ViewHandle::default(),
             clock: Arc::new(SystemClock),
             metrics: Metrics::register(&mut registry, Problems::default()),

@@ -27,6 +27,11 @@ use crate::kafka::KafkaCluster;
 pub const LONG_REQUEST_BYTES: usize = 1 << 20;
 /// Maximum number of processes to try as the owner of a trace. After that, this process stores the spans itself.
 const MAX_OWNERS_TRIED: usize = 2;
+/// The bytes per second above which a process shares its traces with more processes. They take
+/// about a tenth of a core, so the process can absorb a burst until the pool has grown.
+const MAX_TARGET_RATE: u32 = 2 << 20;
+/// A process with a small live store shares its traces before they fill it within this time.
+const MIN_SECONDS_IN_LIVE_STORE: usize = 64;
 
 /// The number of spans that were rejected from an otherwise accepted request, and the reason. The process that owns a
 /// trace rejects such spans when it applies the per-trace limits. The client must not send them again.
@@ -109,6 +114,11 @@ impl Placement {
         now: UnixNano,
         spans: Bytes,
     ) -> Result<(), AppendError> {
+        if let Self::Bucket(cluster) = self {
+            let target = target_rate(cluster.settings.lane.kept.live.max_bytes);
+            let sizes = cluster.peers().shard_sizes();
+            sizes.record(view, tenant, spans.len(), target);
+        }
         self.local_lanes().check_sampler_backlog(tenant, view)?;
         match (self, self.spool().and_then(Spool::appender)) {
             (Self::Kafka(_), _) => Err(AppendError::Closed),
@@ -130,7 +140,7 @@ impl RequestRouter<'_> {
         let tenant = self.tenant;
         let sent = async move {
             let processes = peers.available_members(self.view, Role::LiveStore);
-            let owners = self.view.tenant_member_numbers(tenant, |it| {
+            let owners = peers.shard_sizes().tenant_members(self.view, tenant, |it| {
                 processes.contains_key(&it.number) && !tried.contains(&it.number)
             });
             if owners.is_empty() || tried.len() >= MAX_OWNERS_TRIED {
@@ -226,6 +236,12 @@ impl RequestRouter<'_> {
         }
         Ok(broker.append(topic, records).await?)
     }
+}
+
+/// Returns the bytes per second that a process with a live store of `live_bytes` should receive.
+fn target_rate(live_bytes: usize) -> u32 {
+    let rate = u32::try_from(live_bytes / MIN_SECONDS_IN_LIVE_STORE).unwrap_or(u32::MAX);
+    rate.clamp(1, MAX_TARGET_RATE)
 }
 
 /// Splits a request by trace ID. Returns each owner that has spans, with its part of the request.

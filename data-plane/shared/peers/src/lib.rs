@@ -14,6 +14,7 @@ mod journal_registry;
 mod live_traces;
 mod losses;
 mod partitions;
+mod shard_sizes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -43,8 +44,11 @@ pub use journal_registry::{JournalEpoch, JournalLister, JournalRegistry, QueryJo
 use live_traces::LiveTraceReports;
 pub use losses::{LossRegistry, SpanLoss};
 pub use partitions::KafkaPartitionTracker;
+pub use shard_sizes::ShardSizes;
 
 pub const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Minimum time between two rounds of health checks, if a shard grows before the next one is due.
+const MIN_HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of a health check. A peer that does not respond in time is marked as unresponsive.
 const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time after which an unresponsive peer is forgotten, unless the control plane lists it as a member. If the peer
@@ -105,6 +109,7 @@ struct PeersInner {
     known: Mutex<PeerTable>,
     live_traces: Mutex<LiveTraceReports>,
     has_slow_link: watch::Sender<bool>,
+    shard_sizes: ShardSizes,
     answering: Gauge,
     silent: Gauge,
 }
@@ -199,6 +204,7 @@ impl Peers {
             known: Mutex::default(),
             live_traces: Mutex::default(),
             has_slow_link: watch::Sender::new(false),
+            shard_sizes: ShardSizes::default(),
             answering,
             silent,
         }))
@@ -212,6 +218,11 @@ impl Peers {
     #[must_use]
     pub fn journals(&self) -> &JournalTracker {
         &self.0.journals
+    }
+
+    #[must_use]
+    pub fn shard_sizes(&self) -> &ShardSizes {
+        &self.0.shard_sizes
     }
 
     /// Returns all peers that are not marked as unresponsive. This includes peers that the control plane does not list,
@@ -315,10 +326,12 @@ impl Peers {
             logs.retain(|log| !census.is_open(log));
         }
         self.record_contact(&greeting.address, &logs, greeting.has_slow_link);
+        self.0.shard_sizes.merge(greeting.shard_sizes.as_ref());
         GreetResponse {
             logs: self.local_journal_names(),
             live_traces: Vec::new(),
             has_slow_link: self.has_slow_link(),
+            shard_sizes: Some(self.0.shard_sizes.report()),
         }
     }
 
@@ -342,9 +355,18 @@ impl Peers {
             let (mut every, mut greetings) =
                 (interval(HEALTH_CHECK_INTERVAL), FuturesUnordered::new());
             every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let mut last_round = Instant::now();
             loop {
                 tokio::select! {
-                    _ = every.tick() => greetings.extend(self.prune_and_list_peers().into_iter().map(|peer| self.check_health(peer))),
+                    _ = every.tick() => {
+                        last_round = Instant::now();
+                        self.0.shard_sizes.forget_idle_tenants();
+                        let peers = self.prune_and_list_peers().into_iter();
+                        greetings.extend(peers.map(|peer| self.check_health(peer)));
+                    }
+                    () = self.0.shard_sizes.wait_for_growth() => {
+                        every.reset_at(last_round + MIN_HEALTH_CHECK_INTERVAL);
+                    }
                     Some(()) = greetings.next() => {}
                 }
             }
@@ -374,6 +396,7 @@ impl Peers {
             address: self.0.own.address.clone(),
             logs: self.local_journal_names(),
             has_slow_link: self.has_slow_link(),
+            shard_sizes: Some(self.0.shard_sizes.report()),
         };
         let (mut client, began) = (
             IngestServiceClient::new(peer.channel.clone()),
@@ -386,7 +409,9 @@ impl Peers {
                     logs,
                     live_traces,
                     has_slow_link,
+                    shard_sizes,
                 } = answer.into_inner();
+                self.0.shard_sizes.merge(shard_sizes.as_ref());
                 self.0
                     .live_traces
                     .lock()
@@ -545,7 +570,7 @@ mod tests {
             let _response = peers.handle_health_check(&GreetRequest {
                 address: address.to_owned(),
                 logs: vec![log.to_string()],
-                has_slow_link: false,
+                ..GreetRequest::default()
             });
             assert_eq!(
                 journal_registry.was_ever_claimed(&log),

@@ -302,6 +302,7 @@ impl Environment {
         takt_lane::LaneDeps {
             kept: process.catalogue.clone(),
             dropped: world.catalogue(&process.link, "dropped"),
+            shard_sizes: takt_peers::ShardSizes::default(),
             view: process.view.clone(),
             clock: world.clone(),
             metrics: takt_lane::Metrics::default(),

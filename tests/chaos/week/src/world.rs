@@ -108,6 +108,7 @@ impl World {
         let parts = takt_lane::LaneDeps {
             kept: catalogue.clone(),
             dropped: catalogue,
+            shard_sizes: takt_lane::ShardSizes::default(),
             view: view.clone(),
             clock: Arc::new(clock.clone()),
             metrics: takt_lane::Metrics::default(),

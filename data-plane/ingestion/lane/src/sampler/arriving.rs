@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use takt_follower::{View, ViewHandle};
+use takt_follower::ViewHandle;
 use takt_journal::{LogId, Record};
 use takt_meter::Meter;
-use takt_model::TenantId;
 use takt_sampling::{ArrivalLogRecord, SamplingIssue, SamplingWindow};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::filter::original_size;
 use takt_trace::scan::memory_budget;
 
-use super::Metrics;
 use super::time_budgets::PolicyTimeBudgets;
+use super::{Metrics, SamplerGroup};
 
 /// Decodes new records and adds their spans to the sampling window (the traces that await a decision). Runs on a
 /// blocking thread.
@@ -24,7 +23,7 @@ pub(super) struct IncomingSpanDecoder {
     pub(super) view: ViewHandle,
     pub(super) meter: Option<(LogId, Meter)>,
     pub(super) metrics: Metrics,
-    pub(super) samplers: fn(&View, &TenantId) -> usize,
+    pub(super) samplers: SamplerGroup,
     pub(super) max_record_bytes: usize,
 }
 
@@ -42,7 +41,8 @@ impl IncomingSpanDecoder {
             };
             let policies = view.sampling.tail_policies(tenant);
             if policies.is_some() {
-                let (samplers, mut window) = ((self.samplers)(&view, tenant), self.window.lock());
+                let (samplers, mut window) =
+                    (self.samplers.count(&view, tenant), self.window.lock());
                 window
                     .traffic_stats_mut()
                     .entry(tenant.clone())

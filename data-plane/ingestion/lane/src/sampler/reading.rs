@@ -116,7 +116,7 @@ impl Sampler {
             view: self.deps.view.clone(),
             meter: self.deps.meter.clone().map(|meter| (log.id(), meter)),
             metrics: self.deps.metrics.clone(),
-            samplers: self.deps.samplers,
+            samplers: self.deps.samplers.clone(),
             max_record_bytes: self.deps.arrivals.appender.max_record_bytes(),
         };
         let copier = self.new_span_copier(SpanCopyPass::Ahead);

@@ -55,7 +55,7 @@ impl StandbySampler {
             view: deps.view.clone(),
             clock: Arc::clone(&deps.clock),
             meter: None,
-            samplers: |view, tenant| view.tenant_partitions(tenant, u32::MAX).len(),
+            samplers: super::SamplerGroup::Partitions,
             metrics: metrics.sampler.clone(),
             warnings: metrics.sampling_warnings.clone(),
         };
