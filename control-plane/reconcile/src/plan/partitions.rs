@@ -323,7 +323,7 @@ impl<'a> RingPlanner<'a> {
                     if_match: None,
                 }),
             Some(NodeStanding::Joined) if self.is_eligible_owner(&owner.node, zone) => None,
-            Some(NodeStanding::Joined | NodeStanding::Draining) if inactive => None,
+            // Queries still read an inactive partition, so it too must move before its owner stops.
             Some(NodeStanding::Joined | NodeStanding::Draining) => {
                 self.hand_over_to_least_loaded(number, zone)
             }

@@ -69,7 +69,7 @@ fn a_fixed_ring_evens_out_with_as_few_moves_as_can_be() {
 }
 
 #[test]
-fn a_node_that_drains_gives_away_what_it_has_once_it_is_flushed() {
+fn a_draining_node_hands_over_its_partition_which_stays_until_it_is_flushed() {
     let mut world = World::with_ring(RingSettings::default());
     world.start(["a0", "a1", "a2"]);
     world.settle();
@@ -78,6 +78,13 @@ fn a_node_that_drains_gives_away_what_it_has_once_it_is_flushed() {
         tenant_write_partitions(world.ring().partitions_for_sharding(), &tenant, 0).len(),
         3
     );
+    let ring = world.ring();
+    let (number, _) = ring
+        .partitions
+        .iter()
+        .find(|(_, p)| owned(p, "a1"))
+        .unwrap();
+
     world.run(
         &nodes::Command::Drain {
             node: name("a1"),
@@ -85,16 +92,13 @@ fn a_node_that_drains_gives_away_what_it_has_once_it_is_flushed() {
         }
         .into(),
     );
-    world.unflushed.insert(name("a1"));
+    world.unflushed.extend(["a0", "a1", "a2"].map(name));
     world.settle();
-    // Until the node has flushed, its partition accepts no writes and keeps its owner, however long that takes.
-    let ring = world.ring();
-    let (number, partition) = ring
-        .partitions
-        .iter()
-        .find(|(_, p)| owned(p, "a1"))
-        .unwrap();
+    // Until it is flushed, the partition accepts no writes and has an owner that is not leaving.
+    let partition = world.ring().partitions[number].clone();
     assert_eq!(partition.status, PartitionStatus::Inactive);
+    assert!(owned(&partition, "a0") || owned(&partition, "a2"));
+
     world.unflushed.clear();
     world.settle();
     assert!(!world.ring().partitions.contains_key(number));
