@@ -402,7 +402,7 @@ impl BlockBuilder {
         let columns = sealed.segment.columns();
         let spans = columns.len();
         let memory = WRITE_MEMORY_FACTOR * columns.memory();
-        let _reserved = self.write_budget.reserve(memory).await;
+        let mut reserved = self.write_budget.reserve(memory).await;
         let formats = self.deps.formats.as_ref();
         let spec = BlockSpec {
             format: formats
@@ -419,6 +419,9 @@ impl BlockBuilder {
         let segment = sealed.segment.clone();
         let encoded = takt_kit::spawn_blocking(move || write(segment.columns(), &spec));
         let encoded = encoded.await??;
+        let bytes = encoded.data.len() + encoded.index.len();
+        reserved.shrink_to(bytes);
+
         self.track_store_availability(self.deps.catalogue.store().put_block(&encoded))
             .await?;
         let announced = self
@@ -426,7 +429,6 @@ impl BlockBuilder {
             .catalogue
             .ensure_block_discoverable(tenant, sealed.range.block);
         self.track_store_availability(announced).await?;
-        let bytes = encoded.data.len() + encoded.index.len();
         let (block, carried) = (sealed.range.block, sealed.range.carried.len());
         tracing::info!(%tenant, %block, spans, bytes, carried, "block stored");
         self.deps.metrics.count_stored_block(spans, bytes);
