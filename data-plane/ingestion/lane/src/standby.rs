@@ -95,11 +95,13 @@ impl StandbyLane {
         tokio::time::timeout(max_wait, caught_up).await == Ok(true)
     }
 
-    /// Sets the memory limits of the live stores, and returns whether they fit.
+    /// Sets the memory limit for the kept and the dropped spans together, and returns whether they
+    /// fit. Either kind may use what the other leaves free.
     #[must_use]
-    pub fn limit_memory(&self, kept_bytes: usize, dropped_bytes: usize) -> bool {
-        self.kept.set_max_bytes(kept_bytes);
-        self.dropped.set_max_bytes(dropped_bytes);
+    pub fn limit_memory(&self, max_bytes: usize) -> bool {
+        let free_beside = |other: &LiveStore| max_bytes.saturating_sub(other.memory_bytes());
+        self.kept.set_max_bytes(free_beside(&self.dropped));
+        self.dropped.set_max_bytes(free_beside(&self.kept));
         !self.kept.is_over_memory_limit() && !self.dropped.is_over_memory_limit()
     }
 

@@ -221,6 +221,12 @@ impl LiveStore {
         self.update_memory_limit_flag(&self.inner.total.lock());
     }
 
+    /// Returns the memory that the segments of all tenants use.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.inner.total.lock().memory_bytes
+    }
+
     /// Returns whether the store is above its memory limit. While it is, newer spans stay in the journal.
     #[must_use]
     pub fn is_over_memory_limit(&self) -> bool {

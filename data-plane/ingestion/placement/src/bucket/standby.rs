@@ -232,11 +232,11 @@ impl BucketCluster {
         let settings = &self.settings;
         let open = count_open(&self.standbys.journals.lock()).max(1);
         let free_lanes = self.free_lanes();
-        let share = |bytes: usize| bytes / settings.max_adopted * free_lanes / open;
-        let kept_bytes = share(settings.lane.kept.live.max_bytes);
-        let dropped_bytes = share(settings.lane.dropped.live.max_bytes);
+        let kept_bytes = settings.lane.kept.live.max_bytes;
+        let total_bytes = kept_bytes.saturating_add(settings.lane.dropped.live.max_bytes);
+        let max_bytes = total_bytes / settings.max_adopted * free_lanes / open;
 
-        let fits = open <= free_lanes && lane.limit_memory(kept_bytes, dropped_bytes);
+        let fits = open <= free_lanes && lane.limit_memory(max_bytes);
         if !fits {
             tracing::warn!(%journal, "the journal of another process does not fit in memory; results are partial until a takeover has stored its spans");
         }
