@@ -12,6 +12,20 @@ use tonic::service::Routes;
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage, nodes};
 
 impl ServerBuilder<'_> {
+    /// Returns the service for this process's recent spans. At shutdown, its open snapshots outlive
+    /// the live stores and delay the process's departure from the cluster.
+    fn start_recent_spans_service(&self, frontend: &Executor) -> RecentSpansService {
+        let service = RecentSpansService::new(frontend.clone());
+        let draining = service.clone();
+        let stopped = self.stages.api.stopped();
+        self.stages.api.spawn("recent_spans", async move {
+            stopped.await;
+            draining.drain().await;
+            Ok::<_, std::convert::Infallible>(())
+        });
+        service
+    }
+
     /// Serves the port for other nodes, if there is one. It carries control plane calls and, in a
     /// cluster, spans and queries.
     pub(super) fn serve_node_port(
@@ -30,6 +44,7 @@ impl ServerBuilder<'_> {
                 return routes;
             };
             let receiving = self.stages.receive.clone();
+            let recent_spans = self.start_recent_spans_service(frontend);
             Routes::from(routes.into_axum_router().merge(singleton_routes))
                 .add_service(
                     IngestService {
@@ -40,7 +55,7 @@ impl ServerBuilder<'_> {
                     }
                     .into_server(),
                 )
-                .add_service(RecentSpansService::new(frontend.clone()).into_server())
+                .add_service(recent_spans.into_server())
                 .add_service(QuerierService::new(frontend.clone()).into_server())
         };
         let voters = nodes::trusted_voters(&self.settings.control.nodes);

@@ -394,6 +394,32 @@ async fn a_frontend_without_memory_for_the_spans_of_a_peer_does_not_blame_the_pe
 }
 
 #[tokio::test]
+async fn a_stopping_process_waits_for_the_snapshots_that_were_open() {
+    use futures::FutureExt as _;
+    use proto::live_service_server::LiveService as _;
+
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Live).await;
+    let service = takt_query::RecentSpansService::new(fixture.executor.clone());
+    let open = async || {
+        let request = tonic::Request::new(proto::OpenRequest {
+            tenants: vec![TenantId::SINGLE.to_owned()],
+            ..proto::OpenRequest::default()
+        });
+        service.open(request).await.unwrap()
+    };
+
+    let earlier = open().await;
+    let mut drain = Box::pin(service.drain());
+    assert!((&mut drain).now_or_never().is_none());
+    let later = open().await;
+    drop(earlier);
+    assert!(drain.now_or_never().is_some());
+    drop(later);
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_broken_block_is_left_out_elsewhere_too() {
     let fixture = Fixture::open(Settings::default());
     for request in shop() {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
-use parking_lot::Mutex;
 use takt_block::SplitHints;
 use takt_model::journal::JournalName;
 use takt_model::{TenantId, TraceId};
 use takt_trace::{Segment, SpanColumns};
 use takt_wire::takt::query::v1::live_service_server::{self, LiveServiceServer};
 use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::Answer};
+use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 use crate::base::error::{InvalidRequest, QueryError};
@@ -29,8 +29,10 @@ use crate::sources::recent::{
 
 /// Maximum lifetime of a snapshot whose caller never closes the stream.
 const SNAPSHOT_TTL: Duration = Duration::from_secs(300);
+/// Maximum time that a stopping process waits for the queries that still read its snapshots.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-type OpenSnapshots = Arc<Mutex<HashMap<u64, Vec<(TenantId, Segment)>>>>;
+type OpenSnapshots = watch::Sender<HashMap<u64, Vec<(TenantId, Segment)>>>;
 
 /// Serves this process's recent spans to its peers. Clones share the open snapshots.
 #[derive(Debug, Clone)]
@@ -40,11 +42,37 @@ pub struct RecentSpansService {
 }
 
 /// Releases a snapshot on drop.
-struct SnapshotGuard(OpenSnapshots, u64);
+struct SnapshotGuard {
+    snapshots: OpenSnapshots,
+    id: u64,
+}
+
+impl SnapshotGuard {
+    /// Registers a snapshot that has no segments yet.
+    fn new(snapshots: &OpenSnapshots) -> Self {
+        let guard = Self {
+            snapshots: snapshots.clone(),
+            // The ID is random, because a counter would reuse IDs after a restart.
+            id: takt_kit::ids::random_seed(),
+        };
+        guard.set_segments(Vec::new());
+        guard
+    }
+
+    fn set_segments(&self, segments: Vec<(TenantId, Segment)>) {
+        self.snapshots.send_modify(|open| {
+            open.insert(self.id, segments);
+        });
+    }
+}
 
 impl Drop for SnapshotGuard {
     fn drop(&mut self) {
-        self.0.lock().remove(&self.1);
+        let mut segments = None;
+        self.snapshots
+            .send_modify(|open| segments = open.remove(&self.id));
+        // Freeing the segments can take long, so it happens outside the lock.
+        drop(segments);
     }
 }
 
@@ -63,9 +91,21 @@ impl RecentSpansService {
         LiveServiceServer::new(self).max_decoding_message_size(MAX_MESSAGE)
     }
 
+    /// Waits until the snapshots that are open now are closed. A stopping process calls this before
+    /// it closes its port, so that the queries of other processes stay complete.
+    pub async fn drain(&self) {
+        let mut snapshots = self.snapshots.subscribe();
+        let ids: Vec<u64> = snapshots.borrow().keys().copied().collect();
+        let closed = snapshots.wait_for(|open| !ids.iter().any(|id| open.contains_key(id)));
+        if tokio::time::timeout(DRAIN_TIMEOUT, closed).await.is_err() {
+            tracing::warn!("stopping while other processes still query this one's recent spans");
+        }
+    }
+
     /// Takes a snapshot. Returns its description for the caller, and the segments to keep for later requests.
     async fn open_snapshot(
         &self,
+        id: u64,
         request: proto::OpenRequest,
     ) -> Result<(proto::OpenResponse, Vec<(TenantId, Segment)>), QueryError> {
         let tenants = request.tenants.iter().map(|name| parse_tenant(name));
@@ -137,8 +177,7 @@ impl RecentSpansService {
             changes: delta.changes,
         });
         let opened = proto::OpenResponse {
-            // The ID is random, because a counter would reuse IDs after a restart.
-            snapshot: takt_kit::ids::random_seed(),
+            snapshot: id,
             lanes: lanes.iter().map(wire::encode_lane).collect(),
             segments: messages,
             news: news.collect(),
@@ -218,16 +257,15 @@ impl live_service_server::LiveService for RecentSpansService {
         &self,
         request: Request<proto::OpenRequest>,
     ) -> Result<Response<Self::OpenStream>, Status> {
-        let (opened, kept) = self.open_snapshot(request.into_inner()).await?;
-        let snapshot = opened.snapshot;
+        let guard = SnapshotGuard::new(&self.snapshots);
+        let (opened, kept) = self.open_snapshot(guard.id, request.into_inner()).await?;
         let opened = stream::iter([Ok(opened)]);
         if kept.is_empty() {
             return Ok(Response::new(opened.boxed()));
         }
-        self.snapshots.lock().insert(snapshot, kept);
-        let keeping = SnapshotGuard(Arc::clone(&self.snapshots), snapshot);
+        guard.set_segments(kept);
         let keep = stream::once(async move {
-            let _keeping = keeping;
+            let _guard = guard;
             tokio::time::sleep(SNAPSHOT_TTL).await;
             Err(Status::deadline_exceeded(
                 "the snapshot of recent spans has expired",
@@ -247,7 +285,7 @@ impl live_service_server::LiveService for RecentSpansService {
         } = request.into_inner();
         let kept = self
             .snapshots
-            .lock()
+            .borrow()
             .get(&snapshot)
             .and_then(|it| it.get(segment as usize).cloned());
         let (tenant, segment) = kept.ok_or_else(|| {
