@@ -23,7 +23,7 @@ pub(crate) mod stripes;
 pub(crate) mod trace_fragments;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use futures::future::{join, join_all};
@@ -31,7 +31,7 @@ use takt_block::{BlockKey, BlockMeta};
 use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 use takt_peers::{JournalTracker, Peers};
 use takt_store_reader::splits::SplitScope;
-use takt_trace::Segment;
+use takt_trace::{Segment, SpanColumns};
 
 use self::dropped::pending_restore::sources_with_pending_restores;
 use self::locate::BYTES_PER_NEW_TRACE;
@@ -66,6 +66,14 @@ impl QuerySources {
     pub(crate) fn blocks_that_may_match(&self, plan: &QueryPlan) -> Vec<Arc<BlockMeta>> {
         let blocks = self.blocks.iter().filter(|meta| plan.may_match_in(meta));
         blocks.cloned().collect()
+    }
+
+    /// Adds spans that wait to be restored, as a live segment in a lane of its own.
+    fn add_pending_spans(&mut self, spans: SpanColumns) {
+        let lanes = self.recent.iter().map(|recent| recent.lane + 1);
+        let lane = lanes.max().unwrap_or(0);
+        let location = SegmentLocation::Local(Segment::new(spans));
+        self.recent.push(RecentSegment::new(lane, location));
     }
 
     /// Returns the live segments, after fetching the spans of those that are in other processes.
@@ -116,8 +124,24 @@ pub async fn list_sources(
     window: TimeRange,
     trace_id: Option<TraceId>,
 ) -> Result<(QuerySources, RunningQuery), QueryError> {
+    list_sources_with_spans(context, tenants, window, trace_id, BTreeMap::new()).await
+}
+
+/// Like [`list_sources`], but includes each tenant's `pending` spans, which wait to be restored.
+pub(crate) async fn list_sources_with_spans(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    window: TimeRange,
+    trace_id: Option<TraceId>,
+    mut pending: BTreeMap<TenantId, SpanColumns>,
+) -> Result<(QuerySources, RunningQuery), QueryError> {
     let running = context.begin_query(tenants);
-    let each = sources_by_tenant(context, tenants, window, trace_id, &running).await;
+    let mut each = sources_by_tenant(context, tenants, window, trace_id, &running).await;
+    for (tenant, sources) in tenants.iter().zip(&mut each) {
+        if let Some(spans) = pending.remove(tenant) {
+            sources.add_pending_spans(spans);
+        }
+    }
     let all = visible_sources(context, tenants, each, trace_id, &running).await?;
     Ok((all, running))
 }

@@ -179,6 +179,27 @@ async fn a_trace_that_was_sampled_in_two_parts_is_whole_before_and_after_it_is_r
 }
 
 #[tokio::test]
+async fn a_lookup_includes_the_dropped_part_unless_a_drop_policy_matched_it() {
+    let fixture = with_split_traces(Where::Blocks).await;
+    let assert_lookups = async || {
+        let whole = fixture.get("/api/traces/1").await;
+        assert_eq!(whole.partial, None);
+        assert_eq!(whole.text().matches("spanId").count(), 2);
+        assert!(whole.text().contains("back:late"), "{}", whole.text());
+
+        let vetoed = fixture.get("/api/traces/3").await;
+        assert_eq!(vetoed.text().matches("spanId").count(), 1);
+        assert!(vetoed.partial.unwrap().contains("sampled in two parts"));
+    };
+    assert_lookups().await;
+
+    fixture.restore_split_traces();
+    wait_until(async || fixture.metas(TenantId::SINGLE).await.len() >= 2).await;
+    assert_lookups().await;
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_result_is_partial_if_the_dropped_part_of_a_trace_cannot_be_read() {
     let fixture = with_split_traces(Where::Blocks).await;
     fixture.damage_dropped("data.parquet");
@@ -189,6 +210,17 @@ async fn a_result_is_partial_if_the_dropped_part_of_a_trace_cannot_be_read() {
         let search = fixture.get(&search_path("{ }")).await;
         assert!(search.partial.unwrap().contains("sampled in two parts"));
     }
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_lookup_is_partial_if_some_dropped_traces_cannot_be_listed() {
+    let fixture = with_split_traces(Where::Blocks).await;
+    fixture.damage_dropped("meta.json");
+
+    let lookup = fixture.get("/api/traces/1").await;
+    assert_eq!(lookup.text().matches("spanId").count(), 1);
+    assert!(lookup.partial.unwrap().contains("cannot determine"));
     fixture.close().await;
 }
 

@@ -11,6 +11,7 @@ use crate::base::request::{RequestWindow, TraceLookupRequest};
 use crate::executor::context::RequestContext;
 use crate::executor::restored_trace_cache::LOOK_BACK;
 use crate::sources::dropped::recorded_sampling_decisions;
+use crate::sources::dropped::restore_reason::RestoreReason;
 use crate::sources::list_sources;
 use crate::sources::recent::{SamplerTraceStatus, collect_ingest_report};
 use crate::sources::trace_fragments::{oldest_first, read_fragments};
@@ -61,8 +62,9 @@ pub async fn dropped_spans_warning(
     if !view.sampling.may_have_weighted_spans(tenant) {
         return None;
     }
-    let spans = match Box::pin(read_trace(&dropped, tenant, id, &Projection::All)).await {
-        Ok(read) => read.spans,
+    let read = Box::pin(read_trace(&dropped, tenant, id, &Projection::All)).await;
+    let spans = match read.and_then(TraceSpans::require_complete) {
+        Ok(spans) => spans,
         Err(error) => {
             return Some(format!(
                 "cannot determine whether sampling dropped spans of this trace: {error}"
@@ -88,6 +90,36 @@ pub async fn dropped_spans_warning(
         true => RESTORING_NOTICE.to_owned(),
         false => PARTLY_DROPPED_NOTICE.to_owned(),
     })
+}
+
+/// Returns the dropped spans of a kept trace that wait to be restored, as the restore will store
+/// them. Ignores the caller's label policy, which must be applied to the whole trace afterwards.
+///
+/// # Errors
+/// When no block can be read, or the query runs out of memory.
+pub(crate) async fn read_pending_spans(
+    context: &RequestContext,
+    tenant: &TenantId,
+    id: TraceId,
+) -> Result<Option<SpanColumns>, QueryError> {
+    let context = context.without_access_filter();
+    let retention = context.executor().view().limits(tenant).dropped_retention;
+    let Some(dropped) = context
+        .for_dropped_traces()
+        .filter(|_| !retention.is_zero())
+    else {
+        return Ok(None);
+    };
+
+    let (kept, dropped) = futures::try_join!(
+        Box::pin(read_trace(&context, tenant, id, &Projection::All)),
+        Box::pin(read_trace(&dropped, tenant, id, &Projection::All)),
+    )?;
+    let (Some(kept), Some(dropped)) = (kept.spans, dropped.require_complete()?) else {
+        return Ok(None);
+    };
+    let reason = RestoreReason::for_split_trace(&kept, &dropped);
+    Ok(reason.and_then(|it| it.prepare_restored_spans(Some(kept), dropped)))
 }
 
 /// Whether a span of the trace `id` was restored for a reason that `is_wanted` accepts.

@@ -3,7 +3,7 @@
 mod shared_spans;
 mod views;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -15,7 +15,7 @@ use takt_wire::tempopb::TraceByIdMetrics;
 use tokio::time::Instant;
 
 use super::cells::{PendingCellRequests, RemoteCellSpans, query_other_cells, route_to_cells};
-use super::dropped::dropped_spans_warning;
+use super::dropped::{dropped_spans_warning, read_pending_spans};
 use crate::base::error::QueryError;
 use crate::base::request::TraceLookupRequest;
 use crate::base::request::parameters::window_parameters;
@@ -23,7 +23,7 @@ use crate::base::response::{EncodedTrace, extend_unique};
 use crate::base::work::QueryHandle;
 use crate::executor::context::RequestContext;
 use crate::sources::columns::EXPANSION;
-use crate::sources::list_sources;
+use crate::sources::list_sources_with_spans;
 use crate::sources::trace_fragments::{
     TraceFragment, copy_live_fragment, oldest_first, read_fragments,
 };
@@ -41,6 +41,8 @@ pub struct TraceResult {
     pub truncated_at: Option<u64>,
     /// Whether spans are known to be missing. A partial reason alone only means that they may be missing.
     pub is_incomplete: bool,
+    /// The tenants in which sampling has dropped spans that the result lacks.
+    partly_dropped: Vec<TenantId>,
 }
 
 impl TraceResult {
@@ -85,20 +87,45 @@ async fn find_kept_or_dropped(
     tenants: &[TenantId],
     request: &TraceLookupRequest,
 ) -> Result<TraceResult, QueryError> {
-    let whole = find_trace_in_sources(context, tenants, request).await?;
+    let whole = find_kept_trace(context, tenants, request).await?;
     let Some(dropped) = context.for_dropped_traces().filter(|_| !whole.is_found()) else {
         return Ok(whole);
     };
-    let mut found = find_trace_in_sources(&dropped, tenants, request).await?;
+    let mut found = find_trace_in_sources(&dropped, tenants, request, BTreeMap::new()).await?;
     let reasons = whole.trace.partial_reasons;
     extend_unique(&mut found.trace.partial_reasons, reasons);
     Ok(found)
+}
+
+/// Looks up a kept trace. If a part of it waits to be restored, which is rare, repeats the lookup
+/// with that part (ADR 62).
+async fn find_kept_trace(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TraceLookupRequest,
+) -> Result<TraceResult, QueryError> {
+    let lookup = |pending| Box::pin(find_trace_in_sources(context, tenants, request, pending));
+    let found = lookup(BTreeMap::new()).await?;
+
+    let mut pending = BTreeMap::new();
+    for tenant in &found.partly_dropped {
+        match read_pending_spans(context, tenant, request.id).await {
+            Ok(spans) => pending.extend(spans.map(|spans| (tenant.clone(), spans))),
+            // The result is already marked as partial.
+            Err(error) => tracing::debug!(%error, "cannot read the dropped part of a trace"),
+        }
+    }
+    if pending.is_empty() {
+        return Ok(found);
+    }
+    lookup(pending).await
 }
 
 async fn find_trace_in_sources(
     context: &RequestContext,
     tenants: &[TenantId],
     request: &TraceLookupRequest,
+    pending: BTreeMap<TenantId, SpanColumns>,
 ) -> Result<TraceResult, QueryError> {
     let has_full_access = context.has_full_access(tenants);
     let routes = route_to_cells(context, tenants, RequestCategory::Traces)?;
@@ -107,7 +134,8 @@ async fn find_trace_in_sources(
     let limit = context.executor().limits(tenants).max_bytes_per_trace.0;
     // The trace matches if it overlaps the window as a whole, even if some of its parts lie outside.
     let window = request.window.range();
-    let sources = list_sources(context, &routes.local, window, Some(request.id));
+    let sources =
+        list_sources_with_spans(context, &routes.local, window, Some(request.id), pending);
     let (sources, running) = others.poll_while_running(sources).await?;
     let handle = running.handle();
     let fragments = read_fragments(context, request, &sources, &Projection::All, handle);
@@ -137,8 +165,12 @@ async fn find_trace_in_sources(
     }
     // Under a label policy, this compares only the spans that the caller may see.
     let kept: Vec<_> = fragments.iter().map(|part| &*part.columns).collect();
+    let mut partly_dropped = Vec::new();
     for tenant in &routes.local {
-        partial_reasons.extend(dropped_spans_warning(context, tenant, request.id, &kept).await);
+        if let Some(warning) = dropped_spans_warning(context, tenant, request.id, &kept).await {
+            partial_reasons.push(warning);
+            partly_dropped.push(tenant.clone());
+        }
     }
     let cost = to_lookup_metrics(&fragments);
     context.record_bytes_read(tenants, cost.inspected_bytes);
@@ -167,6 +199,7 @@ async fn find_trace_in_sources(
         },
         truncated_at,
         is_incomplete: is_oversized || truncated_at.is_some(),
+        partly_dropped,
     })
 }
 

@@ -117,8 +117,15 @@ async fn the_policy_applies_to_spans_that_wait_to_be_restored() {
     }
     let search = ask_of(&caller, &search_path("{ }")).await.text();
     assert!(!search.contains("blue"), "{search}");
-    // A lookup is partial only if it lacks a span that the caller may see.
-    assert!(ask_of(&caller, "/api/traces/1").await.partial.is_some());
-    assert_eq!(ask_of(&caller, "/api/traces/2").await.partial, None);
+    for (path, spans) in [("/api/traces/1", 2), ("/api/traces/2", 1)] {
+        let response = ask_of(&caller, path).await;
+        let trace = response.text();
+        assert_eq!(response.partial, None);
+        assert_eq!(trace.matches("spanId").count(), spans, "{trace}");
+        assert!(
+            !trace.contains("blue") && !trace.contains("takt="),
+            "{trace}"
+        );
+    }
     fixture.close().await;
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use takt_block::{BlockKey, BlockMeta, ScanRequest, TraceFilter};
 use takt_model::{TenantId, TimeRange, UnixNano};
-use takt_trace::{Projection, Segment, SpanColumns, reorder};
+use takt_trace::{Projection, SpanColumns, reorder};
 use tokio::time::Instant;
 
 use super::overlap::{PartlyKeptTrace, find_partly_kept_traces, is_recent, last_arrival};
@@ -25,7 +25,7 @@ use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, RunningQuery};
 use crate::executor::context::RequestContext;
-use crate::sources::recent::{RecentSegment, SegmentLocation, last_repair_time};
+use crate::sources::recent::last_repair_time;
 use crate::sources::source_table::SpanSource;
 use crate::sources::split_traces::SplitTraceSources;
 use crate::sources::stripes::{list_stripes, load_trace_filters};
@@ -160,10 +160,7 @@ pub(crate) async fn sources_with_pending_restores(
             query: running.handle().without_query_memory_limit(),
         };
         if let Some(spans) = Box::pin(join.find_pending_spans()).await? {
-            let lanes = sources.recent.iter().map(|recent| recent.lane + 1);
-            let lane = lanes.max().unwrap_or(0);
-            let location = SegmentLocation::Local(Segment::new(spans));
-            sources.recent.push(RecentSegment::new(lane, location));
+            sources.add_pending_spans(spans);
         }
     }
     Ok(all)
