@@ -12,6 +12,7 @@ mod poll;
 mod removals;
 mod stored;
 mod tenant;
+mod wait;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! Locates and reads the objects that store a tenant's catalogue: the index and the change records.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -17,6 +18,8 @@ pub(crate) const CHANGES: &str = "changes";
 pub const PARTITIONS: &str = "partitions";
 /// Maximum number of attempts in [`retry_request`].
 const MAX_ATTEMPTS: u32 = 3;
+/// A store that takes longer to respond to a HEAD request is treated as hanging, rather than slow.
+pub(crate) const MAX_RESPONSE_TIME: Duration = Duration::from_secs(6);
 
 impl StoreReader {
     pub fn tenant_path(&self, tenant: &TenantId) -> Path {

@@ -1,7 +1,6 @@
 //! Reads byte ranges of an object in one round trip, and detects truncated objects.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -10,13 +9,11 @@ use object_store::path::Path;
 use takt_block::coalesce_ranges;
 use tokio::time::timeout;
 
-use crate::objects::none_if_missing;
+use crate::objects::{MAX_RESPONSE_TIME, none_if_missing};
 use crate::{Error, StoreReader};
 
 /// Byte ranges at most this far apart are fetched in one request. The client's default, 1 MiB, would fetch too much for one trace.
 const MAX_GAP: u64 = 64 << 10;
-/// Timeout for checking an object's length after a failed read. The check only serves to give a more precise error.
-const LENGTH_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl StoreReader {
     /// Reads byte ranges of an object. A range that extends past the end of the object may be returned truncated.
@@ -76,7 +73,7 @@ impl StoreReader {
         expected: u64,
     ) -> Option<takt_block::Error> {
         let check = self.check_length(path, object, expected);
-        timeout(LENGTH_CHECK_TIMEOUT, check).await.ok()?.ok()?
+        timeout(MAX_RESPONSE_TIME, check).await.ok()?.ok()?
     }
 }
 

@@ -15,8 +15,9 @@ use super::tenant::TenantCatalogue;
 use super::{BlockListing, CatalogueDelta, CatalogueReader};
 use crate::Error;
 
-/// Maximum time that a query waits for each step of a poll before it falls back to the previous list of blocks.
-const MAX_WAIT: Duration = Duration::from_secs(3);
+/// How long a query waits for each step of a poll before it falls back to the previous list of
+/// blocks, unless the store is slow.
+const MIN_WAIT: Duration = Duration::from_secs(3);
 /// For this long after a poll has failed or timed out, queries use the previous list of blocks without polling.
 const BACKOFF: Duration = Duration::from_secs(10);
 
@@ -100,9 +101,8 @@ impl CatalogueReader {
             if let Some(listed) = backoff() {
                 return Ok(listed);
             }
-            let Ok(listing) =
-                timeout_if_cached(entry, Arc::clone(&entry.listing).lock_owned()).await
-            else {
+            let lock = Arc::clone(&entry.listing).lock_owned();
+            let Ok(listing) = self.timeout_if_cached(tenant, entry, lock).await else {
                 return Ok(entry.block_listing(Some(&Error::Timeout.to_string())));
             };
             // Another query may have polled in the meantime.
@@ -111,7 +111,7 @@ impl CatalogueReader {
                     return Ok(listed);
                 }
                 let poll = self.start_poll(tenant, entry, required, listing);
-                timeout_if_cached(entry, poll)
+                self.timeout_if_cached(tenant, entry, poll)
                     .await?
                     .expect("a poll does not panic")?;
             }
@@ -125,11 +125,34 @@ impl CatalogueReader {
             if let Some(listed) = backoff() {
                 return Ok(listed);
             }
-            timeout_if_cached(
-                entry,
-                entry.fetch_announced_blocks(&self.store, tenant, &delta.blocks),
-            )
-            .await??;
+            let fetch = entry.fetch_announced_blocks(&self.store, tenant, &delta.blocks);
+            self.timeout_if_cached(tenant, entry, fetch).await??;
+        }
+    }
+
+    /// Awaits `step`, with a timeout only if the tenant has a previous list of blocks to fall back to.
+    async fn timeout_if_cached<T>(
+        &self,
+        tenant: &TenantId,
+        entry: &TenantCatalogue,
+        step: impl Future<Output = T>,
+    ) -> Result<T, Error> {
+        let mut step = Box::pin(step);
+        // During an outage, only the first queries wait long enough to tell it from a slow store.
+        let has_failed = entry.polls.lock().failure.is_some();
+        let waited = match has_failed {
+            true => timeout(MIN_WAIT, &mut step)
+                .await
+                .map_err(|_| Error::Timeout),
+            false => {
+                self.wait_while_responsive(tenant, MIN_WAIT, &mut step)
+                    .await
+            }
+        };
+
+        match waited {
+            Err(_) if entry.polls.lock().listed_at.is_none() => Ok(step.await),
+            waited => waited,
         }
     }
 
@@ -145,7 +168,7 @@ impl CatalogueReader {
     /// Schedules a background poll that finishes before the list of blocks is stale, if polls are too slow for a query to wait.
     fn schedule_background_poll(&self, tenant: &TenantId, entry: &Arc<TenantCatalogue>) {
         let mut polls = entry.polls.lock();
-        if polls.took < MAX_WAIT / 2 || std::mem::replace(&mut polls.is_scheduled, true) {
+        if polls.took < MIN_WAIT / 2 || std::mem::replace(&mut polls.is_scheduled, true) {
             return;
         }
         drop(polls);
@@ -212,18 +235,5 @@ impl CatalogueReader {
             Ok::<_, Infallible>(())
         });
         finished
-    }
-}
-
-/// Awaits `step`, with a timeout of [`MAX_WAIT`] only if the tenant has a previous list of blocks to fall back to.
-async fn timeout_if_cached<T>(
-    entry: &TenantCatalogue,
-    step: impl Future<Output = T>,
-) -> Result<T, Error> {
-    let mut step = Box::pin(step);
-    match timeout(MAX_WAIT, &mut step).await {
-        Ok(done) => Ok(done),
-        Err(_) if entry.polls.lock().listed_at.is_some() => Err(Error::Timeout),
-        Err(_) => Ok(step.await),
     }
 }

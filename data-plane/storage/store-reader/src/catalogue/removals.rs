@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use takt_kit::StoreAccessLevel;
 use takt_model::TenantId;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::CatalogueReader;
 use super::tenant::TenantCatalogue;
@@ -21,8 +21,8 @@ use crate::Error;
 
 /// How long a process that does not own the store uses a list of blocks without confirming it.
 const MAX_UNCONFIRMED_AGE: Duration = Duration::from_secs(10);
-/// Maximum time that a query waits for a known list to be confirmed or reloaded.
-const MAX_WAIT: Duration = Duration::from_secs(5);
+/// How long a query waits for a known list to be confirmed or reloaded, unless the store is slow.
+const MIN_WAIT: Duration = Duration::from_secs(5);
 
 impl CatalogueReader {
     /// Ensures that `entry` includes the removals that a query which begins now must see.
@@ -42,8 +42,7 @@ impl CatalogueReader {
         if is_first_poll {
             return update.await;
         }
-        let updated = timeout(MAX_WAIT, update).await;
-        updated.map_err(|_| Error::Timeout)?
+        self.wait_while_responsive(tenant, MIN_WAIT, update).await?
     }
 
     /// Confirms the list of blocks, or else reloads it. A poll continues if this future is dropped.

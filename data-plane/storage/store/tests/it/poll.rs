@@ -83,8 +83,21 @@ impl World {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_query_waits_for_the_poll_of_a_slow_store() {
+    for latency in [5 * SECOND / 2, 5 * SECOND] {
+        let world = World::new(latency);
+        world.write(1).await;
+        assert_eq!(world.query().await, (1, true));
+
+        sleep(3 * POLL).await;
+        world.write(2).await;
+        assert_eq!(world.query().await, (2, true), "{latency:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_poll_finishes_after_the_query_has_stopped_waiting() {
-    let world = World::new(4 * SECOND);
+    let world = World::new(8 * SECOND);
     world.write(1).await;
     assert_eq!(world.query().await, (1, true));
 
@@ -105,15 +118,11 @@ async fn a_new_block_is_seen_among_thousands_of_tempos_and_each_meta_is_read_onc
 
     sleep(3 * POLL).await;
     bytes += world.write_as_tempo(3000..3001).await;
-    assert_eq!(world.query().await, (3000, false));
-    sleep(POLL / 2).await;
     assert_eq!(world.query().await, (3001, true));
     assert_eq!(world.link.read_bytes(), bytes);
 
     sleep(3 * POLL).await;
-    assert_eq!(world.query().await, (3001, false));
-    sleep(POLL / 2).await;
-    // The result is complete again, so another poll has finished.
+    // The list was stale, so a complete result means that another poll has finished.
     assert_eq!(world.query().await, (3001, true));
     assert_eq!(world.link.read_bytes(), bytes);
 }

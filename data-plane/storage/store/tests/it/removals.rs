@@ -145,6 +145,18 @@ async fn a_read_only_process_uses_no_old_list_while_the_store_is_unavailable() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_query_waits_for_a_slow_store_to_reload_a_list() {
+    for latency in [2500, 5000].map(Duration::from_millis) {
+        let world = World::with_latency(StoreAccessLevel::ReadOnly(String::new()), latency).await;
+        world.redact_block(1).await;
+        assert_eq!(world.query_later().await, 1);
+
+        world.remove_block(2, BlockDisposal::Expire).await;
+        assert_eq!(world.query_later().await, 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_query_does_not_wait_for_a_hanging_store_to_confirm_a_list() {
     let latency = Duration::from_secs(20);
     let world = World::with_latency(StoreAccessLevel::ReadOnly(String::new()), latency).await;
