@@ -1,6 +1,7 @@
 //! Errors from parsing and validating a query.
 
 mod explain;
+mod missing_braces;
 
 /// The reason why a query is rejected. If Tempo rejects the query too, the message uses Tempo's wording.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use super::missing_braces::suggest_query;
 use super::{ExpectedInput, ParseError, SyntaxErrorKind};
 use crate::names::{closest_match, scoped_intrinsics, suggest_keyword};
 
@@ -36,7 +37,9 @@ impl ParseError {
         if let Some(description) = describe_expected(problem) {
             let _ = write!(text, "\nexpected {description}");
         }
-        if let Some(hint) = suggest_fix(problem, shown, column - 1) {
+        if let Some(meant) = suggest_query(query) {
+            let _ = write!(text, "\ndid you mean `{meant}`?");
+        } else if let Some(hint) = suggest_fix(problem, shown, column - 1) {
             let _ = write!(text, "\n{hint}");
         }
         text
@@ -95,7 +98,7 @@ const ATTRIBUTE_SCOPES: [&str; 6] = [
 ];
 
 /// Namespaces of OpenTelemetry's semantic conventions that describe a resource.
-const RESOURCE_NAMESPACES: [&str; 8] = [
+pub(super) const RESOURCE_NAMESPACES: [&str; 8] = [
     "cloud",
     "container",
     "deployment",
