@@ -17,13 +17,16 @@ const STYLES: Styles = Styles::styled()
 /// Example command lines. A command's help shows the first [`MAX_EXAMPLES`] examples that start with that command.
 const EXAMPLES: &[&str] = &[
     "serve",
-    "send traces.json --now",
+    "demo",
+    "query incidents",
     "query '{ status = error }' --since 1h",
+    "send traces.json --now",
     "ctl tenant create shop --dry-run",
     "serve --config takt.yaml --target distributor,gateway",
     "demo --live",
     "check-config --config takt.yaml",
     "print-config --config takt.yaml",
+    "query 5b8efff798038103d269b633813fc60c",
     "query '{ } | rate() by (resource.service.name)'",
     "query trace 5b8efff798038103d269b633813fc60c",
     "query values resource.service.name",

@@ -43,7 +43,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// How long an idle blocking thread lives. Each thread holds allocator pages that no purge can release (ADR 5).
 const IDLE_THREAD_LIFETIME: Duration = Duration::from_millis(50);
 
-/// A distributed-tracing platform: OTLP in, columnar blocks in object storage, TraceQL out.
+/// Stores and searches distributed traces, and shows what broke, when, and why.
 #[derive(Debug, Parser)]
 #[command(name = "takt", version, propagate_version = true)]
 struct Cli {
@@ -51,40 +51,41 @@ struct Cli {
     command: Command,
 }
 
+// The help lists the commands in this order, so the most common ones come first.
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run the server.
     Serve(ConfigArgs),
-    /// Print the version and build information.
-    Version,
-    /// Validate a configuration file and report every problem; exit 1 if there is one.
-    CheckConfig(ConfigArgs),
-    /// Print the effective configuration, including defaults.
-    PrintConfig(ConfigArgs),
-    /// Replay trace files (OTLP, Jaeger, Zipkin and others) to an OTLP endpoint.
-    Send(send::Args),
     /// Send two hours of example traces that end in an incident.
     Demo(demo::Args),
+    /// Replay trace files (OTLP, Jaeger, Zipkin and others) to an OTLP endpoint.
+    Send(send::Args),
     /// Query a running server: search traces, compute metrics, fetch a trace, or list tags and values.
     Query(query::Args),
     /// Explain why a trace was kept or dropped, restore dropped traces, and simulate other policies.
     Sampling(sampling::Args),
-    /// Send test traces to Takt or Tempo, and check that queries return them.
-    Canary(canary::Args),
     /// Administer a running server: tenants, access, sampling, billing and the cluster.
     Ctl(ctl::Args),
+    /// Show live per-tenant rates, lag and the slowest queries.
+    Top(top::Args),
+    /// Check the configuration, ports, disks, bucket, clocks and cluster, and suggest fixes; exit 1 if there is a problem.
+    Doctor(doctor::Args),
+    /// Health check: exit 0 if the server is ready, 1 otherwise.
+    Ready(ctl::ConnectionArgs),
+    /// Validate a configuration file and report every problem; exit 1 if there is one.
+    CheckConfig(ConfigArgs),
+    /// Print the effective configuration, including defaults.
+    PrintConfig(ConfigArgs),
     /// Migrate from Tempo: convert its configuration and overrides, and compare its query results with Takt's.
     Migrate(migrate::Args),
+    /// Send test traces to Takt or Tempo, and check that queries return them.
+    Canary(canary::Args),
     /// List, inspect, verify, convert, export and restore Takt and Tempo blocks in a bucket. No server is needed.
     Block(block::Args),
     /// Show which installation owns the store, or take the store over.
     Store(store::Args),
-    /// Check the configuration, ports, disks, bucket, clocks and cluster, and suggest fixes; exit 1 if there is a problem.
-    Doctor(doctor::Args),
-    /// Show live per-tenant rates, lag and the slowest queries.
-    Top(top::Args),
-    /// Health check: exit 0 if the server is ready, 1 otherwise.
-    Ready(ctl::ConnectionArgs),
+    /// Print the version and build information.
+    Version,
     /// Print a shell completion script.
     Completion {
         /// Shell to generate the script for.

@@ -25,6 +25,7 @@ use std::path::PathBuf;
 use anyhow::{anyhow, bail};
 use clap::{Parser, Subcommand, ValueEnum};
 use serde_json::Value;
+use takt_model::TraceId;
 use takt_traceql::{MetricsExpr, QueryBody};
 
 use self::client::QueryClient;
@@ -37,7 +38,7 @@ use crate::terminal;
 #[derive(Debug, Parser)]
 #[command(subcommand_negates_reqs = true)]
 pub(crate) struct Args {
-    /// TraceQL query. A search prints a table of traces; a metrics query prints charts.
+    /// TraceQL query or trace ID. A search prints a table of traces; a metrics query prints charts.
     #[arg(required = true)]
     query: Option<String>,
     #[command(subcommand)]
@@ -245,12 +246,13 @@ fn apply_limit(kind: &ResponseKind, body: &mut Value, limit: usize) -> Option<St
 fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
     let mut own_params = Vec::new();
     let (path, kind) = match (&args.query, &args.command) {
-        (Some(query), None) => query_route(query, args.instant)?,
+        (Some(id), None) if is_trace_id(id) => trace_route(id),
+        (Some(query), None) => {
+            own_params.push(("q", Some(query.clone())));
+            query_route(query, args.instant)?
+        }
         (None, Some(command)) => match command {
-            Command::Trace { id } => (
-                format!("api/v2/traces/{id}"),
-                ResponseKind::Trace(id.clone()),
-            ),
+            Command::Trace { id } => trace_route(id),
             Command::Analyze { id } => (
                 format!("api/v2/traces/{id}/analysis"),
                 ResponseKind::Analysis,
@@ -305,8 +307,16 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
     if let Some(Command::Values { name }) = &args.command {
         path.extend([name.clone(), "values".to_owned()]);
     }
-    let params = [
-        ("q", args.query.clone()),
+    let params = common_params(args)
+        .into_iter()
+        .chain(own_params)
+        .filter_map(|(name, value)| Some((name, value?)))
+        .collect();
+    Ok(ApiRequest { path, params, kind })
+}
+
+fn common_params(args: &Args) -> [(&'static str, Option<String>); 7] {
+    [
         ("since", args.since.clone()),
         ("start", args.start.clone()),
         ("end", args.end.clone()),
@@ -314,13 +324,19 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
         ("spss", args.spans.map(|spans| spans.to_string())),
         ("page", args.page.clone()),
         ("step", args.step.clone()),
-    ];
-    let params = params
-        .into_iter()
-        .chain(own_params)
-        .filter_map(|(name, value)| Some((name, value?)))
-        .collect();
-    Ok(ApiRequest { path, params, kind })
+    ]
+}
+
+/// Whether `text` is a trace ID of 64 or 128 bits. Search results omit its leading zeros, so it can
+/// be a little shorter. A much shorter one is more likely a word, such as `facade`.
+fn is_trace_id(text: &str) -> bool {
+    const MIN_DIGITS: usize = 12;
+    text.len() >= MIN_DIGITS && TraceId::parse(text).is_ok()
+}
+
+fn trace_route(id: &str) -> (String, ResponseKind) {
+    let kind = ResponseKind::Trace(id.to_owned());
+    (format!("api/v2/traces/{id}"), kind)
 }
 
 /// Returns the path that runs a TraceQL query, and the kind of its response.

@@ -19,15 +19,15 @@ fn a_query_is_asked_where_its_kind_is_answered() {
     for (arguments, expected) in [
         (
             &["{ }", "--limit", "5", "--page", "abc"][..],
-            "api/search q={ }&limit=5&page=abc",
+            "api/search limit=5&page=abc&q={ }",
         ),
         (
             &["{ } | count() > 2", "--spans", "9"],
-            "api/search q={ } | count() > 2&spss=9",
+            "api/search spss=9&q={ } | count() > 2",
         ),
         (
             &["{ } | rate()", "--since", "2h", "--step", "30s"],
-            "api/metrics/query_range q={ } | rate()&since=2h&step=30s",
+            "api/metrics/query_range since=2h&step=30s&q={ } | rate()",
         ),
         (
             &["({ } | rate()) * 2", "--instant"],
@@ -37,6 +37,11 @@ fn a_query_is_asked_where_its_kind_is_answered() {
             &["trace", "abc", "--since", "1h"],
             "api/v2/traces/abc since=1h",
         ),
+        (
+            &["5b8efff798038103d269b633813fc60c", "--since", "1h"],
+            "api/v2/traces/5b8efff798038103d269b633813fc60c since=1h",
+        ),
+        (&["269b633813FC60C"], "api/v2/traces/269b633813FC60C "),
         (
             &["--limit", "3", "tags", "--scope", "span"],
             "api/v2/search/tags limit=3&scope=span",
@@ -58,6 +63,7 @@ fn a_query_is_asked_where_its_kind_is_answered() {
 fn what_makes_no_sense_is_refused_before_anybody_is_asked() {
     for arguments in [
         &["query"][..],
+        &["query", "facade"],
         &["query", "{ }", "--instant"],
         &["query", "{ }", "tags"],
         &["query", "{ } | rate()", "--instant", "--step", "1s"],
