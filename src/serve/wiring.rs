@@ -66,12 +66,17 @@ pub(super) fn follower_settings(settings: &Settings, now: UnixNano) -> takt_foll
 /// Returns the roles that this process reports to the control plane and to other nodes.
 pub(super) fn node_roles(settings: &Settings) -> Vec<NodeRole> {
     if settings.ingest.kafka.is_none() {
-        return vec![
+        let mut roles = vec![
             NodeRole::Distributor,
             NodeRole::Ingester,
             NodeRole::Querier,
             NodeRole::QueryFrontend,
         ];
+        // The workers of a cluster divide the planning of compaction among themselves.
+        if settings.cluster.is_some() && settings.compaction.is_some() {
+            roles.push(NodeRole::Worker);
+        }
+        return roles;
     }
     let roles: [(&[ProcessRole], _); 9] = [
         (&[ProcessRole::ControlPlane], NodeRole::Control),

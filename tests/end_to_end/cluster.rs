@@ -1,5 +1,6 @@
 //! Tests clusters that depend only on a bucket. `make scale-test` and `make sim-journal` test them under faults.
 
+mod planning;
 mod pool;
 mod restore;
 mod standby;

@@ -115,6 +115,7 @@ pub struct BucketJournals {
 
 #[derive(Debug, Clone, Copy)]
 struct CachedWatermark {
+    topic: Topic,
     mark: Offset,
     /// The number of the log's newest entry. The next listing starts there.
     newest: u64,
@@ -271,28 +272,29 @@ impl BucketJournals {
         }
     }
 
-    /// Returns the low watermark of each open journal: the offset before which all spans are in blocks.
+    /// Returns the low watermark of `topic` in each open journal: the offset before which all spans are in blocks.
     ///
     /// A process that takes over a journal may check whether the blocks built from later records exist, so compaction
     /// must not replace those blocks yet. Call this after listing the blocks.
     ///
     /// # Errors
     /// Fails if a request to the store fails.
-    pub async fn low_watermarks(&self) -> Result<LowWatermarks, OpenError> {
+    pub async fn low_watermarks(&self, topic: Topic) -> Result<LowWatermarks, OpenError> {
         let mut marks = BTreeMap::new();
         for name in self.list_open_journals().await? {
-            let id = name.log_id(Topic::SPANS);
+            let id = name.log_id(topic);
             let known = self.watermarks.lock().get(&id).copied();
             let mark = match known.filter(|it| it.read_at.elapsed() < WATERMARK_TTL) {
                 Some(known) => known,
                 None => {
-                    let objects = self.entry_store(&name, Topic::SPANS);
+                    let objects = self.entry_store(&name, topic);
                     let from = known.map_or(0, |it| it.newest);
                     let (newest, mark) = match objects.newest_header_from(from).await {
                         Err(OpenError::Newer(_)) => (0, 0),
                         found => found?.map_or((0, 0), |(newest, head)| (newest, head.mark)),
                     };
                     CachedWatermark {
+                        topic,
                         mark: Offset(mark),
                         newest,
                         read_at: Instant::now(),
@@ -302,7 +304,9 @@ impl BucketJournals {
             marks.insert(id, mark);
         }
         let told = marks.iter().map(|(id, it)| (*id, it.mark)).collect();
-        *self.watermarks.lock() = marks;
+        let mut cached = self.watermarks.lock();
+        cached.retain(|_, it| it.topic != topic);
+        cached.extend(marks);
         Ok(LowWatermarks(told))
     }
 

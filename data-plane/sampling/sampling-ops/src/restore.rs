@@ -328,10 +328,15 @@ async fn ensure_dropped_spans_unchanged(
         }
     }
 
-    // Blocks of dropped traces are never merged, so only a redaction replaces them.
+    // A redaction rewrites one block at a time. Only a merge of unchanged blocks is harmless.
+    let is_plain_merge = |meta: &BlockMeta| {
+        let replaces = &meta.takt.replaces;
+        replaces.len() > 1 && replaces.iter().all(|block| sources.contains(block))
+    };
     let is_redacted = |meta: &BlockMeta| {
-        !meta.takt.replaces.is_empty()
+        meta.compaction_level > 0
             && !sources.contains(&meta.block)
+            && !is_plain_merge(meta)
             && ids.iter().any(|id| meta.may_contain(*id))
     };
     if stored.metas.iter().any(|meta| is_redacted(meta)) {

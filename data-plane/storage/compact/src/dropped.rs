@@ -1,10 +1,11 @@
-//! Retention for the traces that sampling dropped. Their blocks are indexed but never merged, and last `sampling.dropped_retention`.
+//! Retention for the traces that sampling dropped. Their blocks last `sampling.dropped_retention`.
 //! The same task deletes the samplers' expired counts of decisions, and compacts the volume profiles.
 //!
 //! The periodic verification skips the blocks and partitions of dropped traces.
 
 use std::time::Duration;
 
+use futures::{FutureExt as _, StreamExt as _, stream};
 use takt_follower::TenantState;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId, UnixNano};
@@ -14,11 +15,14 @@ use takt_store::{BlockDisposal, Catalogue, TenantBlocks, decision_counts};
 use crate::CompactorContext;
 use crate::index::{IndexStep, plan_empty_partition_removal, remove_partitions};
 use crate::plan::{MergePolicy, retention_start};
+use crate::planner::TENANTS_AT_ONCE;
 
 /// How often the blocks of dropped traces are checked for expiry.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
 /// How often the counts of decisions are checked for expiry, which takes one request per tenant.
 const SWEEP_COUNTS_EVERY: Duration = Duration::from_hours(1);
+/// A merged block expires with its newest span, so it covers at most this part of the retention.
+const WINDOWS_PER_RETENTION: u32 = 24;
 
 /// The storage for traces that sampling dropped, which is separate from that of kept traces.
 #[derive(Debug, Clone)]
@@ -42,11 +46,17 @@ impl CompactorContext {
         })
     }
 
-    /// Returns the merge policy for dropped traces. It disables merging, so blocks are indexed without waiting for a merge.
+    /// Returns the merge policy for dropped traces. They are rarely read and soon expire, so they
+    /// are merged only to keep a large tenant's catalogue short.
     pub(crate) fn dropped_trace_merge_policy(&self, tenant: &TenantId) -> MergePolicy {
+        let kept = self.merge_policy(tenant);
+        let max_window = self.view.load().limits(tenant).dropped_retention / WINDOWS_PER_RETENTION;
+        let window = kept.window.map(|window| window.min(max_window));
         MergePolicy {
-            window: None,
-            ..self.merge_policy(tenant)
+            window: window.filter(|window| !window.is_zero()),
+            is_native: true,
+            merges_only_full_blocks: true,
+            ..kept
         }
     }
 
@@ -54,7 +64,7 @@ impl CompactorContext {
     async fn delete_expired_counts(&self) -> Result<(), takt_store::Error> {
         let store = self.catalogue.store();
         let counts = store.with_sub_prefix(decision_counts::DIRECTORY);
-        for tenant in counts.list_tenants().await? {
+        for tenant in self.list_own_tenants(&counts).await? {
             let state = self.view.load().tenants.get(&tenant).map(|it| it.state);
             if state == Some(TenantState::Deleted) {
                 counts.delete_tenant(&tenant).await?;
@@ -87,11 +97,8 @@ impl DroppedTraceStore {
             if self.catalogue.store().ensure_may_delete_blocks().is_err() {
                 continue;
             }
-            let tenants = self.catalogue.store().list_tenants().await;
-            for tenant in tenants.unwrap_or_default() {
-                if let Err(error) = Box::pin(self.clean_up_tenant(&tenant, &parts)).await {
-                    tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; these blocks stay in the object store longer than the retention period");
-                }
+            if let Err(error) = self.clean_up_own_tenants(&parts).await {
+                tracing::warn!(%error, "cannot list the tenants that have dropped traces; retrying");
             }
             if tokio::time::Instant::now() < counts_due {
                 continue;
@@ -102,6 +109,26 @@ impl DroppedTraceStore {
             }
             Box::pin(parts.compact_volume_profiles()).await;
         }
+    }
+
+    /// Cleans up each tenant whose planner is this process, and logs those that fail.
+    pub(crate) async fn clean_up_own_tenants(
+        &self,
+        parts: &CompactorContext,
+    ) -> Result<(), takt_store::Error> {
+        let mut cleanups = Vec::new();
+        for tenant in parts.list_own_tenants(self.catalogue.store()).await? {
+            let cleanup = async move {
+                if let Err(error) = Box::pin(self.clean_up_tenant(&tenant, parts)).await {
+                    tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; these blocks stay in the object store longer than the retention period");
+                }
+            };
+            cleanups.push(cleanup.boxed());
+        }
+
+        let cleanups = stream::iter(cleanups).buffer_unordered(TENANTS_AT_ONCE);
+        cleanups.collect::<()>().await;
+        Ok(())
     }
 
     /// Removes a tenant's expired blocks and empty partitions, and deletes their objects. It does not need the control plane.

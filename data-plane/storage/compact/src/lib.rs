@@ -41,13 +41,15 @@ mod worker;
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_follower::{ControlChannel, ViewHandle};
+use takt_follower::{ControlChannel, Role, ViewHandle};
 use takt_kit::{Clock, Problems, Tasks};
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockFormat, RollupAttributes, TenantId};
+use takt_peers::{JournalTracker, LocalOrPeer, Peers};
 use takt_placement::{Leftovers, Placement};
 use takt_query_log_store::QueryLogStore;
-use takt_store::Catalogue;
+use takt_recent::RecentSpanLocator as _;
+use takt_store::{Catalogue, Store};
 
 use planner::CompactionPlanner;
 use worker::CompactionWorker;
@@ -169,7 +171,26 @@ impl CompactorContext {
             quiet_period: self.settings.busy_interval,
             sizes: self.settings.size_limits(),
             is_native: view.block_format(tenant) == BlockFormat::Native,
+            merges_only_full_blocks: false,
         }
+    }
+
+    /// Whether this process plans the tenant's jobs and deletes its expired data. While processes
+    /// join or leave, a tenant may have two planners, which is harmless, or none for one cycle.
+    ///
+    /// With Kafka, every planner handles all tenants, because a worker need not run a planner.
+    fn is_planner_of(&self, tenant: &TenantId) -> bool {
+        let peers = self.placement.peers();
+        let sharing = peers.filter(|peers| matches!(peers.journals(), JournalTracker::Bucket(_)));
+        let owner = |peers: &Peers| peers.owner_of(Role::Worker, tenant.as_str().as_bytes());
+        matches!(sharing.map(owner), None | Some(LocalOrPeer::Local))
+    }
+
+    /// Returns the tenants that have objects in `store`, and whose planner is this process.
+    async fn list_own_tenants(&self, store: &Store) -> Result<Vec<TenantId>, takt_store::Error> {
+        let mut tenants = store.list_tenants().await?;
+        tenants.retain(|tenant| self.is_planner_of(tenant));
+        Ok(tenants)
     }
 }
 

@@ -25,6 +25,8 @@ pub struct MergePolicy {
     pub sizes: SizeLimits,
     /// Whether merges write the native format. Such merges are streamed; merges into other formats must fit into memory.
     pub is_native: bool,
+    /// Whether blocks are merged only if they fill a block, and not because their window has ended.
+    pub merges_only_full_blocks: bool,
 }
 
 impl MergePolicy {
@@ -109,6 +111,10 @@ pub(crate) fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Ve
         }
         small = Vec::new();
         for ((number, ..), group) in groups.into_iter().rev() {
+            if policy.merges_only_full_blocks {
+                merges.extend(split_into_merges(&group, policy, false));
+                continue;
+            }
             // Wait a further quarter of the window for traces that end late and spans that arrive late.
             let is_past = (number + 1).saturating_mul(window) + window / 4 <= policy.now.0;
             let is_over = is_past && !is_bulk_loading(&group, policy);
@@ -202,6 +208,7 @@ pub fn unindexed_blocks(
     let is_loading = |meta: &BlockMeta| {
         let is_old = |window: Duration| last_arrival_time(meta).since(meta.end) > window;
         policy.window.is_some_and(is_old)
+            && !policy.merges_only_full_blocks
             && policy.is_small(meta)
             && time_since_last_span(meta, policy.now)
                 < policy.quiet_period.saturating_mul(LOAD_CYCLES)
@@ -380,6 +387,7 @@ mod tests {
                 quiet_period: Duration::from_mins(5),
                 sizes: crate::Settings::default().size_limits(),
                 is_native: true,
+                merges_only_full_blocks: false,
             };
             let newest = blocks.last().map(|meta| meta.block);
             let mut seen = BTreeSet::new();
@@ -431,6 +439,7 @@ mod tests {
             quiet_period: Duration::ZERO,
             sizes: crate::Settings::default().size_limits(),
             is_native: true,
+            merges_only_full_blocks: false,
         };
         let sizes = Vec::from_iter(plan_merges(&blocks, &policy).iter().map(Vec::len));
         assert_eq!(sizes, [3, 2]);
@@ -456,6 +465,7 @@ mod tests {
                 quiet_period: Duration::from_mins(5),
                 sizes: crate::Settings::default().size_limits(),
                 is_native: true,
+                merges_only_full_blocks: false,
             };
             plan_merges(&blocks, &policy).len()
         };
@@ -528,6 +538,7 @@ mod tests {
             quiet_period: Duration::ZERO,
             sizes: crate::Settings::default().size_limits(),
             is_native: true,
+            merges_only_full_blocks: false,
         };
         let mut part = BlockMeta::clone(&block(1, HOUR, 100, 0));
         (part.takt.version, part.takt.is_part) = (3, true);

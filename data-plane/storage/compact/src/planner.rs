@@ -2,20 +2,18 @@
 
 mod backlog;
 mod index;
+mod merges;
 pub(crate) mod progress;
+mod verify;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use takt_block::BlockMeta;
-use takt_block::partition::IndexPartition;
-use takt_follower::{ControlChannel, Role, TenantState};
-use takt_journal::{LogId, Offset};
+use takt_follower::{ControlChannel, TenantState};
+use takt_journal::Topic;
 use takt_model::{BlockId, TenantId, UnixNano};
-use takt_peers::{JournalTracker, LocalOrPeer, Peers};
 use takt_recent::RecentSpanLocator as _;
 use takt_store::TenantBlocks;
 use takt_store::catalogue::CommitError;
@@ -25,8 +23,8 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use self::progress::PlannerProgress;
+use self::verify::VerifyTarget;
 use crate::control::HOUR;
-use crate::plan::{self, MergePolicy};
 use crate::rewrite::stored_bytes;
 use crate::{CompactorContext, JobClient, redaction_criteria};
 
@@ -34,20 +32,13 @@ use crate::{CompactorContext, JobClient, redaction_criteria};
 /// requests to the object store.
 const BETWEEN_TENANTS: Duration = Duration::from_secs(1);
 /// Maximum number of tenants that are planned at the same time.
-const TENANTS_AT_ONCE: usize = 8;
-/// The priority of all merges. Within one priority, the control plane lets tenants take turns.
-const MERGE_PRIORITY: u32 = 1;
+pub(crate) const TENANTS_AT_ONCE: usize = 8;
 /// How often an unchanged tenant is checked for objects that crashed processes have left behind.
 const SWEEP_INTERVAL: Duration = Duration::from_hours(24);
 /// Number of hours for which a storage usage report is retried if the control plane does not know the tenant.
 const UNKNOWN_HOURS: u64 = 90 * 24;
 /// Maximum delay before a retry after a request to the store or the control plane has failed.
 const RETRY: Duration = Duration::from_secs(30);
-
-/// Maximum read rate for the background verification of blocks and partitions, in bytes per second.
-const READ_RATE: u64 = 32 << 20;
-/// No more objects are queued for verification while the queue has at least this many entries.
-const MAX_VERIFY_QUEUE: usize = 10_000;
 
 /// The reason why planning for a tenant failed.
 #[derive(Debug, thiserror::Error)]
@@ -81,13 +72,6 @@ pub(crate) struct CompactionPlanner<S> {
     /// The tenants for which the current round of planning has found work, now or in a later round.
     tenants_with_work: Mutex<BTreeSet<TenantId>>,
     pub(crate) progress: PlannerProgress,
-}
-
-/// A block or partition whose checksums are verified periodically.
-#[derive(Debug)]
-enum VerifyTarget {
-    Block(Arc<BlockMeta>),
-    Partition(TenantId, Arc<IndexPartition>),
 }
 
 #[derive(Debug, Clone)]
@@ -282,34 +266,8 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         let tenants = view.tenants.iter();
         let deleting = tenants.filter(|(_, of)| of.state == TenantState::Deleting);
         found.extend(deleting.map(|(tenant, _)| tenant.clone()));
-        found.retain(|tenant| self.is_responsible_for_tenant(tenant));
+        found.retain(|tenant| self.parts.is_planner_of(tenant));
         Ok(found)
-    }
-
-    /// Whether this process plans the tenant's jobs. With Kafka, every planner handles all tenants. While processes join or leave,
-    /// a tenant may have two planners, which is harmless, or none for one cycle.
-    fn is_responsible_for_tenant(&self, tenant: &TenantId) -> bool {
-        let peers = self.parts.placement.peers();
-        let sharing = peers.filter(|peers| matches!(peers.journals(), JournalTracker::Bucket(_)));
-        let owner = |peers: &Peers| peers.owner_of(Role::LiveStore, tenant.as_str().as_bytes());
-        matches!(sharing.map(owner), None | Some(LocalOrPeer::Local))
-    }
-
-    /// Returns `blocks` without those that a journal replay may still look for, and would write again if they had been merged.
-    async fn mergeable_blocks(
-        &self,
-        blocks: &[Arc<BlockMeta>],
-    ) -> Result<Vec<Arc<BlockMeta>>, PlanningError> {
-        let Some(bucket) = self.parts.placement.journal_bucket() else {
-            return Ok(plan::exclude_newest_per_journal(blocks));
-        };
-        let mut blocks = blocks.to_vec();
-        if blocks.iter().any(|meta| plan::journal_end(meta).is_some()) {
-            let marks = bucket.low_watermarks().await?;
-            let is_reached = |(log, to)| marks.has_reached(LogId(log), Offset(to));
-            blocks.retain(|meta| plan::journal_end(meta).is_none_or(is_reached));
-        }
-        Ok(blocks)
     }
 
     /// Makes the schedule list the `found` tenants. New tenants are staggered; tenants whose blocks may have changed are due now.
@@ -376,7 +334,12 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             self.plan_retention(tenant, &blocks).await?;
         }
         let policy = self.parts.merge_policy(tenant);
-        let backlog = self.plan_merges(tenant, &blocks, &policy).await?;
+        let mut backlog = CompactionBacklog {
+            stored: blocks.metas.iter().map(|meta| stored_bytes(meta)).sum(),
+            ..CompactionBacklog::default()
+        };
+        self.plan_merges(tenant, Topic::SPANS, &blocks, &policy, &mut backlog)
+            .await?;
         let mut again = self
             .plan_index(&self.parts, tenant, &blocks, &policy)
             .await?;
@@ -390,49 +353,15 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         }
         if view.sampling.may_have_weighted_spans(tenant) {
             // A failure must not reset the backlog, from which storage is billed.
-            let sampled = Box::pin(self.plan_decision_index(tenant, &view, &blocks)).await;
+            let sampled = self.plan_sampled_traces(tenant, &view, &blocks, &mut backlog);
+            let sampled = Box::pin(sampled).await;
             again = again.min(sampled.unwrap_or_else(|error| {
-                tracing::warn!(%tenant, %error, "cannot plan the indexing of sampling decisions; retrying");
+                tracing::warn!(%tenant, %error, "cannot plan the jobs for dropped traces and sampling decisions; retrying");
                 self.record_work(tenant);
                 self.retry_delay()
             }));
         }
         Ok((again, backlog))
-    }
-
-    async fn plan_merges(
-        &self,
-        tenant: &TenantId,
-        blocks: &TenantBlocks,
-        policy: &MergePolicy,
-    ) -> Result<CompactionBacklog, PlanningError> {
-        let mut backlog = CompactionBacklog {
-            stored: blocks.metas.iter().map(|meta| stored_bytes(meta)).sum(),
-            ..CompactionBacklog::default()
-        };
-        if policy.window.is_none() {
-            return Ok(backlog);
-        }
-        let known = blocks.metas.iter().map(|meta| (meta.block, meta));
-        let known: HashMap<BlockId, &Arc<BlockMeta>> = known.collect();
-        for merge in plan::plan_merges(&self.mergeable_blocks(&blocks.metas).await?, policy) {
-            let metas = || merge.iter().map(|block| known[block]);
-            let bytes = metas().map(|meta| stored_bytes(meta)).sum();
-            // The merge has been waiting since its last span arrived, regardless of the spans' own timestamps.
-            let complete = metas().map(|meta| plan::last_arrival_time(meta)).max();
-            let complete = complete.unwrap_or(policy.now);
-            backlog.blocks += merge.len();
-            backlog.bytes += bytes;
-            backlog.age = backlog.age.max(policy.now.since(complete));
-            let blocks = merge.iter().map(|block| block.0.as_bytes().to_vec());
-            let compaction = Kind::Compaction(log::CompactionJob {
-                blocks: blocks.collect(),
-                bytes,
-                oldest: complete.0,
-            });
-            self.submit_job(tenant, compaction, MERGE_PRIORITY).await?;
-        }
-        Ok(backlog)
     }
 
     /// Plans a retention job if a block is past its retention, and purges the expired blocks whose grace period is over.
@@ -468,33 +397,6 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         Ok(purged.or_else(CommitError::ignore_if_already_removed)?)
     }
 
-    /// Queues the tenant's blocks and partitions that have become due for verification.
-    async fn queue_verifications(&mut self, id: &TenantId) {
-        if self.verify_queue.len() >= MAX_VERIFY_QUEUE {
-            return;
-        }
-        let Ok(listed) = self.parts.catalogue.blocks(id).await else {
-            return;
-        };
-        if let Some(tenant) = self.tenants.get_mut(id) {
-            let now = self.parts.clock.now();
-            let since = std::mem::replace(&mut tenant.verified_until, now);
-            let within = self.parts.settings.verify_within;
-            let is_due = |id| plan::is_verification_due(id, since, now, within);
-            let store = self.parts.catalogue.store();
-            let metas = listed.blocks.metas.iter();
-            let metas = metas.filter(|meta| is_due(meta.block.0) && store.may_modify(meta));
-            self.verify_queue
-                .extend(metas.cloned().map(VerifyTarget::Block));
-            for partition in listed.blocks.partitions.all() {
-                if is_due(partition.id) {
-                    let target = VerifyTarget::Partition(id.clone(), Arc::clone(partition));
-                    self.verify_queue.push_back(target);
-                }
-            }
-        }
-    }
-
     /// Reports the tenant's stored bytes to the billing ledger, once per hour. Returns the delay until the next report.
     async fn report_storage_usage(&mut self, id: &TenantId, bytes: u64) -> Duration {
         let now = self.parts.clock.now().as_secs();
@@ -527,42 +429,6 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         // Spread the tenants' reports over the first quarter of the next hour, early enough that no hour is missed.
         let later = takt_trace::dict::hash(id.as_str().as_bytes()) % (HOUR / 4);
         Duration::from_secs(HOUR - now % HOUR + later)
-    }
-
-    /// Verifies a block or partition. Returns the pause needed to stay within [`READ_RATE`], or `None` if it must be retried.
-    async fn verify_object(&self, object: &VerifyTarget) -> Option<Duration> {
-        let bytes = match object {
-            VerifyTarget::Block(meta) => {
-                let verified = self.verify_block(meta).await.inspect_err(|error| {
-                    tracing::warn!(tenant = %meta.tenant, block = %meta.block, %error, "cannot verify a block; retrying");
-                });
-                verified.ok().map(|()| stored_bytes(meta))
-            }
-            VerifyTarget::Partition(tenant, partition) => {
-                let job = self.parts.tenant_compactor(tenant);
-                let verified = job.verify_partition(partition).await.inspect_err(|error| {
-                    tracing::warn!(%tenant, partition = %partition.id, %error, "cannot verify an index partition; retrying");
-                });
-                verified.ok().map(|()| partition.size)
-            }
-        };
-        Some(Duration::from_millis(1000 * bytes? / READ_RATE))
-    }
-
-    /// Verifies a block's checksums. Quarantines a damaged block, so that queries omit it.
-    async fn verify_block(&self, meta: &BlockMeta) -> Result<(), takt_store::Error> {
-        let catalogue = &self.parts.catalogue;
-        // The block may have been replaced and deleted since it was queued.
-        let listed = catalogue.blocks(&meta.tenant).await?;
-        let mut metas = listed.blocks.metas.iter();
-        if !metas.any(|other| other.block == meta.block) {
-            return Ok(());
-        }
-        if let Err(error) = catalogue.store().verify_block(meta).await {
-            return self.parts.remove_damaged_object(&meta.tenant, error).await;
-        }
-        self.parts.metrics.verified.inc();
-        Ok(())
     }
 }
 

@@ -4,6 +4,7 @@ mod interruptions;
 mod partitions;
 mod rootless;
 mod sampled;
+mod scale;
 mod snapshot;
 mod striped;
 mod whole_traces;
@@ -156,6 +157,7 @@ impl Tenant {
             quiet_period: Duration::from_mins(5),
             sizes: self.sizes,
             is_native: true,
+            merges_only_full_blocks: false,
         }
     }
 

@@ -57,7 +57,7 @@ impl CompactorContext {
         erased.map_err(|error| error.to_string())
     }
 
-    /// Compacts the profiles of all tenants. A failure is logged, and retried in the next cycle.
+    /// Compacts the profiles of this process's tenants. A failure is logged, and retried in the next cycle.
     pub(crate) async fn compact_volume_profiles(&self) {
         if let Err(error) = self.compact_all_profiles().await {
             tracing::warn!(%error, "cannot compact the volume profiles; retrying later");
@@ -67,7 +67,7 @@ impl CompactorContext {
     async fn compact_all_profiles(&self) -> Result<(), takt_store::Error> {
         let store = self.catalogue.store();
         let profiles = store.with_sub_prefix(takt_store::volume::DIRECTORY);
-        let tenants = profiles.list_tenants().await?;
+        let tenants = self.list_own_tenants(&profiles).await?;
         if tenants.is_empty() {
             return Ok(());
         }

@@ -14,10 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use takt_block::BlockMeta;
-use takt_follower::ControlChannel;
+use takt_follower::{ControlChannel, TenantState};
 use takt_kit::Tasks;
 use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
-use takt_store::BlockDisposal;
+use takt_store::{BlockDisposal, TenantBlocks};
 use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
@@ -233,16 +233,27 @@ impl<S: ControlChannel> CompactionWorker<S> {
         job: &wire::LeasedJob,
         progress: &ProgressCounter,
     ) -> Result<log::JobResult, JobError> {
-        self.reservation.reserve_tenant(&job.tenant).await;
         let kind = job
             .payload
             .as_ref()
             .and_then(|payload| payload.kind.as_ref());
-        // The other kinds reserve memory once they know their blocks.
         if matches!(kind, Some(Kind::Redaction(_) | Kind::TenantPurge(_))) {
-            self.reservation.reserve_worker().await;
+            self.reservation.admit_erasure();
+        } else if self.is_being_purged(&job.tenant) {
+            // The job would wait for the purge, and keep the worker from leasing others.
+            return Ok(log::JobResult::default());
+        } else {
+            // The job reserves memory once it knows its blocks.
+            self.reservation.reserve_tenant(&job.tenant).await;
         }
         self.execute_job(job, progress).await
+    }
+
+    fn is_being_purged(&self, tenant: &str) -> bool {
+        let view = self.parts.view.load();
+        let known = TenantId::new(tenant).ok();
+        let state = known.and_then(|id| view.tenants.get(&id).map(|it| it.state));
+        state == Some(TenantState::Deleting) && !view.is_in_grace_period(tenant)
     }
 
     async fn execute_job(
@@ -264,6 +275,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 let _alone = self.pause_trace_restores(&tenant).await;
                 // Flush first, because spans that await a sampling decision may still go to the store of dropped traces.
                 let copies = self.flush_recent_spans(&tenant).await?;
+                self.reservation.reserve_tenant(tenant.as_str()).await;
                 self.purge_tenant(&tenant, &copies).await
             }
             Some(Kind::Index(_)) => Box::pin(self.update_index(&tenant, progress)).await,
@@ -327,14 +339,27 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let ids = job.blocks.iter().map(|bytes| Uuid::from_slice(bytes));
         let ids: Result<BTreeSet<BlockId>, _> = ids.map(|id| id.map(BlockId)).collect();
         let ids = ids.map_err(|error| JobError::Permanent(error.to_string()))?;
-        let listed = self.parts.catalogue.refresh(tenant).await?;
-        let metas = listed.metas.iter().filter(|meta| ids.contains(&meta.block));
-        let metas: Vec<Arc<BlockMeta>> = metas.cloned().collect();
-        progress.reset(metas.len());
-        // Missing blocks were merged or deleted after the job was planned.
-        if metas.len() < 2 {
-            return Ok(log::JobResult::default());
+
+        // The job does not say whether its blocks have kept or dropped traces.
+        for worker in [self.clone()].into_iter().chain(self.for_dropped_traces()) {
+            let listed = worker.parts.catalogue.refresh(tenant).await?;
+            let mut metas = listed.metas.clone();
+            metas.retain(|meta| ids.contains(&meta.block));
+            if metas.len() >= 2 {
+                progress.reset(metas.len());
+                return Box::pin(worker.merge_listed_blocks(tenant, &metas, &listed)).await;
+            }
         }
+        // The missing blocks were merged or deleted after the job was planned.
+        Ok(log::JobResult::default())
+    }
+
+    async fn merge_listed_blocks(
+        &self,
+        tenant: &TenantId,
+        metas: &[Arc<BlockMeta>],
+        listed: &TenantBlocks,
+    ) -> Result<log::JobResult, JobError> {
         let expires = metas.iter().filter_map(|meta| meta.takt.expires).min();
         let options = self.rewrite_options(tenant, expires, BlockDisposal::Delete);
         let needed: usize = metas.iter().map(|meta| rewrite_memory(meta)).sum();
@@ -344,11 +369,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 "compacting these blocks needs {needed} bytes of memory, but the limit is {max}; raise `compaction.memory_bytes`"
             )));
         }
-        let memory = job_memory::for_blocks(&metas, &listed);
+        let memory = job_memory::for_blocks(metas, listed);
         self.reservation.reserve_memory(memory).await;
 
         let mut result = log::JobResult::default();
-        self.rewrite_blocks(tenant, &metas, options, None, &mut result)
+        self.rewrite_blocks(tenant, metas, options, None, &mut result)
             .await?;
         Ok(result)
     }
@@ -379,10 +404,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
         result: &mut log::JobResult,
     ) -> Result<(), RewriteError> {
         let job = self.parts.tenant_compactor(tenant);
-        // Blocks of dropped traces are never merged, so they are small. Tempo's blocks may be so large that they must be divided.
+        // Tempo's blocks may be so large that they must be divided.
         let is_from_tempo = matches!(metas, [meta] if meta.is_written_by_tempo());
-        let is_streamed =
-            options.format == BlockFormat::Native && !self.is_for_dropped_traces && !is_from_tempo;
+        // An unmerged block of dropped traces keeps its trace filter, which restores check.
+        let is_small = self.is_for_dropped_traces && matches!(metas, [meta] if !meta.is_streamed());
+        let is_streamed = options.format == BlockFormat::Native && !is_small && !is_from_tempo;
         let done = if is_streamed {
             Box::pin(job.rewrite_striped(metas, options, filter)).await
         } else {

@@ -288,7 +288,7 @@ impl Simulation {
         let tenant = TenantId::for_single_tenant_mode();
         let (Ok(blocks), Ok(marks)) = (
             self.catalogue.refresh(&tenant).await,
-            self.journal.low_watermarks().await,
+            self.journal.low_watermarks(Topic::SPANS).await,
         ) else {
             return;
         };

@@ -345,7 +345,7 @@ async fn repeated_listings_skip_the_entries_that_were_listed_before() {
     let store = Arc::new(ThrottledStore::new(Arc::clone(&world.store), slow));
     let reader = BucketJournals::new(store, "j".into(), Settings::default(), Metrics::default());
     let mut follower = reader.follow_checkpoints(held.name()).await.unwrap();
-    reader.low_watermarks().await.unwrap();
+    reader.low_watermarks(Topic::SPANS).await.unwrap();
     taken
         .log
         .write_checkpoints(vec![Checkpoint::Mark(Offset(7))])
@@ -354,7 +354,8 @@ async fn repeated_listings_skip_the_entries_that_were_listed_before() {
     tokio::time::sleep(Duration::from_secs(60)).await;
 
     let began = Instant::now();
-    let (marks, log) = (reader.low_watermarks().await.unwrap(), taken.log.id());
+    let marks = reader.low_watermarks(Topic::SPANS).await.unwrap();
+    let log = taken.log.id();
     assert!(marks.has_reached(log, Offset(7)) && !marks.has_reached(log, Offset(8)));
     assert!(follower.read_next_checkpoints().await.unwrap().is_some());
     assert!(began.elapsed() < Duration::from_secs(10));

@@ -16,7 +16,9 @@ use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter};
 use takt_model::{BlockId, RollupAttributes};
 use takt_store::catalogue::CommitError;
 use takt_store::splits::NewTraces;
-use takt_store::{BlockDisposal, Error, ObjectUpload, PartitionChange, Store, TenantBlocks};
+use takt_store::{
+    BlockDisposal, Error, IndexPartitions, ObjectUpload, PartitionChange, Store, TenantBlocks,
+};
 use takt_trace::SpanColumns;
 
 use super::compare::SplitTraceLister;
@@ -294,17 +296,15 @@ impl<'a> IndexPartitionBuilder<'a> {
                     written.unwrap_or(Err(Error::Timeout))
                 }
             };
-            let partition = match written {
-                Ok(partition) => partition,
+            let (partition, compared_with) = match written {
+                Ok(written) => written,
                 Err(error) => return Ok(Err(error.into())),
             };
             let id = partition.id;
             let indexing = PartitionChange {
                 adds: Some(partition),
                 removes: self.replaced.iter().map(|it| it.partition.id).collect(),
-                compared_with: self
-                    .needs_split_trace_check()
-                    .then(|| Arc::clone(&blocks.partitions)),
+                compared_with: self.needs_split_trace_check().then_some(compared_with),
             };
             let (staged, removes) = (replacement.staged.clone(), replacement.removes.clone());
             let commit = catalogue.commit_with_partitions(
@@ -360,25 +360,27 @@ impl<'a> IndexPartitionBuilder<'a> {
         }
     }
 
+    /// Uploads the partition. Returns it with the partitions whose blocks it was compared with.
     async fn write_with_split_traces(
         &self,
         blocks: &TenantBlocks,
         removes: &[BlockId],
-    ) -> Result<IndexPartition, Error> {
+    ) -> Result<(IndexPartition, Arc<IndexPartitions>), Error> {
         let own = Vec::from_iter(self.blocks.iter().map(|it| Arc::clone(&it.meta)));
         let replaced = Vec::from_iter(self.replaced.iter().map(|it| Arc::clone(&it.partition)));
         let mut comparison =
             SplitTraceLister::new(self.job, blocks, removes, &own, &replaced).await?;
         Box::pin(comparison.compare_new_stripes(&self.new_traces, &self.stripes, blocks)).await?;
         let inputs = Vec::from_iter(self.spills.iter().chain(&self.replaced));
-        self.write(&inputs, Some(comparison)).await
+        let partition = self.write(&inputs, Some(&mut comparison)).await?;
+        Ok((partition, comparison.compared_with))
     }
 
     /// Uploads a partition. Without `comparison`, writes a temporary spill object that has only the postings.
     async fn write(
         &self,
         inputs: &[&SourcePartition],
-        mut comparison: Option<SplitTraceLister<'_>>,
+        mut comparison: Option<&mut SplitTraceLister<'_>>,
     ) -> Result<IndexPartition, Error> {
         let id = takt_kit::ids::new_block_id(self.job.clock).0;
         let mut upload = self.store.upload_partition(self.job.tenant, id);
@@ -386,7 +388,7 @@ impl<'a> IndexPartitionBuilder<'a> {
             PostingRunKind::Traces,
             inputs,
             &mut upload,
-            comparison.as_mut(),
+            comparison.as_deref_mut(),
         );
         let traces = Box::pin(traces).await?;
         let values =
@@ -406,6 +408,7 @@ impl<'a> IndexPartitionBuilder<'a> {
             splits: Vec::new(),
         };
         if let Some(comparison) = comparison {
+            Box::pin(comparison.catch_up(&self.new_traces, &self.stripes)).await?;
             Box::pin(comparison.write_split_trace_lists(&mut upload, &mut partition)).await?;
             partition.blocks = Box::pin(self.write_block_sections(&mut upload)).await?;
         }

@@ -4,6 +4,8 @@
 //! comparison). Otherwise the [search for split traces](takt_store::splits) follows the new blocks' hints, and a later merge makes the
 //! full comparison. The spans of the traces found are then read, to detect spans that were stored twice.
 
+mod catch_up;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -32,6 +34,12 @@ pub(super) const TRACES_AT_ONCE: usize = 16 << 10;
 pub(super) struct SplitTraceLister<'a> {
     job: TenantCompactor<'a>,
     store: Store,
+    /// The blocks that the new partition indexes.
+    own: Vec<Arc<BlockMeta>>,
+    /// The blocks that the partition's commit removes.
+    removes: Vec<BlockId>,
+    /// The partitions whose blocks the comparison covers.
+    pub(super) compared_with: Arc<IndexPartitions>,
     /// The blocks that the tenant will have after the new partition is committed.
     blocks: HashMap<BlockId, Arc<BlockMeta>>,
     /// The partitions that the new partition supersedes.
@@ -55,15 +63,13 @@ impl<'a> SplitTraceLister<'a> {
         own: &[Arc<BlockMeta>],
         replaced: &[Arc<IndexPartition>],
     ) -> Result<Self, Error> {
-        let staying = blocks
-            .metas
-            .iter()
-            .filter(|it| !removes.contains(&it.block));
-        let staying = staying.chain(own).map(|it| (it.block, Arc::clone(it)));
         let mut this = Self {
             job,
             store: job.catalogue.store().uncached(),
-            blocks: staying.collect(),
+            own: own.to_vec(),
+            removes: removes.to_vec(),
+            compared_with: Arc::clone(&blocks.partitions),
+            blocks: blocks_after_commit(blocks, removes, own),
             replaced: replaced.to_vec(),
             others: Vec::new(),
             compared: ComparisonCoverage::All,
@@ -145,13 +151,7 @@ impl<'a> SplitTraceLister<'a> {
         if self.compared != ComparisonCoverage::Overlapping || batches.is_empty() {
             return Ok(());
         }
-        let (mut stripes, mut new) = (Vec::new(), Vec::new());
-        for (number, traces) in batches {
-            let (stripe, mut traces) = (own[*number as usize], traces.clone());
-            traces.arrived = self.blocks[&stripe.block].takt.arrived;
-            stripes.push(stripe);
-            new.push(traces);
-        }
+        let (stripes, new) = self.new_traces_by_stripe(batches, own);
         let partitions = &*blocks.partitions;
         let mut indexed = blocks.metas.clone();
         indexed.retain(|it| {
@@ -192,6 +192,21 @@ impl<'a> SplitTraceLister<'a> {
             );
         }
         Ok(())
+    }
+
+    fn new_traces_by_stripe(
+        &self,
+        batches: &[(u32, NewTraces)],
+        own: &[StripeId],
+    ) -> (Vec<StripeId>, Vec<NewTraces>) {
+        let (mut stripes, mut new) = (Vec::new(), Vec::new());
+        for (number, traces) in batches {
+            let (stripe, mut traces) = (own[*number as usize], traces.clone());
+            traces.arrived = self.blocks[&stripe.block].takt.arrived;
+            stripes.push(stripe);
+            new.push(traces);
+        }
+        (stripes, new)
     }
 
     /// Finds split trace candidates in a sorted batch of new postings: hashes that repeat, or that occur in other partitions.
@@ -238,7 +253,7 @@ impl<'a> SplitTraceLister<'a> {
     /// Verifies the candidates, and writes to `upload` one list of split traces for each block that contains any, and their
     /// corrections and marks. Records these and the extent of the comparison in `partition`.
     pub(super) async fn write_split_trace_lists(
-        mut self,
+        &mut self,
         upload: &mut ObjectUpload,
         partition: &mut IndexPartition,
     ) -> Result<(), Error> {
@@ -311,6 +326,18 @@ impl<'a> SplitTraceLister<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns the blocks that a tenant has once a commit has replaced `removes` and added `own`.
+fn blocks_after_commit(
+    blocks: &TenantBlocks,
+    removes: &[BlockId],
+    own: &[Arc<BlockMeta>],
+) -> HashMap<BlockId, Arc<BlockMeta>> {
+    let staying = blocks.metas.iter();
+    let staying = staying.filter(|it| !removes.contains(&it.block));
+    let all = staying.chain(own).map(|it| (it.block, Arc::clone(it)));
+    all.collect()
 }
 
 /// Returns the trace fingerprint of each `(fingerprint, value)` pair that occurs more than once in `entries`.

@@ -63,7 +63,7 @@ pub fn next_step(
 ) -> Option<IndexStep> {
     plan_empty_partition_removal(blocks)
         .or_else(|| plan_indexing(candidates, policy))
-        .or_else(|| plan_merge(blocks, &policy.sizes))
+        .or_else(|| plan_partition_merge(blocks, &policy.sizes))
         .or_else(|| plan_stale_partition_rewrite(blocks, policy.now))
 }
 
@@ -139,7 +139,7 @@ pub(super) fn is_due_for_full_comparison(partition: &IndexPartition, now: UnixNa
             && now.since(partition.created_at()) >= MAX_STALE
 }
 
-fn plan_merge(blocks: &TenantBlocks, sizes: &SizeLimits) -> Option<IndexStep> {
+pub(crate) fn plan_partition_merge(blocks: &TenantBlocks, sizes: &SizeLimits) -> Option<IndexStep> {
     let ends = blocks.metas.iter().map(|meta| (meta.block, meta.end));
     let ends: HashMap<BlockId, UnixNano> = ends.collect();
     let settled = blocks.metas.first()?.end.minus(MIN_LARGE_MERGE_AGE);

@@ -25,7 +25,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
 
         let now = self.parts.clock.now();
         let is_own = |job: &&Job| {
-            TenantId::new(&job.tenant).is_ok_and(|tenant| self.is_responsible_for_tenant(&tenant))
+            TenantId::new(&job.tenant).is_ok_and(|tenant| self.parts.is_planner_of(&tenant))
         };
         let jobs = self.parts.view.load().unfinished_jobs();
         let waits = Vec::from_iter(

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use takt_block::BlockMeta;
 use takt_follower::{ControlChannel, View};
+use takt_journal::Topic;
 use takt_model::TenantId;
 use takt_store::TenantBlocks;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 
-use super::{BETWEEN_TENANTS, CompactionPlanner, PlanningError};
+use super::{BETWEEN_TENANTS, CompactionBacklog, CompactionPlanner, PlanningError};
 use crate::CompactorContext;
 use crate::decision_segments::{self, TenantCatalogues, TraceSamplingOutcome};
 use crate::index::{next_step, plan_rollup_rebuild, remove_partitions};
@@ -51,15 +52,17 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             let index = Kind::Index(log::IndexJob {});
             self.submit_job(tenant, index, 3).await?;
         }
-        let waiting: u64 = unindexed.iter().map(|meta| meta.traces).sum();
-        let lacks_index = |meta: &Arc<BlockMeta>| {
+        let lacks_index = |meta: &&Arc<BlockMeta>| {
             store.may_modify(meta) && blocks.partitions.find_for_block(meta.block).is_none()
         };
-        let is_index_coming = blocks.metas.iter().any(lacks_index);
+        // Include the blocks that wait for a merge, because the merge indexes them.
+        let waiting = Vec::from_iter(blocks.metas.iter().filter(lacks_index));
+        let waiting_traces: u64 = waiting.iter().map(|meta| meta.traces).sum();
+        let is_index_coming = !waiting.is_empty();
         if is_index_coming {
             self.record_work(tenant);
         }
-        let again = if is_index_due && waiting >= policy.sizes.max_stripe_traces() {
+        let again = if waiting_traces >= policy.sizes.max_stripe_traces() {
             // A query with a cold cache reads the trace filter of every unindexed block, so keep such blocks few.
             parts.settings.busy_interval.min(LARGE_TENANT_CYCLE)
         } else if is_index_due || is_index_coming {
@@ -70,14 +73,16 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         Ok(again)
     }
 
-    /// Plans the indexing of a tenant's dropped traces, and updates its decision segments. Returns the time until the next check.
+    /// Plans the merges and the indexing of a tenant's dropped traces, and updates its decision
+    /// segments. Returns the time until the next check.
     ///
     /// `view` must be older than `kept`. Only then is a registered partition that the catalogue lacks known to have been removed.
-    pub(super) async fn plan_decision_index(
+    pub(super) async fn plan_sampled_traces(
         &self,
         tenant: &TenantId,
         view: &View,
         kept: &TenantBlocks,
+        backlog: &mut CompactionBacklog,
     ) -> Result<Duration, PlanningError> {
         let Some(of_dropped) = self.parts.for_dropped_traces() else {
             return Ok(self.parts.settings.idle_interval);
@@ -87,6 +92,11 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             .verify_suspect_partitions(&of_dropped, tenant, dropped)
             .await?;
         let policy = self.parts.dropped_trace_merge_policy(tenant);
+        // Few tenants fill a block, and checking the journals takes requests.
+        if !plan::plan_merges(&dropped.metas, &policy).is_empty() {
+            self.plan_merges(tenant, Topic::DROPPED, &dropped, &policy, backlog)
+                .await?;
+        }
         let again = self
             .plan_index(&of_dropped, tenant, &dropped, &policy)
             .await?;

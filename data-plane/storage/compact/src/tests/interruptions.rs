@@ -134,3 +134,14 @@ async fn a_merge_and_an_index_job_at_the_same_time_miss_no_shared_trace() {
     let merge = Work::Merge(vec![first, second]);
     overtake_at_each_request(&tenant, &merge, &index, &[4, 5]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_large_job_that_catches_up_with_another_misses_no_shared_trace() {
+    let tenant = Tenant::new();
+    let replaced = tenant.put_indexed(0, &spans(0..2, 2)).await;
+    let other = tenant.put(0, &spans(10..14, 2)).await;
+    let large = tenant.put(0, &spans(0..12, 1)).await;
+    let index = Work::Step(IndexStep::Index(vec![large]));
+    let merge = Work::Merge(vec![replaced, other]);
+    overtake_at_each_request(&tenant, &index, &merge, &[0, 1, 10, 11]).await;
+}

@@ -376,3 +376,18 @@ async fn tempos_blocks_are_indexed_once_adopted_and_are_not_rewritten() {
         assert!(tenant.object(&name).await == bytes, "{name} has changed");
     }
 }
+
+#[tokio::test]
+async fn a_backlog_of_unindexed_blocks_does_not_stop_the_merging_of_partitions() {
+    let tenant = Tenant::new();
+    for hour in 0..9 {
+        let first = 160 * u64::from(hour);
+        tenant.put(2 * hour, &spans(first..first + 160, 1)).await;
+    }
+    tenant.run_index_job().await;
+
+    let blocks = tenant.blocks().await;
+    assert!(blocks.partitions.indexed_blocks().count() < 9);
+    let mut partitions = blocks.partitions.all().iter();
+    assert!(partitions.any(|it| it.blocks.len() == 4));
+}

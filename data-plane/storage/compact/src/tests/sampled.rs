@@ -6,13 +6,14 @@ use takt_lane::quarantine::QuarantineDir;
 use takt_model::{Limits, UnixNano};
 use takt_wire::takt::admin::v1::{Segment, SegmentState};
 use takt_wire::takt::control::log::v1::job_payload::Kind;
-use takt_wire::takt::control::log::v1::{IndexJob, RetireReason, SegmentSpec};
+use takt_wire::takt::control::log::v1::{CompactionJob, IndexJob, RetireReason, SegmentSpec};
 use tempfile::TempDir;
 
 use super::{HOUR, Tenant, spans, trace_id};
 use crate::decision_segments::{DecisionSegmentChanges, TenantCatalogues, TraceSamplingOutcome};
 use crate::fixture::control;
 use crate::index::IndexStep;
+use crate::plan::plan_merges;
 use crate::worker::CompactionWorker;
 use crate::{CompactorContext, DroppedTraceStore};
 
@@ -115,6 +116,37 @@ async fn the_index_job_indexes_dropped_traces_without_merging_them() {
         .load_meta_with_filter(&blocks.metas[2])
         .await;
     let decision = last.unwrap().sampling_decision(trace_id(59)).unwrap();
+    assert_eq!(decision.verdict.policy, Some(1));
+}
+
+#[tokio::test]
+async fn dropped_traces_that_fill_a_block_are_merged_and_keep_their_decisions() {
+    let tenant = Sampled::new();
+    for first in [0, 110, 220, 330] {
+        tenant.dropped.put(99, &spans(first..first + 110, 1)).await;
+    }
+    let expected = tenant.dropped.checked().await.spans();
+
+    let (parts, id) = (tenant.parts(), &tenant.kept.id);
+    let policy = parts.dropped_trace_merge_policy(id);
+    let merges = plan_merges(&tenant.dropped.blocks().await.metas, &policy);
+    assert_eq!(Vec::from_iter(merges.iter().map(Vec::len)), [3]);
+    let job = CompactionJob {
+        blocks: Vec::from_iter(merges[0].iter().map(|it| it.0.as_bytes().to_vec())),
+        ..CompactionJob::default()
+    };
+    let worker = CompactionWorker::new(parts, control());
+    Box::pin(worker.run_job_without_lease(id, Kind::Compaction(job))).await;
+
+    let stored = tenant.dropped.checked().await;
+    assert_eq!((stored.blocks.metas.len(), stored.spans()), (2, expected));
+    let merged = stored.blocks.metas.iter().find(|it| it.is_streamed());
+    let merged = merged.unwrap();
+    assert!(stored.is_indexed(merged.block));
+    let catalogue = tenant.dropped.catalogue();
+    let stripes = catalogue.store().read_stripes(merged).await.unwrap();
+    let first = catalogue.store().load_meta_with_filter(&stripes[0]).await;
+    let decision = first.unwrap().sampling_decision(trace_id(0)).unwrap();
     assert_eq!(decision.verdict.policy, Some(1));
 }
 

@@ -3,14 +3,20 @@
 //! The jobs of small tenants spend most of their time waiting for the object store, so many run at
 //! once. Each job reserves an estimate of its memory from `compaction.memory_bytes`, and a large job
 //! runs alone. The jobs of one tenant run one at a time, because their commits would conflict.
+//!
+//! An *erasure*, which is a redaction or a tenant purge, can take hours. A purge needs no memory. A
+//! redaction reserves its tenant and memory for one block at a time, and takes turns with other jobs.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+use tokio::time::{Instant, timeout_at};
 
 const MAX_JOBS: usize = 16;
+const MAX_ERASURES: usize = 4;
 /// Memory that every job needs for its requests and buffers, besides its spans.
 const BASE_BYTES: usize = 4 << 20;
 
@@ -22,6 +28,10 @@ pub(super) struct JobAdmission {
     /// The free memory, in KiB.
     memory: Arc<Semaphore>,
     memory_kib: u32,
+    /// The number of running erasures.
+    erasures: AtomicUsize,
+    /// Whether the worker has capacity, but the control plane has no job for it.
+    is_queue_empty: watch::Sender<bool>,
 }
 
 /// The resources of one job. Dropping the reservation releases them.
@@ -30,8 +40,19 @@ pub(super) struct JobReservation {
     admission: Arc<JobAdmission>,
     tenant: OnceLock<String>,
     memory: Mutex<Option<OwnedSemaphorePermit>>,
-    /// Dropped once the job has memory.
+    /// Dropped once the job has memory, or is admitted as an erasure.
     admitted: Mutex<Option<oneshot::Sender<()>>>,
+    is_erasure: AtomicBool,
+    /// Until when the job's next turn waits for other jobs.
+    next_turn: Mutex<Instant>,
+}
+
+/// The resources for one step of an erasure. Dropping the turn releases them.
+#[derive(Debug)]
+pub(super) struct ErasureTurn<'a> {
+    job: &'a JobReservation,
+    began: Instant,
+    _resources: JobReservation,
 }
 
 impl JobAdmission {
@@ -41,11 +62,13 @@ impl JobAdmission {
             tenants: watch::Sender::default(),
             memory: Arc::new(Semaphore::new(memory_kib as usize)),
             memory_kib,
+            erasures: AtomicUsize::new(0),
+            is_queue_empty: watch::Sender::new(true),
         })
     }
 
-    /// Returns an empty reservation, and a future that completes when the job has memory or has
-    /// ended. The caller must wait for that future before it creates the next reservation.
+    /// Returns an empty reservation, and a future that completes when the job is admitted or has
+    /// ended. All reservations must be used in one task.
     pub(super) fn new_reservation(
         self: &Arc<Self>,
     ) -> (JobReservation, impl Future<Output = ()> + use<>) {
@@ -55,6 +78,8 @@ impl JobAdmission {
             tenant: OnceLock::new(),
             memory: Mutex::default(),
             admitted: Mutex::new(Some(sender)),
+            is_erasure: AtomicBool::new(false),
+            next_turn: Mutex::new(Instant::now()),
         };
         (reservation, async { receiver.await.unwrap_or_default() })
     }
@@ -64,6 +89,14 @@ impl JobAdmission {
         self.wait_for_tenants(|running| running.len() < MAX_JOBS)
             .await;
         drop(self.acquire_memory(self.job_kib(0)).await);
+    }
+
+    pub(super) fn has_capacity_for_erasure(&self) -> bool {
+        self.erasures.load(Ordering::Relaxed) < MAX_ERASURES
+    }
+
+    pub(super) fn set_queue_empty(&self, is_empty: bool) {
+        self.is_queue_empty.send_replace(is_empty);
     }
 
     async fn wait_for_tenants(&self, is_ready: impl FnMut(&BTreeSet<String>) -> bool) {
@@ -113,19 +146,45 @@ impl JobReservation {
         *self.admitted.lock() = None;
     }
 
-    /// Waits until all other jobs have ended, and reserves all memory. Use it for a job that can
-    /// take hours, which would otherwise stall a job that needs more memory for its next step.
-    pub(super) async fn reserve_worker(&self) {
-        let is_own = |tenant: &String| self.tenant.get() == Some(tenant);
-        self.admission
-            .wait_for_tenants(|running| running.iter().all(is_own))
-            .await;
-        self.reserve_memory(usize::MAX).await;
+    /// Admits the job as an erasure, which has no resources between its turns.
+    pub(super) fn admit_erasure(&self) {
+        if !self.is_erasure.swap(true, Ordering::Relaxed) {
+            self.admission.erasures.fetch_add(1, Ordering::Relaxed);
+        }
+        *self.admitted.lock() = None;
+    }
+
+    /// Reserves `tenant` and memory for `bytes` of data, for one step of an erasure. If other jobs
+    /// are waiting, first leaves them as much time as the previous step took.
+    pub(super) async fn take_turn(&self, tenant: &str, bytes: usize) -> ErasureTurn<'_> {
+        // Let the jobs run that wait for what the previous turn has released.
+        tokio::task::yield_now().await;
+        let next_turn = *self.next_turn.lock();
+        let mut queue = self.admission.is_queue_empty.subscribe();
+        drop(timeout_at(next_turn, queue.wait_for(|is_empty| *is_empty)).await);
+
+        let (resources, _) = self.admission.new_reservation();
+        resources.reserve_tenant(tenant).await;
+        resources.reserve_memory(bytes).await;
+        ErasureTurn {
+            job: self,
+            began: Instant::now(),
+            _resources: resources,
+        }
+    }
+}
+
+impl Drop for ErasureTurn<'_> {
+    fn drop(&mut self) {
+        *self.job.next_turn.lock() = Instant::now() + self.began.elapsed();
     }
 }
 
 impl Drop for JobReservation {
     fn drop(&mut self) {
+        if *self.is_erasure.get_mut() {
+            self.admission.erasures.fetch_sub(1, Ordering::Relaxed);
+        }
         if let Some(tenant) = self.tenant.get() {
             self.admission
                 .tenants
@@ -203,18 +262,26 @@ mod tests {
         second_grown.await;
     }
 
-    #[tokio::test]
-    async fn a_job_that_needs_the_whole_worker_lets_the_others_finish() {
-        let admission = JobAdmission::new(100 * MIB);
-        let running = start(&admission, "a", 0).await;
-        let (redaction, _) = admission.new_reservation();
-        redaction.reserve_tenant("b").await;
+    #[tokio::test(start_paused = true)]
+    async fn a_redaction_leaves_half_of_the_time_to_waiting_jobs() {
+        let step = std::time::Duration::from_secs(60);
+        for (is_queue_empty, steps) in [(true, 3), (false, 5)] {
+            let admission = JobAdmission::new(100 * MIB);
+            admission.set_queue_empty(is_queue_empty);
+            let (redaction, admitted) = admission.new_reservation();
+            redaction.admit_erasure();
+            admitted.await;
 
-        let mut alone = pin!(redaction.reserve_worker());
-        assert!(poll!(&mut alone).is_pending());
-        running.reserve_memory(usize::MAX).await;
-        drop(running);
-        alone.await;
-        assert!(admission.wait_for_capacity().now_or_never().is_none());
+            let began = Instant::now();
+            for _ in 0..3 {
+                let turn = redaction.take_turn("a", usize::MAX).await;
+                let mut other = pin!(start(&admission, "a", usize::MAX));
+                assert!(poll!(&mut other).is_pending());
+                tokio::time::sleep(step).await;
+                drop(turn);
+                other.await;
+            }
+            assert_eq!(began.elapsed().as_secs(), steps * step.as_secs());
+        }
     }
 }

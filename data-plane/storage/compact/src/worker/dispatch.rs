@@ -27,6 +27,7 @@ const KINDS: &[&str] = &[
     "tenant_purge",
 ];
 const KINDS_EXCEPT_INDEX: &[&str] = KINDS.split_at(1).1;
+const ERASURE_KINDS: &[&str] = &["redaction", "tenant_purge"];
 
 /// Divides the worker's time between index jobs and merges.
 ///
@@ -108,6 +109,7 @@ impl<S: ControlChannel> Dispatcher<'_, S> {
     /// Waits for capacity and for a job, and returns the future that runs it. Returns `None` if
     /// shutdown has begun.
     async fn next_job(&mut self) -> Option<BoxFuture<'static, ()>> {
+        self.admission.set_queue_empty(false);
         run_until_stopped(self.tasks, self.wait_for_capacity()).await?;
         let job = self.lease_next().await?;
 
@@ -142,7 +144,11 @@ impl<S: ControlChannel> Dispatcher<'_, S> {
     async fn lease_next(&mut self) -> Option<wire::LeasedJob> {
         let poll_interval = self.worker.parts.settings.poll_interval;
         loop {
-            let pause = match self.worker.lease_job(self.turn.kinds(), self.tasks).await? {
+            let mut kinds = self.turn.kinds().to_vec();
+            if !self.admission.has_capacity_for_erasure() {
+                kinds.retain(|kind| !ERASURE_KINDS.contains(kind));
+            }
+            let pause = match self.worker.lease_job(&kinds, self.tasks).await? {
                 Ok(Some(job)) => return Some(job),
                 Ok(None) if self.turn.is_for_merges => {
                     self.turn = Turn::for_index_jobs();
@@ -154,7 +160,9 @@ impl<S: ControlChannel> Dispatcher<'_, S> {
                     2 * poll_interval
                 }
             };
+            self.admission.set_queue_empty(true);
             run_until_stopped(self.tasks, tokio::time::sleep(pause)).await?;
+            self.admission.set_queue_empty(false);
             // A running job may have grown meanwhile.
             run_until_stopped(self.tasks, self.admission.wait_for_capacity()).await?;
         }

@@ -10,7 +10,7 @@ use takt_wire::takt::control::log::v1 as log;
 use tokio::time::Instant;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
-use crate::index::{IndexStep, next_step, plan_rollup_rebuild};
+use crate::index::{IndexStep, next_step, plan_partition_merge, plan_rollup_rebuild};
 use crate::job_memory;
 use crate::plan::unindexed_blocks;
 use crate::rewrite::RewriteError;
@@ -80,6 +80,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         progress: &ProgressCounter,
     ) -> Result<usize, JobError> {
         let catalogue = &self.parts.catalogue;
+        let mut has_just_indexed = false;
         for taken in 0..MAX_STEPS {
             let blocks = catalogue.refresh(tenant).await?;
             let policy = match self.is_for_dropped_traces {
@@ -87,9 +88,14 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 false => self.parts.merge_policy(tenant),
             };
             let candidates = unindexed_blocks(&blocks, catalogue.store(), &policy);
-            let Some(step) = next_step(&blocks, &candidates, &policy) else {
+            // A large tenant always has new blocks, so indexing them takes turns with merging.
+            let merge = has_just_indexed.then(|| plan_partition_merge(&blocks, &policy.sizes));
+            let most_urgent = || next_step(&blocks, &candidates, &policy);
+            let Some(step) = merge.flatten().or_else(most_urgent) else {
                 return Ok(taken);
             };
+            has_just_indexed = matches!(step, IndexStep::Index(_));
+
             self.reserve_and_try_index_step(tenant, &step, &blocks)
                 .await?;
             progress.increment();
@@ -128,6 +134,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
             let Some(step) = IndexStep::for_removed_blocks(&blocks) else {
                 return Ok(());
             };
+            let memory = job_memory::for_index_step(&step, &blocks);
+            let _turn = self.reservation.take_turn(tenant.as_str(), memory).await;
             conflicts += usize::from(!self.try_index_step(tenant, &step).await?);
         }
         Err(RewriteError::Contended.into())

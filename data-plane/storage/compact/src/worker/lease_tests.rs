@@ -30,6 +30,8 @@ struct JobQueue {
     has_many_tenants: bool,
     /// How long the control plane takes to record that a job is complete.
     report_delay: Duration,
+    /// Keeps a redaction from ending until a job ends after the last one was leased.
+    restore_lock: Mutex<Option<tokio::sync::OwnedMutexGuard<()>>>,
     leased: AtomicUsize,
     reports: Mutex<Vec<String>>,
     tasks: Tasks,
@@ -40,6 +42,9 @@ impl JobQueue {
     async fn run_worker(mut self) -> Vec<String> {
         let fixture = Fixture::new(Duration::ZERO).await;
         self.tenant = fixture.tenant.to_string();
+        let lanes = fixture.parts.placement.local_lanes();
+        let lock = lanes.trace_restore_lock(&fixture.tenant);
+        self.restore_lock = Mutex::new(Some(lock.lock_owned().await));
         let queue = Arc::new(self);
         let routes = Routes::new(WorkerServiceServer::from_arc(Arc::clone(&queue)));
         let control = JobClient::new(ReplicaSelector::new(vec![routes]), "worker");
@@ -57,6 +62,7 @@ impl JobQueue {
         let kind = Some(match name {
             "index" => Kind::Index(log::IndexJob {}),
             "retention" => Kind::Retention(log::RetentionJob {}),
+            "redaction" => Kind::Redaction(log::RedactionJob::default()),
             _ => Kind::Compaction(log::CompactionJob::default()),
         });
         let number = self.leased.fetch_add(1, Ordering::Relaxed);
@@ -74,6 +80,9 @@ impl JobQueue {
 
     fn record(&self, report: String) {
         self.reports.lock().push(report);
+        if self.waiting.lock().is_empty() {
+            *self.restore_lock.lock() = None;
+        }
         if self.reports.lock().len() == self.leased.load(Ordering::Relaxed)
             && self.waiting.lock().is_empty()
         {
@@ -168,4 +177,14 @@ async fn the_small_jobs_of_different_tenants_run_sixteen_at_a_time() {
         assert_eq!(reports, ["retention"; 32]);
         assert_eq!(start.elapsed().as_secs(), rounds * report_delay.as_secs());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_jobs_run_during_redactions() {
+    let queue = JobQueue {
+        waiting: Mutex::new([vec!["redaction"; 4], vec!["retention"]].concat()),
+        ..JobQueue::default()
+    };
+    let reports = Box::pin(queue.run_worker()).await;
+    assert_eq!((reports[0].as_str(), reports.len()), ("retention", 5));
 }

@@ -22,11 +22,12 @@ use uuid::Uuid;
 
 use self::criteria::Criteria;
 use self::rules::RuleRedaction;
+use super::admission::ErasureTurn;
 use super::{CompactionWorker, JobError, ProgressCounter};
-use crate::SpanFilterFn;
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
 use crate::split_traces::SplitTraceBatches;
+use crate::{SpanFilterFn, job_memory};
 
 /// Maximum number of passes in which a redaction finds and rewrites blocks. Concurrent merges can make several necessary.
 const MAX_ROUNDS: usize = 10;
@@ -250,6 +251,14 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         &self.worker.parts.catalogue
     }
 
+    /// Waits for the job's turn to read or rewrite `metas`.
+    async fn take_turn(&self, metas: &[Arc<BlockMeta>]) -> ErasureTurn<'_> {
+        let blocks = self.catalogue().tenant_entry(self.tenant).blocks();
+        let memory = job_memory::for_blocks(metas, &blocks);
+        let reservation = &self.worker.reservation;
+        reservation.take_turn(self.tenant.as_str(), memory).await
+    }
+
     /// Whether `block`, to which the job is limited, is an active, expired or unreadable block, or a quarantine file.
     async fn has_block(&self, block: BlockId) -> Result<bool, JobError> {
         let listed = self.catalogue().refresh(self.tenant).await?;
@@ -355,8 +364,10 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         let options = self
             .worker
             .rewrite_options(self.tenant, meta.takt.expires, disposal);
+        let metas = [meta];
+        let _turn = self.take_turn(&metas).await;
         self.worker
-            .rewrite_blocks(self.tenant, &[meta], options, Some(filter), result)
+            .rewrite_blocks(self.tenant, &metas, options, Some(filter), result)
             .await
     }
 
@@ -368,6 +379,8 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
     ) -> Result<(), JobError> {
         self.purge_unreadable().await?;
         Box::pin(self.worker.unindex_removed_blocks(self.tenant)).await?;
+        // During a turn, no other job of this worker has an unfinished block of the tenant.
+        let _turn = self.take_turn(&[]).await;
         // Blocks that earlier merges replaced also contain the traces. Delete them now, even if queries still read them.
         let tidied = self
             .catalogue()
@@ -480,9 +493,13 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         progress: &ProgressCounter,
     ) -> Result<BTreeSet<TraceId>, takt_store::Error> {
         let store = self.catalogue().store().uncached();
+        let turn = self.take_turn(&targets[..targets.len().min(1)]).await;
         let splits = batches.for_target(0).await?;
         let mut traces = splits.evaluate_loose(selector).await?;
+        drop(turn);
+
         for (at, meta) in targets.iter().enumerate() {
+            let _turn = self.take_turn(std::slice::from_ref(meta)).await;
             let splits = batches.for_target(at).await?;
             let matches = Arc::new(splits.evaluate(meta, selector).await?);
             let mut groups = store.stream_row_groups(meta).await?;

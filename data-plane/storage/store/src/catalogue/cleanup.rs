@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use object_store::Attributes;
 use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
@@ -24,6 +24,8 @@ const VOID_RETENTION: Duration = Duration::from_hours(30 * 24);
 const MAX_VERIFIED: usize = 3;
 /// Maximum number of blocks with unreadable metadata that one call reads again.
 const MAX_REREAD: usize = 500;
+/// Number of blocks that are deleted at the same time. A large tenant replaces ten every second.
+const CONCURRENT_DELETIONS: usize = 32;
 /// Time without a write after which an unfinished block counts as abandoned. Every request times out well before that.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -160,6 +162,7 @@ impl Catalogue {
         let is_past_grace = |at: UnixNano| now.since(at) >= grace || at.since(now) >= CLEANUP_DELAY;
         let (begun, voided) = (now.minus(silent), now.minus(VOID_RETENTION));
         let (mut tidied, uncounted) = (CleanupReport::default(), entry.inactive_blocks(&found));
+        let mut deletions = Vec::new();
         for (block, is_over) in entry.leftover_blocks(&found, is_past_grace, begun, voided) {
             // Skip Tempo's blocks unless the catalogue has removed them, which only a process that adopted them can do.
             if !self.store.may_modify_by_id(block) && !entry.is_removed(block) {
@@ -170,19 +173,17 @@ impl Catalogue {
                 if is_staged && !self.abandon_staged_block(tenant, block).await? {
                     continue;
                 }
-                self.store.delete_block(tenant, block).await?;
-                for name in found.others.get(&block).into_iter().flatten() {
-                    self.store
-                        .delete(&self.store.block_object_path(tenant, block, name))
-                        .await?;
-                }
-                tidied.deleted += 1;
+                deletions.push(self.delete_listed_block(tenant, block, &found).boxed());
             } else if !entry.is_removed(block) {
                 // Use the earlier time, because the block's ID may come from a clock that was ahead.
                 let begun = block_creation_time(block).min(found.objects[&block]);
                 tidied.unfinished.push((block, begun));
             }
         }
+        tidied.deleted = deletions.len() as u64;
+        let deletions = stream::iter(deletions).buffer_unordered(CONCURRENT_DELETIONS);
+        deletions.try_collect::<()>().await?;
+
         let partitions = entry.partitions();
         tidied.unfinished_partitions = self
             .delete_unused_partitions(tenant, &partitions, &found, is_past_grace, begun)
@@ -194,6 +195,20 @@ impl Catalogue {
         }
         Box::pin(self.quarantine_missing_blocks(tenant, &found)).await?;
         Ok(tidied)
+    }
+
+    async fn delete_listed_block(
+        &self,
+        tenant: &TenantId,
+        block: BlockId,
+        found: &ObjectListing,
+    ) -> Result<(), Error> {
+        self.store.delete_block(tenant, block).await?;
+        for name in found.others.get(&block).into_iter().flatten() {
+            let path = self.store.block_object_path(tenant, block, name);
+            self.store.delete(&path).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn write_index(

@@ -186,6 +186,7 @@ impl RuleRedaction {
         store: &StoreRedaction<'_, S>,
         meta: &Arc<BlockMeta>,
     ) -> Result<bool, JobError> {
+        let _turn = store.take_turn(std::slice::from_ref(meta)).await;
         let reader = store.catalogue().store().uncached();
         let mut groups = reader.stream_row_groups(meta).await?;
         let mut has_changes = false;
