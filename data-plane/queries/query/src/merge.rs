@@ -378,8 +378,18 @@ impl QueryExecution {
                     .await
             }
             (MergedResult::Merged(sum), partial_result) => {
-                sum.merge(partial_result);
-                let bytes = sum.memory();
+                let input_bytes = self.result_lease.bytes() + partial_result.memory();
+                let mut merged = std::mem::replace(sum, PartialResult::empty(&self.input.plan));
+                let merge = move || {
+                    merged.merge(partial_result);
+                    let bytes = merged.memory();
+                    Ok((merged, bytes))
+                };
+
+                let workers = self.input.context.workers();
+                let merge = workers.run_if_large(self.running.handle(), input_bytes, merge);
+                let (merged, bytes) = merge.await?;
+                *sum = merged;
                 self.result_lease.resize_waiting(bytes).await
             }
             (MergedResult::Search(_), PartialResult::Metrics(_) | PartialResult::List(_)) => {

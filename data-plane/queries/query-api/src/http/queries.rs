@@ -143,9 +143,6 @@ pub(super) struct AdmittedQuery {
     pub(super) format: ResponseFormat,
 }
 
-/// A response of at least this size is encoded on a worker, so that it does not delay other connections.
-const LARGE_RESPONSE_BYTES: usize = 256 << 10;
-
 /// Estimated size of an encoded response, as a multiple of its protobuf size.
 const TEXT_SIZE_FACTOR: usize = 4;
 
@@ -173,12 +170,10 @@ impl AdmittedQuery {
         let running = context.begin_query(&self.tenants);
         let mut lease = running.handle().new_memory_lease();
         lease.resize(size.saturating_mul(TEXT_SIZE_FACTOR))?;
-        let written = if size < LARGE_RESPONSE_BYTES {
-            write(form)?
-        } else {
-            let workers = context.workers();
-            workers.run(running.handle(), move |_| write(form)).await?
-        };
+        let written = context
+            .workers()
+            .run_if_large(running.handle(), size, move || write(form))
+            .await?;
         lease.resize(written.body().len())?;
         Ok(written.map(|body| {
             Bytes::from_owner(BodyWithMemoryLease {

@@ -36,6 +36,9 @@ use memory::MemoryWait;
 pub(crate) use memory::QueryMemory;
 use partial_reasons::PartialResultReasons;
 
+/// Work on less data is too short to delay other requests, and would mostly wait for a worker.
+const LARGE_INPUT_BYTES: usize = 256 << 10;
+
 /// The worker threads that all queries share. Waiting tenants are served round-robin.
 #[derive(Debug, Clone)]
 pub struct WorkerPool(FairSemaphore);
@@ -101,6 +104,21 @@ impl WorkerPool {
             true => QueryError::Cancelled,
             false => QueryError::Internal(format!("a query worker stopped unexpectedly: {error}")),
         })?
+    }
+
+    /// [Runs](Self::run) `work` on a worker if its input of `bytes` is large, and otherwise at once.
+    ///
+    /// The runtime's threads also receive spans, and they do not take turns among tenants.
+    pub async fn run_if_large<T: Send + 'static>(
+        &self,
+        handle: &QueryHandle,
+        bytes: usize,
+        work: impl FnOnce() -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        if bytes < LARGE_INPUT_BYTES {
+            return work();
+        }
+        self.run(handle, |_| work()).await
     }
 
     /// [Runs](Self::run) `work` on the columns of a live segment.
@@ -367,6 +385,19 @@ mod tests {
         let message = tokio::time::timeout(Duration::from_secs(30), message).await;
         assert_eq!(message.expect("no deadlock").unwrap(), "message");
         assert_eq!(piece.await.unwrap(), "piece");
+    }
+
+    #[tokio::test]
+    async fn only_work_on_large_inputs_waits_for_a_worker() {
+        let (workers, running) = (WorkerPool::new(1), running());
+        let run = |bytes| workers.run_if_large(running.handle(), bytes, move || Ok(bytes));
+        let busy = workers.acquire_permit(running.handle()).await;
+
+        assert_eq!(run(100).now_or_never().unwrap().unwrap(), 100);
+        let mut large = run(LARGE_INPUT_BYTES).boxed();
+        assert!(futures::poll!(&mut large).is_pending());
+        drop(busy);
+        assert_eq!(large.await.unwrap(), LARGE_INPUT_BYTES);
     }
 
     #[tokio::test]

@@ -176,5 +176,5 @@ async fn send_job(
     if !job.marks.is_empty() && !reply.applies_marks {
         return Box::pin(job.clone().run(context, handle)).await;
     }
-    wire::decode_output(reply, &job.plan)
+    wire::decode_reply(context.workers(), reply, Arc::clone(&job.plan), handle).await
 }

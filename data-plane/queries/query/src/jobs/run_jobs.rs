@@ -219,7 +219,7 @@ pub(crate) async fn query_recent_segment(
             query_local_segment(context, segment, plan, skip, handle).boxed()
         }
         (None, SegmentLocation::Remote(remote)) => {
-            query_remote_segment(remote, plan, &skip, handle).boxed()
+            query_remote_segment(context, remote, plan, &skip, handle).boxed()
         }
     };
     handle.retry_for_memory(query).await
@@ -250,8 +250,9 @@ pub(crate) async fn query_local_segment(
 
 /// Evaluates a query on a live segment of another process, except for the traces in `skip`.
 async fn query_remote_segment(
+    context: &RequestContext,
     remote: &RemoteSegment,
-    plan: &QueryPlan,
+    plan: &Arc<QueryPlan>,
     skip: &[TraceFingerprint],
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
@@ -260,7 +261,7 @@ async fn query_remote_segment(
         Some(Answer::Run(found)) => {
             let cpu = found.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
             handle.add_cpu_time(Duration::from_nanos(cpu));
-            wire::decode_output(found, plan)
+            wire::decode_reply(context.workers(), found, Arc::clone(plan), handle).await
         }
         _ => Ok(JobOutput::empty(plan)),
     }

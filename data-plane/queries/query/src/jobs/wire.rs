@@ -18,6 +18,7 @@ use takt_wire::takt::query::v1::{self as proto, list_question, run_request, run_
 use super::job::{BlockJob, JobOutput, QueryCost};
 use crate::base::TraceFingerprint;
 use crate::base::error::{InvalidRequest, QueryError};
+use crate::base::work::{QueryHandle, WorkerPool};
 use crate::plan::partial_result::PartialResult;
 use crate::plan::tag_list::{TagListQuery, TagListTarget};
 use crate::plan::{self, QueryPlan};
@@ -230,6 +231,31 @@ fn decode_tag_list_plan(message: proto::ListQuestion) -> Result<QueryPlan, Query
 /// unless both processes know the hint, instead of misreading the buckets.
 fn compatibility_marker_count(plan: &QueryPlan) -> usize {
     usize::from(plan.uses_fine_buckets())
+}
+
+/// Like [`encode_output`], but encodes a large output on a worker.
+pub(crate) async fn encode_reply(
+    workers: &WorkerPool,
+    output: JobOutput,
+    plan: Arc<QueryPlan>,
+    handle: &QueryHandle,
+) -> Result<proto::RunResponse, QueryError> {
+    let bytes = output.result.memory();
+    let cpu_nanoseconds = handle.cpu_nanoseconds();
+    let encode = move || Ok(encode_output(output, &plan, cpu_nanoseconds));
+    workers.run_if_large(handle, bytes, encode).await
+}
+
+/// Like [`decode_output`], but decodes a large response on a worker.
+pub(crate) async fn decode_reply(
+    workers: &WorkerPool,
+    response: proto::RunResponse,
+    plan: Arc<QueryPlan>,
+    handle: &QueryHandle,
+) -> Result<JobOutput, QueryError> {
+    let bytes = prost::Message::encoded_len(&response);
+    let decode = move || decode_output(response, &plan);
+    workers.run_if_large(handle, bytes, decode).await
 }
 
 /// Encodes a job's output as a response.

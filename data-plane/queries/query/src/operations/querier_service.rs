@@ -38,7 +38,7 @@ impl QuerierService {
         let handle = job.plan.job_query_handle(running.handle());
         let plan = Arc::clone(&job.plan);
         let output = job.run(&context, &handle).await?;
-        Ok(wire::encode_output(output, &plan, handle.cpu_nanoseconds()))
+        wire::encode_reply(context.workers(), output, plan, &handle).await
     }
 }
 

@@ -203,11 +203,8 @@ impl RecentSpansService {
                 let handle = plan.job_query_handle(handle);
                 let output =
                     query_local_segment(context, segment, Arc::clone(&plan), skip, &handle).await?;
-                Ok(Answer::Run(jobs::wire::encode_output(
-                    output,
-                    &plan,
-                    handle.cpu_nanoseconds(),
-                )))
+                let reply = jobs::wire::encode_reply(workers, output, plan, &handle).await?;
+                Ok(Answer::Run(reply))
             }
             Ask::Fetch(wanted) => {
                 let fetch = move |columns: &SpanColumns, _: &QueryHandle| {

@@ -104,6 +104,10 @@ impl QueryMemory {
 }
 
 impl MemoryLease {
+    pub(crate) fn bytes(&self) -> usize {
+        self.share.bytes()
+    }
+
     /// Like [`resize`](Self::resize), but waits briefly if other queries hold the memory.
     ///
     /// # Errors
