@@ -33,3 +33,8 @@ test("partitions appear with a ring, and with Kafka before the ring exists", () 
 test("an entry with content still needs its permission", () => {
   expect(cluster({ hasRings: true }, { may: [], tenants: [] })).toBeUndefined();
 });
+
+test("incidents and alerts need no permission of the control plane", () => {
+  const [[, links] = []] = buildMenu({ may: [], tenants: [] }, { nodes: [], leases: [], hasRings: false });
+  expect(links?.slice(0, 3).map(([, name]) => name)).toEqual(["Services", "Incidents", "Alerts"]);
+});

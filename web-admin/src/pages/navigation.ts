@@ -6,6 +6,8 @@ export const MENU_GROUPS = [
     "Traces",
     [
       ["/services", "Services"],
+      ["/incidents", "Incidents"],
+      ["/alerts", "Alerts"],
       ["/errors", "Errors"],
       ["/map", "Service map"],
       ["/traces", "Search"],

@@ -149,6 +149,8 @@ test("a token that may only read traces of a tenant sees those and nothing else"
     "Takt",
     "Attention",
     "Services",
+    "Incidents",
+    "Alerts",
     "Errors",
     "Service map",
     "Search",
