@@ -5,6 +5,7 @@ import { useRouter } from "@tanstack/react-router";
 import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { readSignInCallback, redirectUri } from "../api/oidc";
 import { session } from "../api/session";
+import { Loading } from "../ui/EmptyState";
 import { SignInPage } from "./SignIn";
 
 /** The OIDC callback page. Exchanges the authorisation code for a token, then returns to the original page. */
@@ -30,7 +31,7 @@ export function OidcCallbackPage() {
       return true;
     },
   });
-  if (!error) return null;
+  if (!error) return <Loading />;
   const why = error instanceof ConnectError ? error.rawMessage : error.message;
   return <SignInPage reason="unknown" why={why} onDone={() => router.navigate({ to: "/", replace: true })} />;
 }

@@ -10,6 +10,7 @@ import { RevisionTimeContext } from "../api/revisionTime";
 import { formatCount } from "../format/quantity";
 import { formatDateTime } from "../format/time";
 import { DisabledReasonContext } from "../ui/ActionButton";
+import { Loading } from "../ui/EmptyState";
 import { ErrorMessage } from "../ui/ErrorMessage";
 import { RevisionBanner } from "./RevisionBanner";
 
@@ -51,6 +52,8 @@ export function PastRevisionProvider({
       </RevisionBanner>
       {error ? (
         <ErrorMessage error={error} />
+      ) : data === undefined ? (
+        <Loading />
       ) : (
         data && (
           <TransportProvider transport={transport}>

@@ -2,6 +2,7 @@ import { useRouter } from "@tanstack/react-router";
 import { useEffect } from "react";
 import { canReadTraces } from "../api/queryApi";
 import { session } from "../api/session";
+import { Loading } from "../ui/EmptyState";
 
 /** Opens the first page: Services for a user who may read traces, and Attention for the others. */
 export function StartRedirect() {
@@ -21,5 +22,5 @@ export function StartRedirect() {
       isCurrent = false;
     };
   }, [router]);
-  return null;
+  return <Loading />;
 }

@@ -2,6 +2,7 @@ import { type ClaimMapping, type OidcIssuer, OidcIssuerService } from "takt-admi
 import { useAllPages } from "../../api/useAllPages";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { SimpleTable } from "../../ui/SimpleTable";
@@ -55,7 +56,7 @@ const describeMapping = ({ claim, pattern, policy }: ClaimMapping) => (
 export function IssuerTable() {
   const { pages, error } = useAllPages(listOidcIssuers, {});
   if (error) return <ErrorMessage error={error} />;
-  if (!pages) return null;
+  if (!pages) return <Loading />;
   return (
     <SimpleTable
       label="Issuers"

@@ -3,6 +3,7 @@ import { type AccessPolicy, AccessPolicyService } from "takt-admin/gen/takt/admi
 import { useAllPages } from "../../api/useAllPages";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { SimpleTable } from "../../ui/SimpleTable";
@@ -18,7 +19,7 @@ export function AccessPolicyTable({ tenant = "" }: { tenant?: string }) {
   const scopes = useQuery(listScopes, {}).data?.scopes;
   const { pages, error } = useAllPages(listAccessPolicies, { tenant });
   if (error) return <ErrorMessage error={error} />;
-  if (!pages || !scopes) return null;
+  if (!pages || !scopes) return <Loading />;
   const columns: readonly Column<AccessPolicy>[] = [
     {
       name: "Policy",

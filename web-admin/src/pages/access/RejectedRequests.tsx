@@ -4,6 +4,7 @@ import { useContext } from "react";
 import { AuditService, type Refusal as Refused } from "takt-admin/gen/takt/admin/v1/audit_pb";
 import { RevisionTimeContext } from "../../api/revisionTime";
 import { formatDateTime } from "../../format/time";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { SimpleTable } from "../../ui/SimpleTable";
@@ -58,7 +59,7 @@ export function RejectedRequests() {
   const { data, error } = useQuery(AuditService.method.listRefusals, {}, { refetchInterval: 5_000, enabled: !isPast });
   if (isPast) return <NoHistoryNotice what="rejected requests" />;
   if (error) return <ErrorMessage error={error} />;
-  if (!data) return null;
+  if (!data) return <Loading />;
   return (
     <>
       {data.refusals.some(isAccessError) && (

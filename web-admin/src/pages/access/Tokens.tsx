@@ -4,6 +4,7 @@ import { useAllPages } from "../../api/useAllPages";
 import { formatDate } from "../../format/time";
 import { ActionButton } from "../../ui/ActionButton";
 import { SearchField, SegmentedControl, StatusBadge } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { SimpleTable } from "../../ui/SimpleTable";
@@ -102,7 +103,7 @@ export function TokenList({ of, tenant }: Props) {
           Create token
         </ActionButton>
       </div>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !pages && <Loading />}
       {pages && !error && (
         <SimpleTable
           label="Tokens"

@@ -6,6 +6,7 @@ import { formatMoney, formatMonth } from "../../format/money";
 import { account as route } from "../../routes";
 import { Breadcrumb } from "../../ui/Breadcrumb";
 import { CopyableId } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, SectionList } from "../../ui/Section";
@@ -36,7 +37,7 @@ export function AccountPage() {
         </h1>
         <CopyableId>{tenant}</CopyableId>
       </header>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !data && <Loading />}
       {it && (
         <SectionList>
           <KeyValueList

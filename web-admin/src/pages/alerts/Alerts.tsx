@@ -1,6 +1,6 @@
 import { pluralize } from "../../format/quantity";
 import { alerts as route } from "../../routes";
-import { EmptyState } from "../../ui/EmptyState";
+import { EmptyState, Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import { QueryError } from "../../ui/QueryError";
 import { Section, SectionList } from "../../ui/Section";
@@ -32,7 +32,7 @@ export function AlertsPage() {
       <QueryError error={failureReason} />
       <FailingRules rules={data?.failing ?? []} />
       {!data ? (
-        !failureReason && <p className={page.remark}>Loading…</p>
+        !failureReason && <Loading />
       ) : data.unavailable === "disabled" ? (
         <EmptyState>
           <b>Takt does not evaluate alerting rules.</b> Set <code>ruler.enabled</code> in the configuration.

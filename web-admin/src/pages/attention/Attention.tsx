@@ -4,6 +4,7 @@ import { AttentionService, type Need } from "takt-admin/gen/takt/admin/v1/attent
 import { useLacksTraceAccess } from "../../api/session";
 import { capitalize } from "../../format/text";
 import { formatDateTime } from "../../format/time";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
@@ -30,7 +31,7 @@ export function AttentionPage() {
         <h1>Attention</h1>
       </header>
       {lacksTraces && <TraceTokenPrompt onDone={() => navigate({ to: "/services" })} />}
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !data && <Loading />}
       <div className={css.alerts}>
         <TopAlerts tenant={undefined} />
       </div>

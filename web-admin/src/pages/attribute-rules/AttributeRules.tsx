@@ -12,6 +12,7 @@ import {
 import { capitalize } from "../../format/text";
 import { tenantAttributeRules as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { Section, SectionList } from "../../ui/Section";
@@ -34,7 +35,7 @@ export function TenantAttributeRulesTab() {
   const defaults = useQuery(getOverrides, { scope: { scope: { case: "defaults", value: true } } });
   const { data: who } = useQuery(SessionService.method.whoAmI, {});
   if (error) return <ErrorMessage error={error} />;
-  if (!data || !defaults.isFetched) return null;
+  if (!data || !defaults.isFetched) return <Loading />;
 
   const rules = readRules(data);
   if (rules instanceof Error) return <ErrorMessage error={rules} />;

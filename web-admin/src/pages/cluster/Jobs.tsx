@@ -9,6 +9,7 @@ import { jobs as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { SegmentedControl } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { SectionList } from "../../ui/Section";
@@ -50,7 +51,7 @@ export function JobsPage() {
           {pages && formatJobCount(jobs.length, more)}
         </span>
       </div>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !pages && <Loading />}
       {pages && (
         <SectionList>
           <SimpleTable

@@ -6,6 +6,7 @@ import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { useAllPages } from "../../api/useAllPages";
 import { formatDateTime, formatDuration } from "../../format/time";
 import { StatusBadge } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { Section, SectionList } from "../../ui/Section";
@@ -27,7 +28,7 @@ export function LanesPage() {
       <header className={page.head}>
         <h1>Lanes</h1>
       </header>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !overKafka && !(nodes.pages && leases.pages && past) && <Loading />}
       {overKafka && (
         <p>
           With Kafka, each partition is a lane (a stream of recent spans). See{" "}

@@ -5,6 +5,7 @@ import { RevisionTimeContext } from "../../api/revisionTime";
 import { formatCount, pluralize } from "../../format/quantity";
 import { ActionButton } from "../../ui/ActionButton";
 import { CopyableId, StatusBadge } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, SectionList } from "../../ui/Section";
@@ -35,7 +36,7 @@ export function MembersPage() {
           <NoHistoryNotice what="the leader and members" />
         </SectionList>
       )}
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !data && !isPast && <Loading />}
       {it && (
         <SectionList>
           <KeyValueList

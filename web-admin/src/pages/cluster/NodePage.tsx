@@ -4,6 +4,7 @@ import { RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { formatDateTime } from "../../format/time";
 import { node as route } from "../../routes";
 import { Breadcrumb } from "../../ui/Breadcrumb";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, Section, SectionList } from "../../ui/Section";
@@ -33,7 +34,7 @@ export function NodePage() {
         {it && nodeStateBadges[it.state]}
         {it && <NodeActions node={node} state={it.state} version={it.version} />}
       </header>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !data && <Loading />}
       {it && (
         <SectionList>
           <KeyValueList

@@ -5,6 +5,7 @@ import { pluralize } from "../../format/quantity";
 import { formatDate } from "../../format/time";
 import { nodes as route } from "../../routes";
 import { SearchField, SegmentedControl } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { type Column, VirtualTable } from "../../ui/Table";
@@ -52,7 +53,7 @@ export function NodesPage() {
         </span>
       </div>
       <div ref={scroller} className={page.body}>
-        {error && <ErrorMessage error={error} />}
+        {error ? <ErrorMessage error={error} /> : !pages && <Loading />}
         {pages && (
           <VirtualTable
             label="Nodes"

@@ -9,7 +9,7 @@ import { formatCount } from "../../format/quantity";
 import { ring as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { SegmentedControl } from "../../ui/controls";
-import { EmptyState } from "../../ui/EmptyState";
+import { EmptyState, Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, SectionList } from "../../ui/Section";
@@ -59,6 +59,7 @@ export function RingPage() {
         />
       </div>
       {(error ?? rings.error) && <ErrorMessage error={error ?? rings.error} />}
+      {rings.isPending && <Loading />}
       {rings.data && !it && (
         <SectionList>
           <EmptyState>

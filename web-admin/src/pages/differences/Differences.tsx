@@ -5,6 +5,7 @@ import { QueryApiError } from "../../api/queryApi";
 import { formatRangeInZone } from "../../format/timeZone";
 import { differences as route } from "../../routes";
 import { Button, IconButton } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import { QueryError } from "../../ui/QueryError";
 import { useTimeZone } from "../../ui/useTimeZone";
@@ -34,7 +35,7 @@ export function DifferencesPage() {
   const error = slowest.variables === search ? slowest.error : null;
   if (error instanceof QueryApiError && error.needsTenant)
     return <TenantPicker onChoose={(tenant) => change({ tenant })} />;
-  if (isPending) return null;
+  if (isPending) return <Loading />;
   const hasSelection = selection !== undefined || selectionFrom !== undefined;
   const key = JSON.stringify(search);
   return (

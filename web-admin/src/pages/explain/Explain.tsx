@@ -9,6 +9,7 @@ import { explain as route } from "../../routes";
 import { fullTraceId } from "../../trace/traceId";
 import { Breadcrumb } from "../../ui/Breadcrumb";
 import { Button, CopyableId, StatusBadge } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, Section, SectionList } from "../../ui/Section";
@@ -48,7 +49,7 @@ export function ExplainDecisionPage() {
           </Link>
         )}
       </header>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !decision && <Loading />}
       {decision && (
         <SectionList>
           <DecisionSummary decision={decision} id={id} tenant={tenant} />

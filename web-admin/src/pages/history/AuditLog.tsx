@@ -11,6 +11,7 @@ import {
 import { formatCount } from "../../format/quantity";
 import { formatDate, formatTime } from "../../format/time";
 import { Button } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
@@ -62,7 +63,7 @@ export function AuditLogTable({ label, filters, by = "", onlyUsers, renderAction
     [renderActions],
   );
   if (error) return <ErrorMessage error={error} />;
-  if (!data) return null;
+  if (!data) return <Loading />;
   return (
     <>
       <SimpleTable

@@ -10,6 +10,7 @@ import { formatCount, pluralize } from "../../format/quantity";
 import { type InvoicesSearch, invoices as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { Button, SearchField, SegmentedControl, Select } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { saveAs } from "../../ui/save";
@@ -111,7 +112,7 @@ export function InvoicesPage() {
         </span>
       </div>
       <div ref={scroller} className={page.body} onKeyDown={handleExcludeKey}>
-        {error && <ErrorMessage error={error} />}
+        {error ? <ErrorMessage error={error} /> : !shown && <Loading />}
         {shown && (
           <VirtualTable
             label="Invoices"

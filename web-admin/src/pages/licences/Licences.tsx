@@ -14,7 +14,7 @@ import { capitalize } from "../../format/text";
 import { formatDate } from "../../format/time";
 import { ActionButton } from "../../ui/ActionButton";
 import { StatusBadge } from "../../ui/controls";
-import { EmptyState } from "../../ui/EmptyState";
+import { EmptyState, Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, Section, SectionList } from "../../ui/Section";
@@ -84,7 +84,7 @@ export function LicencesPage() {
           </ActionButton>
         </span>
       </header>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !data && <Loading />}
       {data && (
         <SectionList>
           {isPast && <NoHistoryNotice what="the combined licence status" />}

@@ -6,7 +6,7 @@ import { RevisionTimeContext } from "../../api/revisionTime";
 import { useAllPages } from "../../api/useAllPages";
 import { queries as route } from "../../routes";
 import { SearchField } from "../../ui/controls";
-import { EmptyState } from "../../ui/EmptyState";
+import { EmptyState, Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import { Section, SectionList } from "../../ui/Section";
 import { NoHistoryNotice } from "../NoHistoryNotice";
@@ -22,7 +22,7 @@ export function QueriesPage() {
   const isPast = useContext(RevisionTimeContext) !== undefined;
   const { data: who } = useQuery(SessionService.method.whoAmI, {});
   const { tenants, auditsAll } = useAuditedTenants(who);
-  if (!who) return null;
+  if (!who) return <Loading />;
 
   const onlyAudited = !auditsAll && tenants.length === 1 ? tenants[0] : undefined;
   const tenant = who.onlyTenant || search.tenant || onlyAudited;

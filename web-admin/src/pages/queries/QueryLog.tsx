@@ -5,6 +5,7 @@ import { formatCount, pluralize } from "../../format/quantity";
 import { formatDate, formatTime, nanosToDate, secondsToNanos } from "../../format/time";
 import { type QueriesSearch, queries as route } from "../../routes";
 import { Button, SearchField, Select, StatusBadge } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
@@ -93,7 +94,7 @@ export function QueryLog({ tenant }: { tenant: string }) {
   );
   return (
     <Section title="Log" actions={filters}>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !data && <Loading />}
       {missing.length > 0 && (
         <p role="alert" className={css.notice}>
           The latest queries may be missing, because {missing.join(", ")} did not respond.

@@ -9,6 +9,7 @@ import { lastMonths } from "../../format/period";
 import { formatCount } from "../../format/quantity";
 import { rateCard as route } from "../../routes";
 import { Breadcrumb } from "../../ui/Breadcrumb";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { type Column, VirtualTable } from "../../ui/Table";
@@ -91,7 +92,7 @@ export function PricePreviewPage() {
         )}
       </div>
       <div ref={scroller} className={page.body}>
-        {error && <ErrorMessage error={error} />}
+        {error ? <ErrorMessage error={error} /> : !rows && <Loading />}
         {rows && (
           <VirtualTable
             label="Invoices"

@@ -10,7 +10,7 @@ import { lastMonths } from "../../format/period";
 import { dimensionLabel, formatBilledQuantity, pluralize } from "../../format/quantity";
 import { ActionButton } from "../../ui/ActionButton";
 import { ChangeForm } from "../../ui/ChangeForm";
-import { EmptyState } from "../../ui/EmptyState";
+import { EmptyState, Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { Section, SectionList } from "../../ui/Section";
@@ -47,7 +47,7 @@ export function RateCardsPage() {
           Create rate card
         </ActionButton>
       </header>
-      {error && <ErrorMessage error={error} />}
+      {error ? <ErrorMessage error={error} /> : !data && <Loading />}
       {data && (
         <SectionList>
           {data.cards.map((card) => (

@@ -15,6 +15,7 @@ import { useTenantNames } from "../../api/tenantNames";
 import { formatCount, formatPercent, pluralize } from "../../format/quantity";
 import { capitalize } from "../../format/text";
 import { StatusBadge } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { type Column, VirtualTable } from "../../ui/Table";
@@ -62,7 +63,7 @@ export function SamplingOverviewPage() {
         </div>
       )}
       <div ref={scroller} className={page.body}>
-        {error && <ErrorMessage error={error} />}
+        {error ? <ErrorMessage error={error} /> : !data && <Loading />}
         {data && (
           <VirtualTable
             label="Sampling"

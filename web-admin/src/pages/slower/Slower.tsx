@@ -6,7 +6,7 @@ import { capitalize } from "../../format/text";
 import { slower as route } from "../../routes";
 import { TraceQlEditor } from "../../traceql/Editor";
 import { spanFilterText } from "../../traceql/query";
-import { EmptyState } from "../../ui/EmptyState";
+import { EmptyState, Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import { QueryError } from "../../ui/QueryError";
 import { inEnvironment } from "../traces/environment";
@@ -56,7 +56,7 @@ export function SlowdownPage() {
     update({ q: text || undefined });
   };
 
-  if (isPending) return null;
+  if (isPending) return <Loading />;
   if (failureReason instanceof QueryApiError && failureReason.needsTenant)
     return <TenantPicker onChoose={(tenant) => update({ tenant })} />;
   return (

@@ -2,6 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { defaults as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { LimitTable } from "./LimitTable";
@@ -21,7 +22,7 @@ export function DefaultLimitsPage() {
         <ActionButton form={(close) => <RollBackLimitsForm onClose={close} />}>Roll back</ActionButton>
       </header>
       <div className={page.scroll}>
-        {error && <ErrorMessage error={error} />}
+        {error ? <ErrorMessage error={error} /> : !data && <Loading />}
         {data && (
           <LimitTable
             layers={[data]}

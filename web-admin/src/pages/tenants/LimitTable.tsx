@@ -6,6 +6,7 @@ import { BUDGET_AMOUNT, formatLimit } from "../../format/limit";
 import type { LimitsSearch } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { SearchField, SegmentedControl } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { ChangeLimitForm } from "./ChangeLimit";
@@ -48,7 +49,7 @@ export function LimitTable({
   children,
 }: Props) {
   const { data } = useQuery(OverridesService.method.listOverrideFields, {});
-  if (!data) return null;
+  if (!data) return <Loading />;
   const all = buildLimitRows(data.fields, layers);
   const shown = all.filter((row) => matchesSearch(row.field, q) && (!only || row.from > 0));
   return (

@@ -8,6 +8,7 @@ import { formatDateTime } from "../../format/time";
 import { tenant as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { LabelChip } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { DeleteTenantForm } from "./Delete";
@@ -22,7 +23,7 @@ export function TenantOverviewTab() {
   const { tenant } = route.useParams();
   const { data } = useQuery(TenantService.method.getTenant, { tenant });
   const it = data?.tenant;
-  if (!it) return null;
+  if (!it) return <Loading />;
   const gone = it.state === TenantState.DELETING || it.state === TenantState.DELETED;
   return (
     <div className={css.sheet}>

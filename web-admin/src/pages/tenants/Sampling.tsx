@@ -9,6 +9,7 @@ import { capitalize } from "../../format/text";
 import { tenantSampling as route } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { StatusBadge } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { Section } from "../../ui/Section";
@@ -37,7 +38,7 @@ export function TenantSamplingTab() {
   const hasBudget = data?.set?.policies.some(({ spec }) => spec?.maxAmountPerMonth !== undefined) ?? false;
   const currency = useInvoicePreview(tenant, {}, isNow && hasBudget).bill?.currency;
   if (error) return <ErrorMessage error={error} />;
-  if (!data?.set) return null;
+  if (!data?.set) return <Loading />;
   const { policies, version } = data.set;
   const findings = lint?.findings ?? [];
   return (

@@ -5,6 +5,7 @@ import { pluralize } from "../../format/quantity";
 import { formatDuration, formatMillis } from "../../format/time";
 import { compareTraces as route } from "../../routes";
 import { fullTraceId } from "../../trace/traceId";
+import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import css from "./Compare.module.css";
 import { TenantPicker, TenantSwitcher } from "./TenantPicker";
@@ -39,7 +40,7 @@ export function CompareTracesPage() {
         <TenantSwitcher label="Searched in tenant" tenant={tenant} onSwitchTenant={setTenant} />
       </div>
     );
-  if (!data) return null;
+  if (!data) return <Loading />;
   const { summary, patch, patchOmitted } = data;
   const side = (name: string, side: ComparedTrace) => (
     <Link to="/traces/$trace" params={{ trace: side.traceId }} search={search} className={css.side}>

@@ -4,6 +4,7 @@ import { Link } from "@tanstack/react-router";
 import { type ReactNode, useEffect, useRef } from "react";
 import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { queryApi, type SearchResponse } from "../../api/queryApi";
+import { Loading } from "../../ui/EmptyState";
 import { ExporterSnippets, MisdirectedSpansNotice, useRequiresToken } from "./ExporterSnippets";
 import css from "./Onboarding.module.css";
 
@@ -48,7 +49,7 @@ const TOKEN_PLACEHOLDER = "YOUR_TOKEN";
 /** Shows three ways to send spans to an empty tenant. The normal page replaces it when the first span arrives. */
 export function SendSpansGuide({ tenant, tenantSwitcher }: { tenant: string | undefined; tenantSwitcher: ReactNode }) {
   const requiresToken = useRequiresToken();
-  if (requiresToken === undefined) return null;
+  if (requiresToken === undefined) return <Loading />;
   return (
     <div className={css.first}>
       <h1>No spans yet</h1>

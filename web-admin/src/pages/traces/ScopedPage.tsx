@@ -2,6 +2,7 @@ import { useNavigate } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { QueryApiError } from "../../api/queryApi";
 import { capitalize } from "../../format/text";
+import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
 import { QueryError } from "../../ui/QueryError";
 import { TextWithCode } from "../../ui/TextWithCode";
@@ -52,7 +53,7 @@ export function ScopedPage<T extends ReportStatus>(props: Props<T>) {
       </ScopeBar>
       <QueryError error={error} />
       <ReportMessage of={report} className={page.remark} />
-      {report ? children(report) : !error && <p className={page.remark}>Loading…</p>}
+      {report ? children(report) : !error && <Loading />}
     </div>
   );
 }

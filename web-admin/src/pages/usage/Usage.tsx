@@ -11,6 +11,7 @@ import { formatCount, pluralize } from "../../format/quantity";
 import { usage as route, type UsageSearch } from "../../routes";
 import { Breadcrumb } from "../../ui/Breadcrumb";
 import { SearchField, Select } from "../../ui/controls";
+import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { sortRows } from "../../ui/sorting";
@@ -104,7 +105,7 @@ export function UsagePage() {
         </span>
       </div>
       <div ref={scroller} className={page.body}>
-        {loadError && <ErrorMessage error={loadError} />}
+        {loadError ? <ErrorMessage error={loadError} /> : !rows && <Loading />}
         {rows && (
           <VirtualTable
             label="Usage"

@@ -2,6 +2,7 @@ import { Link } from "@tanstack/react-router";
 import { useCallback, useMemo, useRef } from "react";
 import { pluralize } from "../../../format/quantity";
 import { Button } from "../../../ui/controls";
+import { Loading } from "../../../ui/EmptyState";
 import page from "../../../ui/Page.module.css";
 import { VirtualTable } from "../../../ui/Table";
 import { useTimeZone } from "../../../ui/useTimeZone";
@@ -56,6 +57,7 @@ export function SearchResults({ scope, found, hasDropped }: Props) {
     <>
       <ResultNotes notes={pages?.flatMap(({ remarks }) => remarks) ?? []} />
       <div ref={scroller} className={`${page.body} ${css.body}`} aria-busy={found.isPlaceholderData}>
+        {found.isLoading && !found.failureReason && <Loading />}
         {pages && (
           <div style={{ minWidth: fields.length + keys.length > 0 ? 130 * columns.length : undefined }}>
             <VirtualTable
