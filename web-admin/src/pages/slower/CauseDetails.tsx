@@ -1,10 +1,9 @@
 import { Link } from "@tanstack/react-router";
 import { formatCount, formatPercent } from "../../format/quantity";
-import { formatDuration } from "../../format/time";
 import { equalsCondition, serviceConditions } from "../../trace/filters";
-import { fullTraceId } from "../../trace/traceId";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
+import { ExampleTraces } from "../traces/ExampleTraces";
 import { readTracesSearch } from "../traces/range";
 import {
   causeName,
@@ -85,11 +84,7 @@ export function CauseDetails({ cause, rank, scale, search: pageSearch }: Props) 
       />
       <footer>
         {first && <span>Example traces</span>}
-        {examples.map(({ traceId, durationNanos }) => (
-          <Link key={traceId} to="/traces/$trace" params={{ trace: traceId }} search={search} className={css.link}>
-            <code>{fullTraceId(traceId)}</code> ({formatDuration(durationNanos)})
-          </Link>
-        ))}
+        {first && <ExampleTraces ids={examples.map(({ traceId }) => traceId)} search={search} />}
         {first && baselineExample && (
           <Link
             to="/traces/$trace/against/$other"

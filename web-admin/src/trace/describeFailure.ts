@@ -1,0 +1,15 @@
+import { type Attribute, formatOtlpValue, type Span } from "./span";
+
+const textOf = (attributes: Attribute[] | undefined, key: string) =>
+  formatOtlpValue(attributes?.find((it) => it.key === key)?.value);
+
+/** Returns the type and the first line of a failed span's error. Empty if the span has neither. */
+export function describeFailure({ attributes, events, status }: Span): string {
+  const exception = events?.findLast(({ name }) => name === "exception")?.attributes;
+  const code = textOf(attributes, "http.response.status_code") || textOf(attributes, "http.status_code");
+
+  const type = textOf(exception, "exception.type") || textOf(attributes, "error.type");
+  const message = textOf(exception, "exception.message") || status?.message || "";
+  const text = [type, message.trim().split("\n")[0]].filter(Boolean).join(": ");
+  return text || (Number(code) >= 400 ? `HTTP ${code}` : "");
+}
