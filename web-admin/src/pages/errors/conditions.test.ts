@@ -33,5 +33,5 @@ test("a wrapped cause is looked for in the stack trace", () => {
 });
 
 test("an operation matches with any ID", () => {
-  expect(operationConditions([{ name: "GET /a.b/{id}", count: 1 }])).toEqual([String.raw`name =~ "(?:GET /a\\.b/.+)"`]);
+  expect(operationConditions([{ name: "GET /a.b/{id}" }])).toEqual([String.raw`name =~ "(?:GET /a\\.b/.+)"`]);
 });

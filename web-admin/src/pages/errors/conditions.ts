@@ -1,7 +1,7 @@
 // Translates an error group into TraceQL conditions.
 
 import { equalsCondition, escapeRegex } from "../../trace/filters";
-import type { ErrorGroupStats, NamedCount } from "./report";
+import type { ErrorGroupStats } from "./report";
 
 /** The server truncates a message at 200 bytes, so a pattern of this length may be incomplete. */
 const TRUNCATED_BYTES = 196;
@@ -49,7 +49,7 @@ export function failureConditions({ type, message, frames = [], wrappers }: Fail
 }
 
 /** Returns the condition for the spans of these operations, or none if the list is empty. */
-export function operationConditions(operations: readonly NamedCount[]): string[] {
+export function operationConditions(operations: readonly { name: string }[]): string[] {
   const names = operations.map(({ name }) => name.split("{id}").map(escapeRegex).join(".+"));
   return names.length > 0 ? [`name =~ ${JSON.stringify(`(?:${names.join("|")})`)}`] : [];
 }

@@ -2,6 +2,7 @@
 
 import { serviceConditions } from "../../trace/filters";
 import type { DifferencesSearch } from "../differences/search";
+import { operationConditions } from "../errors/conditions";
 import { searchWithConditions } from "../services/report";
 import type { SlowerSearch } from "../slower/search";
 import { rangeParams, readTracesSearch, type TracesSearch } from "../traces/range";
@@ -24,15 +25,33 @@ export function slowerSearch(incident: Incident, end: number, search: TracesSear
   };
 }
 
-/** Compares the spans of the responsible service before and during an incident that lasts until `end`. */
+/**
+ * Compares the responsible service's requests before and during an incident that lasts until `end`.
+ * Among all of its spans, the calls that the requests make would hide the cause.
+ */
 export function differencesSearch(incident: Incident, end: number, search: TracesSearch): DifferencesSearch {
   const [symptom] = incident.symptoms;
   const { name, namespace } = responsibleService(incident);
+  const requests = affectedRequestConditions(incident, name, namespace);
   return {
-    ...searchWithConditions(search, ...serviceConditions(name, namespace)),
+    ...searchWithConditions(search, ...serviceConditions(name, namespace), ...requests),
     ...rangeParams({ from: incident.baselineStart, to: end }),
     selection: symptom.kind === "errors" ? "{ status = error }" : undefined,
     selectionFrom: incident.start,
     selectionTo: end,
   };
+}
+
+/**
+ * Returns the conditions for the requests to those endpoints of a service that have the first
+ * symptom's kind. Without such endpoints there are none, because the change can be in its calls.
+ */
+function affectedRequestConditions({ symptoms }: Incident, name: string, namespace = ""): string[] {
+  const endpoints = symptoms
+    .filter((it) => it.kind === symptoms[0].kind && it.service === name && (it.namespace ?? "") === namespace)
+    .flatMap(({ endpoint }) => endpoint ?? []);
+  if (endpoints.length === 0) return [];
+
+  // A call often has the same name as the request that makes it.
+  return [...operationConditions([...new Set(endpoints)].map((name) => ({ name }))), "kind != client"];
 }
