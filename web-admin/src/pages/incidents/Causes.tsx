@@ -5,6 +5,7 @@ import { TextWithCode } from "../../ui/TextWithCode";
 import { NodeLink } from "../services/NodeLink";
 import { ExampleTraces } from "../traces/ExampleTraces";
 import type { TracesSearch } from "../traces/range";
+import { describeEvidenceCoverage } from "./coverage";
 import css from "./Incidents.module.css";
 import { type IncidentCause, isService } from "./report";
 
@@ -26,13 +27,16 @@ export const CausesSection = ({ causes, search }: { causes: readonly IncidentCau
               <TextWithCode>{cause.summary}</TextWithCode>
             </h3>
             <CauseFacts cause={cause} search={search} />
-            <ul className={css.evidence} aria-label="Evidence">
-              {cause.evidence.map((sentence) => (
-                <li key={sentence}>
-                  <TextWithCode>{sentence}</TextWithCode>
-                </li>
-              ))}
-            </ul>
+            <div>
+              <small>{describeEvidenceCoverage(cause)}</small>
+              <ul className={css.evidence} aria-label="Evidence">
+                {cause.evidence.map((sentence) => (
+                  <li key={sentence}>
+                    <TextWithCode>{sentence}</TextWithCode>
+                  </li>
+                ))}
+              </ul>
+            </div>
             {cause.examples.length > 0 && (
               <div>
                 <small>Example traces</small>
@@ -49,6 +53,8 @@ export const CausesSection = ({ causes, search }: { causes: readonly IncidentCau
 function CauseFacts({ cause, search }: { cause: IncidentCause; search: TracesSearch }) {
   const { kind, name, namespace } = cause;
   const subject = isService(cause) ? <NodeLink node={{ kind: "service", name, namespace }} search={search} /> : name;
-  const details = DETAILS.filter((key) => cause[key]).map((key) => [capitalize(key), cause[key]] as const);
+  const details = DETAILS.filter((key) => cause[key]).map(
+    (key) => [capitalize(key), key === "statement" ? <code key={key}>{cause[key]}</code> : cause[key]] as const,
+  );
   return <KeyValueList of={[[kind === "external" ? "External host" : capitalize(kind), subject], ...details]} />;
 }

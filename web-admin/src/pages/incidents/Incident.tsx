@@ -14,6 +14,7 @@ import { ScopedPage } from "../traces/ScopedPage";
 import { useEnvironments } from "../traces/useEnvironments";
 import { useReport } from "../traces/useReport";
 import { CausesSection } from "./Causes";
+import { describeSymptomCoverage } from "./coverage";
 import { IncidentList } from "./IncidentList";
 import css from "./Incidents.module.css";
 import { differencesSearch, slowerSearch } from "./links";
@@ -30,14 +31,17 @@ export function IncidentPage() {
   const zone = useTimeZone();
   const { environments, isPending } = useEnvironments(search);
   const { data, failureReason } = useReport<IncidentReport>("incidents", search, { enabled: !isPending });
-  const title = (
-    <>
-      <Breadcrumb to="/services" search={search}>
-        Services
-      </Breadcrumb>
-      {began === undefined ? "Incidents" : "Incident"}
-    </>
-  );
+  const title =
+    began === undefined ? (
+      "Incidents"
+    ) : (
+      <>
+        <Breadcrumb to="/incidents" search={search} activeOptions={{ exact: true }}>
+          Incidents
+        </Breadcrumb>
+        Incident
+      </>
+    );
   const content = (report: IncidentReport) => {
     const incident = began !== undefined && nearestIncident(report.incidents, began, service ? [service] : []);
     if (!incident) return <IncidentList incidents={report.incidents} search={search} />;
@@ -71,7 +75,9 @@ function IncidentDetails({ incident, report, search }: DetailsProps) {
           <h2>
             <TextWithCode>{incident.summary}</TextWithCode>
           </h2>
-          <p>{formatPeriodInZone(incident.start, incident.end, zone)}</p>
+          <p>
+            {formatPeriodInZone(incident.start, incident.end, zone)}. {describeSymptomCoverage(incident.symptoms[0])}
+          </p>
         </div>
         <nav aria-label="Investigate" className={services.actions}>
           <Link to="/slower" search={slowerSearch(incident, end, search)}>

@@ -9,6 +9,7 @@ import { displayName } from "../services/report";
 import { useVersionMarks } from "../services/versionMarks";
 import { formatNumber, formatSeconds } from "../traces/explore/series";
 import type { TracesSearch } from "../traces/range";
+import css from "./Incidents.module.css";
 import { type Incident, responsibleService, type Symptom, type SymptomKind } from "./report";
 
 const MEASURES: Record<SymptomKind, { name: string; format: (value: number) => string }> = {
@@ -29,6 +30,10 @@ const COLUMNS: Column<Symptom>[] = [
 export const SymptomsSection = ({ symptoms }: { symptoms: readonly Symptom[] }) => (
   <Section title="Symptoms">
     <SimpleTable label="Symptoms" rows={symptoms} id={(row) => JSON.stringify(row)} empty="" columns={COLUMNS} />
+    <p className={css.note}>
+      Each row covers all versions and pods of its service. During is the mean while that symptom lasted, and Before is
+      the mean just before it began.
+    </p>
   </Section>
 );
 

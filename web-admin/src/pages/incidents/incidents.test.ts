@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
 import { formatPeriodInZone } from "../../format/timeZone";
 import { overlappingIncident } from "../alerts/firing";
-import { type Incident, nearestIncident } from "./report";
+import { describeEvidenceCoverage } from "./coverage";
+import { differencesSearch } from "./links";
+import { affects, type Incident, type IncidentCause, nearestIncident } from "./report";
 import { fromNotificationSearch } from "./search";
 
 const incident = (service: string, start: number, end?: number): Incident => ({
@@ -43,4 +45,31 @@ test("a period names its day unless that is today", () => {
   const start = Date.UTC(2026, 8, 4, 14, 3) / 1000;
   expect(formatPeriodInZone(start, undefined, "utc", start + 60)).toBe("Since 14:03 UTC");
   expect(formatPeriodInZone(start, start + 600, "utc", start + 86_400)).toBe("04 Sep, 14:03 to 14:13 UTC");
+});
+
+const routes: IncidentCause = { kind: "service", name: "routes", summary: "", evidence: [], examples: [] };
+
+test("an incident affects its cause, but not a service of the same name in another namespace", () => {
+  const caused = { ...incident("gateway", 9000), causes: [routes] };
+  expect(affects(caused, { name: "gateway", namespace: "" })).toBe(true);
+  expect(affects(caused, { name: "routes" })).toBe(true);
+  expect(affects(caused, { name: "routes", namespace: "staging" })).toBe(false);
+});
+
+test("evidence names the part of the system that it covers", () => {
+  expect(describeEvidenceCoverage({ ...routes, version: "2.4.1" })).toMatch(/only for routes 2\.4\.1$/);
+  expect(describeEvidenceCoverage({ ...routes, pod: "r-1", endpoint: "Get" })).toMatch(/routes on pod r-1 in Get$/);
+  expect(describeEvidenceCoverage({ ...routes, kind: "database", name: "redis" })).toMatch(/calls to redis$/);
+});
+
+test("failed requests are compared with other requests to the same endpoints", () => {
+  const caused = { ...incident("gateway", 9000), causes: [routes] };
+  expect(differencesSearch(caused, 9600, {}).q).toBe('{ resource.service.name = "routes" }');
+
+  const symptom = { ...caused.symptoms[0], service: "routes" };
+  caused.symptoms.push({ ...symptom, endpoint: "GET /{id}" }, { ...symptom, kind: "latency", endpoint: "List" });
+  expect(differencesSearch(caused, 9600, {})).toMatchObject({
+    q: '{ resource.service.name = "routes" && name =~ "(?:GET /.+)" && kind != client }',
+    selection: "{ status = error }",
+  });
 });

@@ -51,6 +51,14 @@ export const involves = ({ symptoms, endpoints, causes }: Incident, services: re
   [...symptoms, ...endpoints].some(({ service }) => services.includes(service)) ||
   causes.some(({ name }) => services.includes(name));
 
+type Named = { name: string; namespace?: string | undefined };
+
+/** Whether a service or a backend has a symptom of an incident, or is one of its causes. */
+export function affects({ symptoms, endpoints, causes }: Incident, { name, namespace = "" }: Named) {
+  const affected = [...symptoms, ...endpoints].map(({ service, namespace }) => ({ name: service, namespace }));
+  return [...affected, ...causes].some((it) => it.name === name && (it.namespace ?? "") === namespace);
+}
+
 /**
  * Returns the incident that began closest to `start`, because incidents have no ID and their start can move.
  * Incidents that involve one of `services` take precedence.
