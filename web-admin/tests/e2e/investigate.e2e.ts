@@ -56,7 +56,11 @@ const investigate = (page: Page, name: string) =>
   page.getByRole("navigation", { name: "Investigate" }).getByRole("link", { name });
 
 async function openExampleTrace(page: Page) {
-  await list(page, "Example traces").getByRole("link").first().click();
+  const example = list(page, "Example traces").getByRole("listitem").first();
+  await expect(example).toHaveText(
+    /^checkout POST \/checkout [\d.]+ ms Failed in payments with NullPointerException: card/,
+  );
+  await example.getByRole("link").click();
   await expect(page.getByRole("treegrid", { name: "Spans" })).toContainText("POST /charge");
   await expect(page.getByRole("main")).toContainText("NullPointerException");
 }
@@ -66,11 +70,16 @@ test("why is checkout failing: the first page says so, and one click shows the e
   const incident = list(page, "Incidents").getByRole("link");
   await expect(incident).toHaveText(/checkout fails .*payments 3\.2\.0.*NullPointerException.*Since .*\d\d:\d\d UTC/i);
   await expect(list(page, "Firing alerts").getByRole("link", { name: "Incident" })).toBeVisible();
+  // The old timeouts of `stock` can have a banner, because they are not part of the incident.
+  await expect(list(page, "Failures").filter({ hasText: /payments|checkout/ })).toHaveCount(0);
+  await expect(page.getByText("No spans since")).toHaveCount(0);
   await review(page, "first-page");
 
   await incident.click();
   await expect(page.getByRole("heading", { level: 3 }).first()).toHaveText(CAUSE);
   await expect(list(page, "Evidence").getByRole("listitem").first()).toBeVisible();
+  await expect(page.getByText("covers all versions and pods of checkout")).toBeVisible();
+  await expect(page.getByText("Evidence from sampled traces, only for payments 3.2.0")).toBeVisible();
   await expect(page.getByRole("figure")).toContainText(/Marked at .*: Start/);
   await expect(page.getByRole("figure")).toContainText(/Marked at .*3\.2\.0/);
   await expect(table(page, "Affected endpoints")).toContainText("POST /checkout");
@@ -83,7 +92,33 @@ test("why is checkout failing: the first page says so, and one click shows the e
   expect(searchParams.get("baselineTo")).toBe(searchParams.get("from"));
   await page.goBack();
   await investigate(page, "What is different?").click();
-  await expect(page.getByRole("main")).toContainText("3.2.0");
+  await expect(table(page, "Differences")).toContainText("3.2.0");
+  await expect(page.getByRole("textbox", { name: "Span filter" })).toHaveValue(/"payments".*POST \/charge/);
+});
+
+test("incidents and alerts are in the menu and in the command palette", async ({ page }) => {
+  await page.goto(`${shop.console}services?since=1800`);
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Incidents" }).click();
+  await expect(page).toHaveURL(/incidents\?since=1800/);
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Incidents");
+  await expect(list(page, "Incidents")).toContainText(CAUSE);
+
+  await page.keyboard.press("Control+k");
+  await page.getByRole("combobox", { name: /page or tenant/ }).fill("alerts");
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Alerts");
+  await expect(list(page, "Firing alerts")).toContainText("CheckoutErrors");
+});
+
+test("a service's page shows only the incidents that affect it", async ({ page }) => {
+  await page.goto(`${shop.console}services/stock`);
+  await expect(page.getByText("No incidents affect this service")).toBeVisible();
+
+  await page.goto(`${shop.console}services/checkout`);
+  await expect(list(page, "Incidents")).toContainText(CAUSE);
+  await expect(list(page, "Failures")).toHaveCount(0);
+  await list(page, "Incidents").getByRole("link").click();
+  await expect(page.getByRole("heading", { level: 3 }).first()).toHaveText(CAUSE);
 });
 
 test("which exception is new since the deploy: one click", async ({ page }) => {

@@ -2,7 +2,7 @@ import type { Page } from "@playwright/test";
 import { accessibilityViolations } from "./accessibility";
 import { failedCheckout, largeCompany, sendRepeatedly, stockRequest, successfulCheckout } from "./applications";
 import { expect, test } from "./server";
-import { sendFailedPayments, sendTrace, type TestSpan } from "./spans";
+import { sendFailedPayments, sendTrace, sendTraces, type TestSpan } from "./spans";
 
 const mapNodes = (page: Page) => page.getByRole("list", { name: "Services, databases and queues" }).getByRole("button");
 
@@ -165,4 +165,41 @@ test("services of the same name in two namespaces have their own rows, pages and
   await page.getByRole("row", { name: /POST/ }).first().getByRole("link").first().click();
   await expect(page.getByRole("heading", { level: 1 })).toContainText("shop/api POST /checkout");
   await expect(page.getByTitle("Each service's fraction")).toContainText("billing/api");
+});
+
+test("Services says when spans have stopped, and charts each row on a small screen", async ({ page, start }) => {
+  const takt = await start();
+  const stopped = 60_000 * Math.floor(Date.now() / 60_000 - 10);
+  const spans = [{ name: "GET /" }];
+  await sendTraces(
+    takt.otlp,
+    Array.from({ length: 200 }, (_, at) => ({ id: at + 1, spans, began: stopped - 1_000 * at })),
+  );
+  await page.setViewportSize({ width: 1280, height: 720 });
+  const notice = page.getByRole("status").filter({ hasText: "No spans since" });
+  for (const since of [86_400, 3_600]) {
+    await page.goto(`${takt.console}services?since=${since}`);
+    await expect(notice).toContainText(`${new Date(stopped).toISOString().slice(11, 16)} UTC`);
+  }
+  await expect(page.getByRole("row", { name: /^shop/ }).locator("svg:visible")).toHaveCount(2);
+  expect(await accessibilityViolations(page)).toEqual([]);
+
+  await sendTrace(takt.otlp, 1_000, spans);
+  await page.reload();
+  await expect(page.getByRole("table", { name: "Services" })).toBeVisible();
+  await expect(notice).toHaveCount(0);
+});
+
+test("no page is blank while its data or its code loads", async ({ page, takt }) => {
+  const loading = page.getByRole("main").getByText("Loading…");
+  // These requests get no response.
+  await page.route(/\/api\/|\/takt\.admin\./, () => {});
+  for (const path of ["services", "incidents", "traces", "traces/1", "differences", "slower", "tenants", "jobs"]) {
+    await page.goto(`${takt.console}${path}`);
+    await expect(loading, path).toBeVisible();
+  }
+
+  await page.route(/ServiceMap/, () => {});
+  await page.goto(`${takt.console}map`, { waitUntil: "commit" });
+  await expect(loading).toBeVisible();
 });

@@ -3,19 +3,22 @@ import { formatPeriodInZone } from "../../format/timeZone";
 import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { useTimeZone } from "../../ui/useTimeZone";
+import type { ServiceNode } from "../services/report";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
 import { ReportMessage } from "../traces/ScopedPage";
 import { useReport } from "../traces/useReport";
 import css from "./Incidents.module.css";
 import { incidentLink } from "./links";
-import type { Incident, IncidentReport } from "./report";
+import { affects, type Incident, type IncidentReport } from "./report";
 
-const MAX_ON_FIRST_PAGE = 3;
+const MAX_TOP_INCIDENTS = 3;
+
+type ListProps = { incidents: readonly Incident[]; search: TracesSearch; empty?: string | undefined };
 
 /** Shows each incident as one sentence that links to its page. */
-export function IncidentList({ incidents, search }: { incidents: readonly Incident[]; search: TracesSearch }) {
+export function IncidentList({ incidents, search, empty = "No incidents in this time range." }: ListProps) {
   const zone = useTimeZone();
-  if (incidents.length === 0) return <p className={page.faint}>No incidents in this time range.</p>;
+  if (incidents.length === 0) return <p className={page.faint}>{empty}</p>;
   return (
     <ul className={css.incidents} aria-label="Incidents">
       {incidents.map((incident) => (
@@ -32,22 +35,34 @@ export function IncidentList({ incidents, search }: { incidents: readonly Incide
   );
 }
 
-/** The most important incidents, for the first page. That page works without them. */
-export function TopIncidents({ search }: { search: TracesSearch }) {
-  const { data, error } = useReport<IncidentReport>("incidents", search);
+/**
+ * Loads the most important incidents, or only those of one service. All pages send the same
+ * request, so that they share its response.
+ */
+export function useTopIncidents(search: TracesSearch, service?: ServiceNode) {
+  const { data: report, error } = useReport<IncidentReport>("incidents", search);
+  const all = report?.incidents.filter((incident) => !service || affects(incident, service)) ?? [];
+  return { shown: all.slice(0, MAX_TOP_INCIDENTS), total: all.length, report, error, service };
+}
+
+type TopProps = { incidents: ReturnType<typeof useTopIncidents>; search: TracesSearch };
+
+/** The incidents at the top of another page. That page works without them. */
+export function TopIncidents({ incidents: { shown, total, report, error, service }, search }: TopProps) {
+  const empty = service && "No incidents affect this service in this time range.";
   return (
     <div className={css.top}>
-      {data && <IncidentList incidents={data.incidents.slice(0, MAX_ON_FIRST_PAGE)} search={search} />}
-      {data && data.incidents.length > MAX_ON_FIRST_PAGE && (
+      {report && <IncidentList incidents={shown} search={search} empty={empty} />}
+      {report && total > shown.length && (
         <p className={page.links}>
           <Link to="/incidents" search={readTracesSearch(search)}>
-            Show all {data.incidents.length} incidents
+            Show all {report.incidents.length} incidents
           </Link>
         </p>
       )}
       {error && <p className={page.faint}>Cannot load incidents: {error.message}</p>}
-      {!data && !error && <p className={page.faint}>Looking for incidents…</p>}
-      <ReportMessage of={data} className={page.faint} />
+      {!report && !error && <p className={page.faint}>Looking for incidents…</p>}
+      <ReportMessage of={report} className={page.faint} />
     </div>
   );
 }

@@ -1,6 +1,7 @@
 import { pluralize } from "../../format/quantity";
+import type { Incident } from "../incidents/report";
 import type { TracesSearch } from "../traces/range";
-import { type FailureCause, failureCauses } from "./causes";
+import { type FailureCause, failureCauses, isReportedBy } from "./causes";
 import { NodeLink } from "./NodeLink";
 import { displayName, isFailing, nodeId, type ServiceStats } from "./report";
 import css from "./Services.module.css";
@@ -9,9 +10,16 @@ const MAX_CAUSES = 3;
 const MAX_NAMES = 3;
 const KIND_LABELS = { service: "", database: "the database ", queue: "the queue ", external: "the external service " };
 
+type Props = {
+  services: readonly ServiceStats[];
+  /** The incidents that the page shows. Their failures are left out. */
+  incidents: readonly Incident[];
+  search: TracesSearch;
+};
+
 /** Says where the failures of `services` begin, and which services fail as a result. */
-export function FailureSummary({ services, search }: { services: readonly ServiceStats[]; search: TracesSearch }) {
-  const causes = failureCauses(services);
+export function FailureSummary({ services, incidents, search }: Props) {
+  const causes = failureCauses(services).filter((cause) => !incidents.some((it) => isReportedBy(it, cause)));
   if (causes.length === 0) return null;
   return (
     <ul className={css.failures} aria-label="Failures">

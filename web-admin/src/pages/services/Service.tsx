@@ -6,6 +6,7 @@ import { Breadcrumb } from "../../ui/Breadcrumb";
 import { type ChartLine, LineChart } from "../../ui/Chart";
 import { EmptyState } from "../../ui/EmptyState";
 import { KeyValueList, SectionList } from "../../ui/Section";
+import { TopIncidents, useTopIncidents } from "../incidents/IncidentList";
 import { PERCENTILE_COLOURS } from "../traces/explore/series";
 import type { TracesSearch } from "../traces/range";
 import { CallersAndCallees } from "./Calls";
@@ -93,6 +94,7 @@ type DetailsProps = {
 function ServiceDetails({ service, report, search, spans }: DetailsProps) {
   const { versions = [], errorGroups = [], models = [] } = report;
   const id = nodeId(serviceNode(service));
+  const incidents = useTopIncidents(search, serviceNode(service));
   const failing = report.operations.filter(({ current }) => current?.errors);
   // Failed requests are compared with other requests. Among all spans, the many calls that they make would hide the cause.
   const kinds = ["server", "consumer"].filter((kind) => failing.some((operation) => operation.kind === kind));
@@ -103,7 +105,15 @@ function ServiceDetails({ service, report, search, spans }: DetailsProps) {
     .map(({ caller }) => serviceConditions(caller.name, caller.namespace).join(" && "));
   return (
     <SectionList>
-      {(service.failingCallee || isUnreachable) && <FailureSummary services={[service]} search={search} />}
+      <div className={css.banners}>
+        <TopIncidents incidents={incidents} search={search} />
+        {(service.failingCallee || isUnreachable) && (
+          <FailureSummary services={[service]} incidents={incidents.shown} search={search} />
+        )}
+        {incidents.total > 0 && (
+          <p className={css.detail}>The figures below cover the whole time range, and not only the incident.</p>
+        )}
+      </div>
       <div className={css.summary}>
         <KeyValueList
           of={[

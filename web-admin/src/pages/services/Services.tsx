@@ -8,7 +8,7 @@ import { sortRows } from "../../ui/sorting";
 import { type Column, VirtualTable } from "../../ui/Table";
 import { TopAlerts } from "../alerts/AlertList";
 import { AttentionNotice } from "../attention/AttentionNotice";
-import { TopIncidents } from "../incidents/IncidentList";
+import { TopIncidents, useTopIncidents } from "../incidents/IncidentList";
 import { readTracesSearch } from "../traces/range";
 import { FailureSummary } from "./FailureSummary";
 import { ModelsSection } from "./Models";
@@ -16,6 +16,7 @@ import { HealthStatus, metricColumns } from "./metrics";
 import { ServiceReportLayout } from "./ReportPage";
 import { displayName, nodeId, type ServiceReport, type ServiceStats, serviceLink, serviceNode } from "./report";
 import css from "./Services.module.css";
+import { SilenceNotice } from "./SilenceNotice";
 
 const COLUMNS: Column<ServiceStats>[] = [
   {
@@ -46,8 +47,10 @@ export function ServicesPage() {
   );
 }
 
-function ServiceList({ report: { services, models = [] } }: { report: ServiceReport }) {
+function ServiceList({ report }: { report: ServiceReport }) {
+  const { services, models = [] } = report;
   const search = route.useSearch();
+  const incidents = useTopIncidents(search);
   const navigate = route.useNavigate();
   const scroller = useRef<HTMLDivElement>(null);
   const [text, setText] = useState(search.name ?? "");
@@ -61,16 +64,17 @@ function ServiceList({ report: { services, models = [] } }: { report: ServiceRep
   return (
     <>
       <div className={css.lead}>
-        <TopIncidents search={search} />
+        <SilenceNotice report={report} search={search} />
+        <TopIncidents incidents={incidents} search={search} />
         <TopAlerts tenant={search.tenant} />
-        <FailureSummary services={services} search={search} />
+        <FailureSummary services={services} incidents={incidents.shown} search={search} />
       </div>
       <div className={page.bar}>
         <SearchField label="Filter by name" width={240} value={text} onChange={(event) => filter(event.target.value)} />
         <span className={page.faint}>
           {pluralize(services.length, "service")}
-          {unhealthy > 0 && `, ${unhealthy} unhealthy`}
-          {services.some(({ previous }) => previous) && ". Changes compare with the period before."}
+          {unhealthy > 0 && `, ${unhealthy} unhealthy`}. Figures cover the whole time range.
+          {services.some(({ previous }) => previous) && " Changes compare with the period before."}
         </span>
         <Link to="/map" search={readTracesSearch(search)} className={css.link}>
           Show on map

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { failureCauses } from "./causes";
+import type { Incident, SymptomKind } from "../incidents/report";
+import { failureCauses, isReportedBy } from "./causes";
 import { displayName, type ServiceNode, type ServiceStats } from "./report";
 
 const failing = (name: string, callee: string, more?: Partial<ServiceNode>): ServiceStats => ({
@@ -19,4 +20,24 @@ test("a failure is followed through the calls to its origin", () => {
 test("namespaces are kept apart, and a cycle ends", () => {
   expect(causes(failing("api", "api", { namespace: "billing" }))).toEqual(["billing/api: api"]);
   expect(causes(failing("a", "b"), failing("b", "a"))).toEqual(["a: ", "b: "]);
+});
+
+test("only an incident about the same failures replaces their banner", () => {
+  const incident = (kind: SymptomKind, service: string): Incident => ({
+    start: 0,
+    baselineStart: 0,
+    summary: "",
+    symptoms: [{ kind, service, summary: "", baseline: 0, current: 1 }],
+    endpoints: [],
+    causes: [],
+    chart: { start: 0, values: [] },
+  });
+  const [stock] = failureCauses([{ name: "stock", problems: ["failing"] }, failing("app", "stock")]);
+  expect(isReportedBy(incident("errors", "stock"), stock!)).toBe(true);
+  expect(isReportedBy(incident("latency", "stock"), stock!)).toBe(false);
+  expect(isReportedBy(incident("errors", "app"), stock!)).toBe(false);
+
+  const [database] = failureCauses([failing("app", "redis", { kind: "database" })]);
+  expect(isReportedBy(incident("errors", "app"), database!)).toBe(true);
+  expect(isReportedBy(incident("errors", "pay"), database!)).toBe(false);
 });

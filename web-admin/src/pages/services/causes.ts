@@ -1,4 +1,5 @@
 import { groupBy } from "../../trace/groupBy";
+import { affects, type Incident } from "../incidents/report";
 import { isFailing, nodeId, type ServiceNode, type ServiceStats, serviceNode } from "./report";
 
 /** A node in which failures begin. `service` is absent unless the report lists the node as a service. */
@@ -25,4 +26,11 @@ export function failureCauses(services: readonly ServiceStats[]): FailureCause[]
       affected: group.map(({ service }) => service).filter((service) => service !== byId.get(id)),
     }),
   );
+}
+
+/** Whether an incident already reports these failures. An incident about latency alone does not. */
+export function isReportedBy(incident: Incident, { node, service, affected }: FailureCause): boolean {
+  if (!incident.symptoms.some(({ kind }) => kind === "errors")) return false;
+  // An incident can blame a failing statement on the service that runs it, instead of the database.
+  return affects(incident, node) || (!service && affected.every((caller) => affects(incident, caller)));
 }

@@ -93,16 +93,17 @@ export function metricColumns<T extends RequestMetrics>(): Column<T>[] {
     order: [name, ({ current }) => current?.[name]],
     cell: (row) => <LatencyPercentile of={row} name={name} />,
   });
-  const wide = { width: "var(--measure)", small: "72px", number: true };
+  const wide = { width: "var(--charted, var(--measure))", small: "72px", number: true };
   return [
     {
       ...wide,
       name: "Rate",
+      width: "var(--measure)",
       small: false,
       order: ["rate", ({ current }) => current?.rate],
       cell: (row) => (
         <RequestRate of={row}>
-          <Sparkline values={row.series?.rate} />
+          <Sparkline values={row.series?.rate} isOptional />
         </RequestRate>
       ),
     },
