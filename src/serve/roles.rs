@@ -240,17 +240,6 @@ impl KafkaNodeState {
         if self.has_role(ProcessRole::Distributor) && !written.any(|it| it.number < there_are) {
             return Err("No partition accepts spans yet: a partition becomes active ten seconds after a `live-store` process is assigned to it; see `/partition/ring`".to_owned());
         }
-        // A problem with the topic for sampling must not block the tenants that use no sampling.
-        let broker = self.cluster.broker();
-        if self.has_role(ProcessRole::Distributor)
-            && view.sampling.has_tail_policies()
-            && broker.partition_count(Topic::ARRIVALS) == 0
-            && broker.describe_topic_problems().is_empty()
-        {
-            return Err(
-                "Looking up the Kafka topic of the spans that wait for sampling".to_owned(),
-            );
-        }
         if self.has_role(ProcessRole::LiveStore) {
             // While the control plane is unreachable, a live store serves with its saved view.
             if view.node(&self.node).is_none() && self.following.status().connected {

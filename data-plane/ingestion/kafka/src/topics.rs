@@ -21,6 +21,9 @@ const TICK: Duration = Duration::from_millis(250);
 /// How often a topic's metadata is refreshed. `REFRESH_RETRY` applies while the topic has too few partitions.
 const REFRESH_EVERY: Duration = Duration::from_secs(5);
 const REFRESH_RETRY: Duration = Duration::from_millis(500);
+/// How long a write waits for the first metadata of its topic.
+const MAX_LOOKUP_WAIT: Duration = Duration::from_secs(3);
+const LOOKUP_POLL: Duration = Duration::from_millis(20);
 
 /// The cached metadata of one topic.
 #[derive(Debug, Default)]
@@ -41,6 +44,22 @@ impl Kafka {
         let known = self.0.topics.lock();
         let count = known.get(&topic).map_or(0, |it| it.leaders.len());
         u32::try_from(count).unwrap_or(u32::MAX)
+    }
+
+    /// Like [`partition_count`](Self::partition_count), but waits briefly while the topic has
+    /// neither partitions nor a known problem. That happens just after a restart, which a load
+    /// balancer may not notice, and after the first sampling policy is created.
+    pub async fn wait_for_partition_count(&self, topic: Topic) -> u32 {
+        let is_pending = || {
+            let known = self.0.topics.lock();
+            let metadata = known.get(&topic);
+            metadata.is_none_or(|it| it.leaders.is_empty() && it.problem.is_none())
+        };
+        let began = Instant::now();
+        while is_pending() && began.elapsed() < MAX_LOOKUP_WAIT {
+            sleep(LOOKUP_POLL).await;
+        }
+        self.partition_count(topic)
     }
 
     pub(crate) fn partition_leader_id(&self, topic: Topic, partition: u32) -> i32 {
@@ -325,4 +344,37 @@ pub(crate) fn offsets_by_partition(list: &TopicPartitionList) -> KafkaResult<Vec
         })
     });
     offsets.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures::FutureExt as _;
+    use takt_kit::{ManualClock, Tasks};
+
+    use super::*;
+    use crate::tests::{mock_cluster, settings};
+    use crate::{Metrics, TokenRefresher};
+
+    #[tokio::test]
+    async fn a_write_waits_for_the_first_lookup_of_its_topic() {
+        let cluster = mock_cluster();
+        cluster.create_topic("spans", 2, 1).unwrap();
+        let tasks = Tasks::default();
+        let kafka = Kafka::new(
+            settings(&cluster.bootstrap_servers()),
+            TokenRefresher::default(),
+            Box::new(|_: &takt_model::TenantId| 0),
+            Arc::new(ManualClock::default()),
+            Metrics::default(),
+            tasks.clone(),
+        );
+
+        let mut count = Box::pin(kafka.wait_for_partition_count(Topic::SPANS));
+        assert_eq!((&mut count).now_or_never(), None);
+        kafka.maintain_topic(Topic::SPANS, 2).await;
+        assert_eq!(count.await, 2);
+        tasks.stop();
+    }
 }

@@ -218,7 +218,8 @@ impl RequestRouter<'_> {
             Some(_) => Topic::ARRIVALS,
             None => Topic::SPANS,
         };
-        let partitions = view.tenant_partitions(tenant, broker.partition_count(topic));
+        let count = broker.wait_for_partition_count(topic).await;
+        let partitions = view.tenant_partitions(tenant, count);
         if partitions.is_empty() {
             let message = "no Kafka partition accepts spans yet";
             return Err(AppendError::Failed(message.to_owned()).into());

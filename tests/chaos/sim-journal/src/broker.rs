@@ -180,6 +180,10 @@ impl Broker for Environment {
         if topic == Topic::SPANS { PARTITIONS } else { 0 }
     }
 
+    async fn wait_for_partition_count(&self, topic: Topic) -> u32 {
+        self.partition_count(topic)
+    }
+
     fn partition_name(&self, partition: u32) -> String {
         partition.to_string()
     }

@@ -50,6 +50,8 @@ pub trait Broker: fmt::Debug + Send + Sync {
 
     fn partition_count(&self, topic: Topic) -> u32;
 
+    async fn wait_for_partition_count(&self, topic: Topic) -> u32;
+
     fn partition_name(&self, partition: u32) -> String;
 
     /// Checks that the topic of spans is usable.
@@ -110,6 +112,10 @@ impl Broker for Kafka {
 
     fn partition_count(&self, topic: Topic) -> u32 {
         self.partition_count(topic)
+    }
+
+    async fn wait_for_partition_count(&self, topic: Topic) -> u32 {
+        self.wait_for_partition_count(topic).await
     }
 
     fn partition_name(&self, partition: u32) -> String {
