@@ -50,6 +50,10 @@ async fn results_are_complete_without_a_sampler_even_if_its_lease_cannot_move() 
 
     control.kill().unwrap();
     first.kill().unwrap();
+    // The first query waits for the standby.
+    let counted = count(&gateway, " with (extrapolate=false)").await.unwrap();
+    assert_eq!(counted, (kept_spans(&batch_traces(0..4)), None));
+
     send_batches_with_retries(&gateway, 4..6).await;
     wait_for_counts(&gateway, 6).await;
 

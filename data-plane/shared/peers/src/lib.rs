@@ -14,6 +14,7 @@ mod journal_registry;
 mod live_traces;
 mod losses;
 mod partitions;
+mod sampler_gaps;
 mod shard_sizes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,7 @@ pub use journal_registry::{JournalEpoch, JournalLister, JournalRegistry, QueryJo
 use live_traces::LiveTraceReports;
 pub use losses::{LossRegistry, SpanLoss};
 pub use partitions::KafkaPartitionTracker;
+pub use sampler_gaps::SamplerGaps;
 pub use shard_sizes::ShardSizes;
 
 pub const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -14,7 +14,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_store_reader::CatalogueReader;
 
 use crate::losses::describe_partitions;
-use crate::{JournalEpoch, LossRegistry};
+use crate::{JournalEpoch, LossRegistry, SamplerGaps};
 
 /// Number of recent readers remembered for each partition. Each zone has its own reader, so this number must exceed the
 /// number of zones.
@@ -35,6 +35,7 @@ struct TrackerInner {
     terms: Mutex<BTreeMap<JournalName, VecDeque<u64>>>,
     /// The journals that were open at the last call of `refresh`.
     open: Mutex<BTreeSet<JournalName>>,
+    sampler_gaps: SamplerGaps,
 }
 
 impl KafkaPartitionTracker {
@@ -52,12 +53,18 @@ impl KafkaPartitionTracker {
             catalogues,
             terms: Mutex::default(),
             open: Mutex::default(),
+            sampler_gaps: SamplerGaps::default(),
         }))
     }
 
     #[must_use]
     pub fn losses(&self) -> &LossRegistry {
         &self.0.losses
+    }
+
+    #[must_use]
+    pub fn sampler_gaps(&self) -> &SamplerGaps {
+        &self.0.sampler_gaps
     }
 
     /// Returns a warning if a query's result may lack spans because Kafka lost records. The query is for `tenants`, and

@@ -268,7 +268,7 @@ async fn snapshot_lanes(
     trace_id: Option<TraceId>,
 ) -> RecentSnapshot {
     // Query the samplers before listing the segments, so that spans which leave a sampler in between are not missed.
-    let trace = trace_id.map(|id| local_trace_state(context, &lanes, tenants, id));
+    let trace = trace_id.map(|id| local_trace_state(context, &lanes, &progress, tenants, id));
     let (of, topic) = (tenants.to_vec(), context.kept_or_dropped().topic());
     let segments = takt_kit::blocking(move || {
         let mut all = Vec::new();
@@ -330,20 +330,23 @@ async fn lane_progress(
 fn local_trace_state(
     context: &RequestContext,
     lanes: &[LaneReader],
+    progress: &[LaneProgress],
     tenants: &[TenantId],
     id: TraceId,
 ) -> LiveTraceState {
     let (view, mut state) = (context.executor().view(), LiveTraceState::default());
-    for (lane, tenant) in lanes
+    for ((lane, progress), tenant) in lanes
         .iter()
+        .zip(progress)
         .flat_map(|lane| tenants.iter().map(move |it| (lane, it)))
     {
         let live = lane.live_store_for(context.kept_or_dropped().topic());
         state.is_oversized |= live.is_some_and(|live| live.is_trace_oversized(tenant, id));
+        // A lane that is behind either makes the result partial, or a standby has its spans.
         let sampler = lane
             .sampler
             .as_ref()
-            .filter(|_| view.sampling.tail_policies(tenant).is_some());
+            .filter(|_| progress.is_caught_up && view.sampling.tail_policies(tenant).is_some());
         state.has_buffered_spans |= sampler.is_some_and(|it| it.has_uncopied_spans(tenant, id));
     }
     state

@@ -42,8 +42,6 @@ struct Responses {
     /// or their process has a slow link to the bucket. A standby does not help with a lane that is
     /// merely busy, because its journal keeps growing.
     stalled: BTreeSet<JournalName>,
-    /// The journals whose samplers may still buffer spans of the requested trace.
-    buffering: BTreeSet<JournalName>,
 }
 
 impl Responses {
@@ -52,10 +50,6 @@ impl Responses {
         let epochs = behind.filter_map(|lane| lane.epoch.as_ref());
         let stalled = epochs.filter(|epoch| has_slow_link || epoch.term > 0);
         self.stalled.extend(stalled.map(|epoch| epoch.log.clone()));
-        if response.trace.has_buffered_spans {
-            let journals = response.lanes.iter().filter_map(|lane| lane.journal_name());
-            self.buffering.extend(journals.cloned());
-        }
         self.all.merge(response);
     }
 }
@@ -67,7 +61,6 @@ impl JournalRead<'_> {
             mut all,
             peers,
             mut stalled,
-            mut buffering,
         } = self.read_all_processes().await;
 
         let lanes = all.lanes.iter();
@@ -89,9 +82,6 @@ impl JournalRead<'_> {
                 coverage.missing.retain(|it| it != journal);
                 all.discard_journal(journal);
                 all.merge(standby);
-                // The standby has copied the spans that the journal's own sampler buffers.
-                buffering.remove(journal);
-                all.trace.has_buffered_spans = !buffering.is_empty();
             }
         }
         self.mark_gaps(&coverage);
@@ -169,7 +159,7 @@ impl JournalRead<'_> {
 
 impl RecentSnapshot {
     /// Returns whether a lane has read a journal to its end.
-    fn has_read(&self, journal: &JournalName) -> bool {
+    pub(super) fn has_read(&self, journal: &JournalName) -> bool {
         let mut lanes = self.lanes.iter();
         lanes.any(|lane| lane.is_caught_up && lane.journal_name() == Some(journal))
     }

@@ -12,7 +12,7 @@ use takt_model::journal::{JournalName, PartitionRole};
 use takt_model::{TenantId, TraceId};
 use takt_peers::{KafkaPartitionTracker, Peers};
 use takt_store_reader::CatalogueDelta;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::remote::peer_snapshot;
 use super::{LaneProgress, RecentSnapshot, UNREAD_JOURNAL_LAG, describe_journals, local_snapshot};
@@ -21,11 +21,16 @@ use crate::executor::context::{KeptOrDropped, RequestContext};
 
 /// Extra time to wait for peers that only report catalogue changes. The next catalogue refresh finds missed changes anyway.
 const UPDATE_WAIT: Duration = Duration::from_millis(50);
+/// The pause before a query asks again for the spans of a sampler that is failing over.
+const FAILOVER_RETRY: Duration = Duration::from_millis(250);
 
 /// A pending snapshot request. The flag is true if the peer serves no spans for this query, and only reports catalogue changes.
 type PendingSnapshot<'a> = BoxFuture<'a, (bool, Option<RecentSnapshot>)>;
 
 /// Collects the recent spans from the live stores and samplers. A partition without a response marks the query as partial.
+///
+/// Only one process serves a sampler's spans. If that has just stopped, the query waits for the
+/// standby or the next owner.
 pub(super) async fn kafka_snapshot(
     context: &RequestContext,
     (peers, partitions): (&Peers, &KafkaPartitionTracker),
@@ -33,6 +38,36 @@ pub(super) async fn kafka_snapshot(
     trace_id: Option<TraceId>,
     handle: &QueryHandle,
 ) -> RecentSnapshot {
+    loop {
+        let read = read_partitions(context, (peers, partitions), tenants, trace_id, handle);
+        let (all, needed) = read.await;
+
+        let topic = context.kept_or_dropped().topic();
+        let mut is_failing_over = false;
+        let is_sampler = |log: &&JournalName| log.partition_role() == Some(PartitionRole::Sample);
+        for log in needed.iter().filter(is_sampler) {
+            let is_served = all.has_read(log);
+            is_failing_over |= partitions.sampler_gaps().record(log, topic, is_served);
+        }
+
+        let samplers = || peers.available_members(&context.executor().view(), Role::Sampler);
+        if !is_failing_over || samplers().is_empty() {
+            mark_unserved_journals(&all, &needed, handle);
+            return all;
+        }
+        drop(all);
+        sleep(FAILOVER_RETRY).await;
+    }
+}
+
+/// Returns the best response for each partition, and the journals that a complete result needs.
+async fn read_partitions(
+    context: &RequestContext,
+    (peers, partitions): (&Peers, &KafkaPartitionTracker),
+    tenants: &[TenantId],
+    trace_id: Option<TraceId>,
+    handle: &QueryHandle,
+) -> (RecentSnapshot, BTreeSet<JournalName>) {
     let (view, is_of_kept) = (
         context.executor().view(),
         context.kept_or_dropped() == KeptOrDropped::Kept,
@@ -106,8 +141,7 @@ pub(super) async fn kafka_snapshot(
     read.filter_map(|lane| lane.epoch.as_ref())
         .for_each(|it| partitions.record_caught_up_reader(it));
     partitions.refresh();
-    mark_unserved_journals(&all, &needed, handle);
-    all
+    (all, needed)
 }
 
 impl RecentSnapshot {
