@@ -34,10 +34,28 @@ impl IncidentArgs {
 
 pub(super) fn render(report: &Value, screen: &TerminalScreen) -> String {
     let incidents = array_field(report, "incidents");
-    if incidents.is_empty() {
-        return "No incidents in this time range.".to_owned();
+    let mut sections = Vec::from_iter(incidents.iter().map(|it| render_incident(it, screen)));
+    if sections.is_empty() {
+        sections.push("No incidents in this time range.".to_owned());
     }
-    Vec::from_iter(incidents.iter().map(|it| render_incident(it, screen))).join("\n\n")
+
+    let minor_changes = array_field(report, "minorChanges");
+    if !minor_changes.is_empty() {
+        let lines = minor_changes.iter();
+        let lines = Vec::from_iter(lines.map(|it| format!("  {}", str_field(it, "summary"))));
+        sections.push(format!("Minor changes:\n{}", lines.join("\n")));
+    }
+    sections.join("\n\n")
+}
+
+/// Describes the requests that an incident has harmed, if there are any.
+fn describe_harm(incident: &Value) -> Option<String> {
+    let counts = [("failedRequests", "failed"), ("delayedRequests", "delayed")];
+    let parts = counts.into_iter().filter_map(|(key, outcome)| {
+        let count = incident[key].as_u64().filter(|it| *it > 0)?;
+        Some(format!("about {count} requests {outcome}"))
+    });
+    Some(Vec::from_iter(parts).join(", ")).filter(|it| !it.is_empty())
 }
 
 fn render_incident(incident: &Value, screen: &TerminalScreen) -> String {
@@ -53,6 +71,7 @@ fn render_incident(incident: &Value, screen: &TerminalScreen) -> String {
             None => format!("  Time     since {start}, ongoing"),
         },
     ];
+    lines.extend(describe_harm(incident).map(|harm| format!("  Harm     {harm}")));
     for symptom in array_field(incident, "symptoms") {
         lines.push(format!("  Symptom  {}", str_field(symptom, "summary")));
     }
@@ -83,20 +102,24 @@ mod tests {
             "kind": "service", "name": "pay", "namespace": "shop", "summary": "pay 3.2.0 throws.",
             "evidence": ["Only 3.2.0 fails."], "examples": ["ab12"],
         });
-        let report = json!({"incidents": [
-            {"start": 60, "summary": "web fails.", "symptoms": [{"summary": "web fails 12 %"}], "causes": [cause]},
+        let report = json!({"minorChanges": [{"summary": "db is slower."}], "incidents": [
+            {"start": 60, "failedRequests": 31, "delayedRequests": 0, "summary": "web fails.", "symptoms": [{"summary": "web fails 12 %"}], "causes": [cause]},
             {"start": 0, "end": 120, "summary": "cart is slow, with no clear cause.", "causes": []},
         ]});
         let expected = "\
 web fails.
   Time     since 1970-01-01T00:01:00Z, ongoing
+  Harm     about 31 requests failed
   Symptom  web fails 12 %
   Cause 1  service shop/pay: pay 3.2.0 throws.
            - Only 3.2.0 fails.
            Example trace: ab12
 
 cart is slow, with no clear cause.
-  Time     1970-01-01T00:00:00Z to 1970-01-01T00:02:00Z";
+  Time     1970-01-01T00:00:00Z to 1970-01-01T00:02:00Z
+
+Minor changes:
+  db is slower.";
         let screen = TerminalScreen::plain();
         assert_eq!(render(&report, &screen), expected);
         assert_eq!(

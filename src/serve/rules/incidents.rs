@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
 use reqwest::Url;
-use takt_analysis::{Incident, IncidentReport, TimelineRequest};
+use takt_analysis::{Incident, IncidentReport, MinorChanges, TimelineRequest, find_incidents};
 use takt_model::{TenantId, TimeRange};
 use takt_query::RequestContext;
 use takt_query::scan::ServiceSelection;
-use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
+use takt_rules::{
+    INCIDENT_SERVICES, INCIDENT_START, IncidentQuery, InstantSample, RuleQueryError,
+    SERVICE_SEPARATOR,
+};
 
 /// How much of the time before an incident its link shows.
 const SECONDS_BEFORE: u64 = 30 * 60;
@@ -26,7 +29,8 @@ pub(super) async fn evaluate(
         filter: query.filter.map(str::to_owned),
     };
     let tenants = slice::from_ref(tenant);
-    let response = Box::pin(takt_analysis::find_incidents(context, tenants, &request)).await;
+    let response = find_incidents(context, tenants, &request, MinorChanges::Omitted);
+    let response = Box::pin(response).await;
     let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
     // An incident must be reported even if the traces that explain it cannot be read.
     if !response.message.is_detection_complete {
@@ -36,7 +40,11 @@ pub(super) async fn evaluate(
     if let Some(filter) = query.filter {
         page.query_pairs_mut().append_pair("q", filter);
     }
-    Ok(to_samples(&response.message, &page))
+
+    let mut report = response.message;
+    let is_selected = |it: &Incident| it.is_missing_telemetry() == query.is_for_telemetry;
+    report.incidents.retain(is_selected);
+    Ok(to_samples(&report, &page))
 }
 
 /// Returns a sample for each ongoing incident, with its duration in seconds. Of several incidents with the same labels,
@@ -50,12 +58,17 @@ fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
             .append_pair("start", &start.to_string())
             .append_pair("end", &report.end.to_string())
             .append_pair("at", &incident.start.to_string());
+        let services = BTreeSet::from_iter(incident.symptoms.iter().map(|it| &*it.service));
+        let services = Vec::from_iter(services).join(SERVICE_SEPARATOR);
+
         InstantSample {
             labels: labels(incident),
             value: report.end.saturating_sub(incident.start) as f64,
             annotations: BTreeMap::from([
                 ("summary".to_owned(), incident.summary.clone()),
                 ("incident_url".to_owned(), link.to_string()),
+                (INCIDENT_START.to_owned(), incident.start.to_string()),
+                (INCIDENT_SERVICES.to_owned(), services),
             ]),
         }
     });
@@ -65,8 +78,7 @@ fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
         .collect()
 }
 
-/// Returns the labels that identify an incident. They omit its start and the details of its cause, which can change
-/// between evaluations.
+/// Returns the labels with which an incident's alert first fires. The ruler keeps them afterwards.
 fn labels(incident: &Incident) -> Vec<(String, String)> {
     let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     match (incident.causes.first(), incident.symptoms.first()) {
@@ -117,6 +129,8 @@ mod tests {
             end,
             baseline_start: 0,
             summary: format!("checkout fails since {start}."),
+            failed_requests: 0,
+            delayed_requests: 0,
             symptoms: vec![symptom],
             endpoints: Vec::new(),
             causes: cause.into_iter().collect(),
@@ -139,6 +153,7 @@ mod tests {
                 incident(9300, None, None),
                 incident(7200, Some(7800), Some("users")),
             ],
+            minor_changes: Vec::new(),
             is_detection_complete: true,
             status: "COMPLETE",
             message: String::new(),

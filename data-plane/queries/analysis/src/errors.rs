@@ -15,6 +15,8 @@ use crate::timeline::{
     analyze_timeline,
 };
 
+/// The time before the requested range that shows whether an error is new.
+const HISTORY_MINUTES: u32 = 120;
 const MAX_GROUPS: usize = 200;
 const MAX_LISTED: usize = 10;
 /// A group is new only if, at its rate since it first occurred, it would have occurred this often before.
@@ -78,7 +80,8 @@ pub async fn error_report(
 ) -> Result<QueryResponse<ErrorReport>, QueryError> {
     let selection = request.selection.clone();
     let build = move |timeline: &Timeline<'_>| build_report(timeline, &selection);
-    let analysis = analyze_timeline(context, tenants, request, ReportContent::Failures, build);
+    let content = ReportContent::Failures;
+    let analysis = analyze_timeline(context, tenants, request, content, HISTORY_MINUTES, build);
     let mut response = Box::pin(analysis).await?;
     (response.message.status, response.message.message) = status_and_message(&response);
     Ok(response)

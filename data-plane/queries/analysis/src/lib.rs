@@ -6,8 +6,11 @@
 
 mod differences;
 mod errors;
+mod harm;
+mod health_checks;
 mod incidents;
 mod latency;
+mod likelihood;
 mod measurements;
 mod rule_preview;
 mod sample;
@@ -18,8 +21,8 @@ mod timeline;
 pub use differences::{AttributeDifferences, DifferencesRequest, find_differences};
 pub use errors::{ErrorReport, error_report};
 pub use incidents::{
-    AffectedEndpoint, Cause, CauseDetails, CauseKind, Incident, IncidentReport, Symptom,
-    SymptomChart, SymptomKind, find_incidents,
+    AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Incident, IncidentReport,
+    MinorChanges, Symptom, SymptomChart, SymptomKind, find_incidents,
 };
 pub use latency::{LatencyComparisonRequest, analyze_trace, compare_latency};
 pub use rule_preview::{KeyChanges, RulePreview, RulePreviewRequest, preview_rules};

@@ -110,6 +110,8 @@ pub(crate) struct MeasurementGroup {
     pub(crate) peer: Instance,
     /// The address at which an answered call reached its callee.
     pub(crate) address: Option<Component>,
+    /// Whether the work starts by itself, and not because a request or a message has arrived.
+    pub(crate) is_job: bool,
     pub(crate) measurements: Vec<Measurement>,
 }
 
@@ -334,6 +336,10 @@ impl<'a> GroupBuilder<'a> {
                 address: measured
                     .address
                     .map(|it| ServiceMapNodeId::new(model.nodes.get(it)).into()),
+                is_job: *kind == WorkKind::Request
+                    && spans.parent_id[measured.row as usize].is_zero()
+                    && ![SpanKind::SERVER.0, SpanKind::CONSUMER.0]
+                        .contains(&spans.kind[measured.row as usize]),
                 measurements: Vec::new(),
             });
         group.measurements.push(Measurement {

@@ -1,5 +1,6 @@
 //! The service report: rates, errors and latency of services and operations, and the calls between services (ADR 111).
 
+mod delays;
 pub(crate) mod edges;
 mod environments;
 mod health;

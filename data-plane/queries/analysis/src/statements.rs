@@ -60,7 +60,7 @@ pub async fn statement_report(
 ) -> Result<QueryResponse<StatementReport>, QueryError> {
     let selection = request.selection.clone();
     let count = move |timeline: &Timeline<'_>| count_calls(timeline, &selection);
-    let analysis = analyze_timeline(context, tenants, request, ReportContent::Timeline, count);
+    let analysis = analyze_timeline(context, tenants, request, ReportContent::Timeline, 0, count);
     let counted = Box::pin(analysis).await?;
     let mut response = QueryResponse::new(StatementReport::default(), counted.partial_reasons);
     response.add_warnings(counted.warnings);

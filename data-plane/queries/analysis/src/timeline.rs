@@ -14,12 +14,12 @@ use takt_trace::rollup::{FINE_PER_COARSE, TALLIES, fine_bucket_duration};
 use takt_trace::services::ErrorDescription;
 use takt_trace::span_groups::MINUTE;
 
+use crate::health_checks::is_health_check;
 use crate::services::edges::{CallEdgeBuilder, EdgeKey};
 use crate::services::report::{OTHER_VERSION, UNCOUNTABLE};
 use crate::services::stats::SparseCounts;
 
-/// The time before the requested range that a timeline also covers: this many minutes, or this many steps if that is more.
-const HISTORY_MINUTES: u32 = 120;
+/// Minimum number of steps that a timeline covers before the requested range.
 const HISTORY_STEPS: u32 = 12;
 /// Number of steps beyond which a range gets steps of several hours.
 const MAX_STEPS: u32 = 360;
@@ -50,8 +50,9 @@ pub(crate) struct Steps {
 }
 
 impl Steps {
-    /// Chooses steps that are whole cells of a rollup. Returns `None` if their end overflows a timestamp.
-    pub(crate) fn new(window: TimeRange, now: UnixNano) -> Option<Self> {
+    /// Chooses steps that are whole cells of a rollup, and begin `history_minutes` before `window`.
+    /// Returns `None` if their end overflows a timestamp.
+    pub(crate) fn new(window: TimeRange, history_minutes: u32, now: UnixNano) -> Option<Self> {
         let start = u32::try_from(window.start.0 / MINUTE).ok()?;
         // The steps after `now` would be empty, and would make an ongoing incident look long past.
         let end = if window.start < now {
@@ -66,7 +67,8 @@ impl Steps {
             length => length.div_ceil(MAX_STEPS).next_multiple_of(60),
         };
         let start = start / minutes * minutes;
-        let first_minute = start.saturating_sub(HISTORY_MINUTES.max(HISTORY_STEPS * minutes));
+        let history_steps = history_minutes.div_ceil(minutes).max(HISTORY_STEPS);
+        let first_minute = start.saturating_sub(history_steps * minutes);
         let arrived = u32::try_from(now.0.saturating_sub(ARRIVAL_NANOS) / MINUTE).ok()?;
         let end_minute = end.next_multiple_of(minutes).max(start + minutes);
         u64::from(end_minute).checked_mul(MINUTE)?;
@@ -126,6 +128,13 @@ pub(crate) struct Series<'a>(Vec<&'a SparseCounts>);
 impl<'a> Series<'a> {
     pub(crate) fn new(counts: &'a SparseCounts) -> Self {
         Self(vec![counts])
+    }
+
+    pub(crate) fn sum<'s>(parts: impl IntoIterator<Item = &'s Self>) -> Self
+    where
+        'a: 's,
+    {
+        Self(parts.into_iter().flat_map(|it| &it.0).copied().collect())
     }
 
     pub(crate) fn add(&mut self, other: &Self) {
@@ -286,6 +295,37 @@ impl<'a> Timeline<'a> {
         }
     }
 
+    /// Returns the first step in which any service has a request.
+    pub(crate) fn first_step(&self) -> usize {
+        let first_steps = self.requests.values().filter_map(Series::first_step);
+        first_steps.min().unwrap_or(0)
+    }
+
+    pub(crate) fn endpoints_of(
+        &self,
+        service: ServiceMapNodeId<'a>,
+    ) -> impl Iterator<Item = (&'a str, &Series<'a>)> {
+        self.endpoints
+            .range((service, "")..)
+            .take_while(move |((own, _), _)| *own == service)
+            .map(|((_, name), series)| (*name, series))
+    }
+
+    pub(crate) fn health_checks_of(&self, service: ServiceMapNodeId<'a>) -> Series<'a> {
+        let checks = self
+            .endpoints_of(service)
+            .filter(|it| is_health_check(it.0));
+        Series::sum(checks.map(|it| it.1))
+    }
+
+    /// Returns the requests of a service in each step, without its health checks.
+    pub(crate) fn work_of(&self, service: ServiceMapNodeId<'a>) -> Vec<StepCounts> {
+        let work = self
+            .endpoints_of(service)
+            .filter(|it| !is_health_check(it.0));
+        Series::sum(work.map(|it| it.1)).by_step(self.steps)
+    }
+
     /// Returns the requests of a service in each step.
     pub(crate) fn requests_of(&self, service: ServiceMapNodeId<'a>) -> Vec<StepCounts> {
         let series = self.requests.get(&service).cloned();
@@ -300,9 +340,10 @@ pub(crate) async fn analyze_timeline<T: Send + 'static>(
     tenants: &[TenantId],
     request: &TimelineRequest,
     content: ReportContent,
+    history_minutes: u32,
     analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
 ) -> Result<QueryResponse<T>, QueryError> {
-    let steps = Steps::new(request.window, context.executor().now())
+    let steps = Steps::new(request.window, history_minutes, context.executor().now())
         .ok_or_else(|| InvalidRequest::message("the time range is too far in the future"))?;
     let query = ServiceReportQuery {
         selection: &ServiceSelection {

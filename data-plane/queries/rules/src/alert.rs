@@ -7,6 +7,7 @@ use takt_model::UnixNano;
 use takt_model::rules::AlertRule;
 
 use crate::group::RuleEvaluationError;
+use crate::incidents::is_same_incident;
 use crate::labels::Labels;
 
 /// How long notifications about a resolved alert are repeated, in case an Alertmanager missed the first one.
@@ -91,6 +92,8 @@ impl Alerts {
                 return Err(RuleEvaluationError::DuplicateLabels(labels));
             }
         }
+        self.keep_labels_of_incidents(&mut found);
+
         self.0.retain(|labels, alert| {
             let present = found.remove(labels);
             alert.apply_evaluation(rule, at, present)
@@ -100,6 +103,25 @@ impl Alerts {
             self.0.insert(labels, alert);
         }
         Ok(())
+    }
+
+    /// Gives each incident in `found` the labels of its active alert. A revised cause then changes
+    /// only the annotations, and pages nobody again.
+    fn keep_labels_of_incidents(&self, found: &mut BTreeMap<Labels, Alert>) {
+        let is_active = |alert: &Alert| !matches!(alert.phase, AlertPhase::Resolved { .. });
+        for (labels, alert) in &self.0 {
+            if !is_active(alert) || found.contains_key(labels) {
+                continue;
+            }
+            let revised = found.iter().find(|(labels, new)| {
+                !self.0.get(labels).is_some_and(is_active)
+                    && is_same_incident(&alert.annotations, &new.annotations)
+            });
+            let revised = revised.map(|(labels, _)| labels.clone());
+            if let Some(new) = revised.and_then(|it| found.remove(&it)) {
+                found.insert(labels.clone(), new);
+            }
+        }
     }
 
     /// Returns the notifications that are due at `at`. Call [`mark_sent`](Self::mark_sent) after queueing them.

@@ -40,7 +40,7 @@ pub use group::{
     RuleStatus,
 };
 pub use http::router;
-pub use incidents::IncidentQuery;
+pub use incidents::{INCIDENT_SERVICES, INCIDENT_START, IncidentQuery, SERVICE_SEPARATOR};
 pub use labels::Labels;
 pub use links::console_url;
 pub use metrics::Metrics;

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use takt_model::TraceId;
 use takt_trace::services::NodeKind;
 
+use super::suspects::score;
+use crate::harm::SEVERE_DELAY;
 use crate::measurements::{
-    Component, Instance, Measurement, MeasurementGroup, Work, WorkKind, weighted_quantile,
+    Instance, Measurement, MeasurementGroup, Work, WorkKind, weighted_quantile,
 };
-use crate::services::edges::CallEdgeBuilder;
 
 /// A time is unusual if it exceeds this quantile of the baseline, and the baseline's median by a factor and some seconds.
 const USUAL_QUANTILE: f64 = 0.95;
@@ -53,6 +54,8 @@ pub(super) struct Cell<'a> {
     pub(super) usual_rate: f64,
     pub(super) measured: Sides<Tally>,
     pub(super) anomalies: Sides<Vec<Anomaly<'a>>>,
+    /// The trace of each measurement during the incident.
+    pub(super) traces: Vec<TraceId>,
 }
 
 /// A number of measurements, and the sum of their weights.
@@ -75,50 +78,6 @@ pub(super) struct Anomaly<'a> {
 
 /// The measurements of one work, by the instances that did it.
 type ByInstance<'a> = BTreeMap<(&'a Instance, &'a Instance), Sides<Vec<&'a Measurement>>>;
-
-/// Assigns each unanswered call to the service that answers such calls elsewhere in the samples.
-pub(super) fn resolve_callees(samples: &mut Sides<Vec<MeasurementGroup>>) {
-    let (mut edges, mut by_operation) = (
-        CallEdgeBuilder::default(),
-        BTreeMap::<_, BTreeSet<_>>::new(),
-    );
-    for group in samples.iter().flatten() {
-        edges.add_service(group.work.service.id());
-        if let WorkKind::Call(callee) = &group.work.kind {
-            if let Some(address) = &group.address {
-                edges.add_address(address.id(), callee.id());
-            } else if callee.kind == NodeKind::Service {
-                by_operation
-                    .entry((&group.work.service, &group.work.operation))
-                    .or_default()
-                    .insert(callee);
-            }
-        }
-    }
-    let resolve = |work: &Work| match &work.kind {
-        WorkKind::Call(callee) if callee.kind == NodeKind::External => {
-            let by_address = Component::from(edges.callee_node(work.service.id(), callee.id()));
-            let callees = by_operation.get(&(&work.service, &work.operation));
-            let only = callees.filter(|it| by_address.name.is_empty() && it.len() == 1);
-            Some(
-                only.and_then(BTreeSet::first)
-                    .map_or(by_address, |it| (*it).clone()),
-            )
-        }
-        _ => None,
-    };
-    let callees = Vec::from_iter(samples.iter().flatten().map(|it| resolve(&it.work)));
-    for (group, callee) in samples.iter_mut().flatten().zip(callees) {
-        let Some(callee) = callee else { continue };
-        if callee.kind == NodeKind::Service {
-            group
-                .measurements
-                .iter_mut()
-                .for_each(|it| it.seconds = None);
-        }
-        group.work.kind = WorkKind::Call(callee);
-    }
-}
 
 pub(super) fn find_anomalies(samples: &Sides<Vec<MeasurementGroup>>) -> Vec<Cell<'_>> {
     let mut works = BTreeMap::<&Work, ByInstance<'_>>::new();
@@ -218,14 +177,25 @@ impl<'a> WorkComparison<'_, 'a> {
         else {
             return Vec::new();
         };
+        let count_above = |threshold: f64| {
+            self.count(AnomalyKind::Slow, median, |it| {
+                let value = it.seconds?;
+                let severity = (value > threshold).then(|| severity(value - median, it));
+                Some(Judgement { value, severity })
+            })
+        };
+
         let threshold = high
             .max(MIN_FACTOR * median)
             .max(median + MIN_ADDED_SECONDS);
-        self.count(AnomalyKind::Slow, median, |it| {
-            let value = it.seconds?;
-            let severity = (value > threshold).then(|| severity(value - median, it));
-            Some(Judgement { value, severity })
-        })
+        let unusual = count_above(threshold);
+        // A few severe delays would disappear among the times that are unusual by chance.
+        let severe = count_above(threshold.max(SEVERE_DELAY.threshold(median)));
+        if score(&severe) > score(&unusual) {
+            severe
+        } else {
+            unusual
+        }
     }
 
     fn added_calls(&self) -> Vec<Cell<'a>> {
@@ -294,6 +264,7 @@ impl<'a> WorkComparison<'_, 'a> {
                 usual_rate: 0.0,
                 measured: Sides::default(),
                 anomalies: Sides::default(),
+                traces: Vec::new(),
             };
             for (side, measurements) in sides.iter().enumerate() {
                 for (it, Judgement { value, severity }) in
@@ -301,6 +272,7 @@ impl<'a> WorkComparison<'_, 'a> {
                 {
                     cell.measured[side].count += 1.0;
                     cell.measured[side].weight += it.weight;
+                    cell.traces.extend((side == 1).then_some(it.trace));
                     cell.anomalies[side].extend(severity.map(|severity| {
                         Anomaly {
                             trace: it.trace,

@@ -1,95 +1,128 @@
-//! Turns the findings about an episode into causes: narrows them down, and describes them in words.
+//! Chooses the causes of an episode among the findings, by their harm and by the call graph.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_trace::services::{ErrorDescription, NodeKind};
+use takt_model::TraceId;
 
-use super::anomalies::{Anomaly, AnomalyKind, Cell, Sides, find_anomalies, resolve_callees};
-use super::episodes::Episode;
-use super::report::{Cause, CauseDetails, CauseKind, Symptom, SymptomKind};
-use super::suspects::{Facet, Finding, Level, Scope, find_suspects, suffering_services};
-use super::text::{code, duration, error_details, error_name, number, percent};
-use crate::measurements::{Component, Instance, MeasurementGroup, WorkKind, weighted_quantile};
+use super::anomalies::{AnomalyKind, Cell, find_anomalies};
+use super::description::{Description, MAX_EXAMPLES};
+use super::episodes::{Episode, EpisodeSymptom};
+use super::graph::CallGraph;
+use super::overload::BusyCaller;
+use super::report::{Cause, CauseDetails, CauseKind, SymptomKind};
+use super::samples::{self, Samples};
+use super::suspects::{Facet, Finding, Scope, find_suspects};
+use super::text::number;
+use crate::measurements::{Component, MeasurementGroup, WorkKind};
 
 pub(super) const MAX_CAUSES: usize = 3;
 /// A finding is left out if its impact is below this fraction of the highest one.
 const MIN_RELATIVE_IMPACT: f64 = 0.1;
-pub(super) const MAX_EXAMPLES: usize = 3;
-/// A pod is missing if it has no requests where this many were to be expected.
-const MIN_MISSED_REQUESTS: f64 = 10.0;
+/// A callee is *down* if at least this fraction of its work fails.
+const MIN_DOWN_RATE: f64 = 0.8;
+/// Words in the errors with which a client rejects a call to protect itself from the callee.
+const BREAKER_WORDS: [&str; 6] = [
+    "breaker",
+    "bulkhead",
+    "callnotpermitted",
+    "circuit",
+    "hystrix",
+    "no healthy upstream",
+];
 
-/// Compares the traces from before and during an episode, and returns its causes, the most likely first. Also puts a
-/// symptom first that the first cause can explain.
-pub(super) fn find_causes(
-    episode: &mut Episode,
-    mut samples: Sides<Vec<MeasurementGroup>>,
-) -> Vec<Cause> {
-    // The waits in a healthy queue come in bursts, which would look like a change.
-    if !episode
-        .descriptions()
-        .any(|it| it.kind == SymptomKind::QueueDelay)
-    {
-        samples
-            .iter_mut()
-            .for_each(|it| it.retain(|it| !matches!(it.work.kind, WorkKind::Wait(_))));
+/// A cause, with what the sampled traces show about its effects.
+#[derive(Debug)]
+pub(super) struct TracedCause {
+    pub(super) cause: Cause,
+    /// `None` if no finding supports the cause.
+    pub(super) kind: Option<AnomalyKind>,
+    /// The traces that reach the cause during the incident, and whether it affects each.
+    pub(super) outcomes: BTreeMap<TraceId, bool>,
+    /// The services and operations in the affected traces.
+    operations: BTreeSet<(String, String)>,
+    /// The names of the nodes that the cause calls, directly or indirectly.
+    pub(super) dependencies: BTreeSet<String>,
+}
+
+impl From<Cause> for TracedCause {
+    fn from(cause: Cause) -> Self {
+        Self {
+            cause,
+            kind: None,
+            outcomes: BTreeMap::new(),
+            operations: BTreeSet::new(),
+            dependencies: BTreeSet::new(),
+        }
     }
-    resolve_callees(&mut samples);
+}
+
+impl TracedCause {
+    /// Whether the endpoint or the call of a symptom is in a trace that the cause affects.
+    pub(super) fn can_explain(&self, symptom: &EpisodeSymptom) -> bool {
+        let has_service = |name: &str| self.operations.iter().any(|it| it.0 == name);
+        let service = &symptom.description.service;
+        match &symptom.description.endpoint {
+            Some(endpoint) => self
+                .operations
+                .contains(&(service.clone(), endpoint.clone())),
+            None if symptom.signal.has_callee() => {
+                has_service(service) && has_service(&symptom.part)
+            }
+            None => has_service(service),
+        }
+    }
+}
+
+/// Compares the traces from before and during an episode, and returns its causes, the most likely first.
+pub(super) fn find_causes(episode: &Episode, mut samples: Samples) -> Vec<TracedCause> {
+    samples::prepare(&mut samples, episode);
+    let graph = samples::call_graph(&samples);
     let cells = find_anomalies(&samples);
+
     let mut findings = find_suspects(&cells);
-    // If only the number of calls has changed, an unrelated finding must not confirm that as an incident.
-    if episode
-        .descriptions()
-        .all(|it| it.kind == SymptomKind::Calls)
-    {
-        findings.retain(|it| it.suspect.kind == AnomalyKind::MoreCalls);
-    }
-    // Nor must it, or a known error that is more frequent by chance, confirm errors that no single endpoint shows.
-    if episode.may_be_mix
-        && episode
-            .descriptions()
-            .all(|it| it.kind == SymptomKind::Errors)
-    {
-        findings.retain(|it| is_new_failure(it, &cells));
-    }
-    let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
-    findings.retain(|it| it.impact >= min_impact);
-    // Of two faults that began together, the one that lasts matters more.
-    findings.sort_by_key(|it| {
-        episode.is_ongoing && matches!(it.suspect.scope, Scope::Service(service, _) if episode.has_recovered(service))
-    });
-    if let Some(first) = findings.first() {
-        lead_with_affected_endpoint(episode, first, &samples[1]);
-    }
-    let mut causes = Vec::<Cause>::new();
+    remove_coincidences(&mut findings, episode, &cells);
+    pass_rejections_to_callees(&mut findings, &graph);
+    rank(&mut findings, episode, &samples[1]);
+
+    let mut causes = Vec::<TracedCause>::new();
     for finding in &findings {
         let description = Description {
             finding,
             all: &cells,
         };
         let mut cause = description.to_cause();
-        match causes.iter_mut().find(|it| it.is_same_as(&cause)) {
-            Some(known) => {
-                known.details.statement =
-                    known.details.statement.take().or(cause.details.statement);
-                // The first sentence must name the error, even if slowness does more harm.
-                if known.details.exception.is_none() && cause.details.exception.is_some() {
-                    known.summary.pop();
-                    known.summary +=
-                        &format!(", and {}.", description.predicate(&CauseDetails::default()));
-                    known.details.exception = cause.details.exception;
-                } else {
-                    known.evidence.push(cause.summary);
-                }
-                known.evidence.append(&mut cause.evidence);
-            }
-            None => {
-                description.add_circumstances(&mut cause, episode);
-                causes.push(cause);
-            }
+        if let Some(known) = causes.iter_mut().find(|it| it.cause.is_same_as(&cause)) {
+            add_finding(&mut known.cause, cause, &description);
+        } else {
+            description.add_circumstances(&mut cause, episode);
+            causes.push(trace_cause(cause, finding, &samples[1], &graph));
         }
+    }
+
+    if let Some(caller) = find_overloading_caller(episode, &causes, &samples) {
+        causes.retain(|it| !it.cause.is_same_as(&caller.cause));
+        causes.insert(0, caller);
     }
     causes.truncate(MAX_CAUSES);
     causes
+}
+
+/// Removes the findings that must not confirm a doubtful episode.
+fn remove_coincidences<'a>(
+    findings: &mut Vec<Finding<'_, 'a>>,
+    episode: &Episode,
+    cells: &[Cell<'a>],
+) {
+    let has_only = |kind| episode.descriptions().all(|it| it.kind == kind);
+    // If only the number of calls has changed, an unrelated finding does not explain that.
+    if has_only(SymptomKind::Calls) {
+        findings.retain(|it| it.suspect.kind == AnomalyKind::MoreCalls);
+    }
+    // Nor does it, or a known error that is more frequent by chance, explain errors that no single
+    // endpoint shows.
+    if episode.may_be_mix && has_only(SymptomKind::Errors) {
+        findings.retain(|it| is_new_failure(it, cells));
+    }
 }
 
 /// Whether most of a finding's anomalies are errors that the same work did not have in the baseline.
@@ -98,415 +131,224 @@ fn is_new_failure<'a>(finding: &Finding<'_, 'a>, cells: &[Cell<'a>]) -> bool {
     for cell in cells {
         known.extend(cell.anomalies[0].iter().map(|it| (cell.work, it.failure)));
     }
-    let (mut new, mut all) = (0, 0);
-    for cell in &finding.cells {
-        let failures = cell.anomalies[1].iter().filter_map(|it| it.failure);
-        new += failures
-            .filter(|it| !known.contains(&(cell.work, Some(*it))))
-            .count();
-        all += cell.anomalies[1].len();
-    }
-    2 * new > all
+    let new = finding
+        .anomalies()
+        .filter(|(cell, it)| it.failure.is_some() && !known.contains(&(cell.work, it.failure)));
+    2 * new.count() > finding.anomalies().count()
 }
 
-/// Moves the first symptom to the front whose endpoint is in a trace with one of the finding's anomalies. If two faults
-/// begin together, the other symptoms can belong to the other fault.
-fn lead_with_affected_endpoint(
-    episode: &mut Episode,
-    finding: &Finding<'_, '_>,
-    sample: &[MeasurementGroup],
+/// Removes the failures with which a service rejects requests because its callee is in trouble,
+/// and adds their impact to the callee's finding. A circuit breaker makes no call, so its failures
+/// seem to begin in the caller.
+fn pass_rejections_to_callees<'a>(
+    findings: &mut Vec<Finding<'_, 'a>>,
+    graph: &CallGraph<&'a Component>,
 ) {
-    let traces = BTreeSet::from_iter(
-        finding
-            .cells
+    // Start with the smallest finding, so that removing one does not move those that are left.
+    for at in (0..findings.len()).rev() {
+        let own = &findings[at];
+        let (AnomalyKind::Failure, Scope::Service(caller, Facet::OwnWork)) =
+            (own.suspect.kind, own.suspect.scope)
+        else {
+            continue;
+        };
+
+        let has_breaker = reports_open_breaker(own);
+        let is_in_trouble = |it: &Finding<'_, 'a>| {
+            let is_callee = graph
+                .callees(caller)
+                .any(|callee| Some(callee) == it.component());
+            let is_down =
+                it.suspect.kind == AnomalyKind::Failure && it.anomaly_rate() >= MIN_DOWN_RATE;
+            is_callee && (has_breaker || is_down)
+        };
+        if let Some(callee) = findings.iter().position(is_in_trouble) {
+            findings[callee].impact += findings[at].impact;
+            findings.remove(at);
+        }
+    }
+}
+
+fn reports_open_breaker(finding: &Finding<'_, '_>) -> bool {
+    let errors = finding.anomalies().filter_map(|(_, it)| it.failure);
+    let rejections = errors
+        .map(str::to_lowercase)
+        .filter(|error| BREAKER_WORDS.iter().any(|word| error.contains(word)));
+    2 * rejections.count() > finding.anomalies().count()
+}
+
+/// Orders the findings by their impact on the harmed requests, and removes the insignificant ones.
+fn rank(findings: &mut Vec<Finding<'_, '_>>, episode: &Episode, sample: &[MeasurementGroup]) {
+    let harmed = traces_with_serious_symptoms(episode, sample);
+    let has_errors = episode
+        .leading_symptoms()
+        .any(|it| it.description.kind == SymptomKind::Errors);
+    for finding in findings.iter_mut().filter(|_| !harmed.is_empty()) {
+        let relevant = finding
+            .anomalies()
+            .filter(|it| harmed.contains(&it.1.trace));
+        finding.impact *= relevant.count() as f64 / finding.anomalies().count() as f64;
+        // Failures that no serious symptom shows, such as those of a bot, only coincide.
+        if finding.suspect.kind == AnomalyKind::Failure && !has_errors {
+            finding.impact *= MIN_RELATIVE_IMPACT;
+        }
+    }
+
+    findings.sort_by(|a, b| b.impact.total_cmp(&a.impact));
+    let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
+    findings.retain(|it| it.impact > 0.0 && it.impact >= min_impact);
+    // Of two faults that began together, the one that lasts matters more.
+    findings.sort_by_key(|it| {
+        let has_recovered = it.component().is_some_and(|it| episode.has_recovered(it));
+        episode.is_ongoing && has_recovered
+    });
+}
+
+/// Returns the sampled traces that have the endpoint, the call or the service of a serious symptom.
+fn traces_with_serious_symptoms(
+    episode: &Episode,
+    sample: &[MeasurementGroup],
+) -> BTreeSet<TraceId> {
+    let serious = Vec::from_iter(episode.symptoms.iter().filter(|it| it.harm.is_serious));
+    let has_symptom = |group: &&MeasurementGroup| {
+        let work = &group.work;
+        let mut own = serious
             .iter()
-            .flat_map(|it| &it.anomalies[1])
-            .map(|it| it.trace),
-    );
-    let affected = sample
-        .iter()
-        .filter(|it| it.measurements.iter().any(|it| traces.contains(&it.trace)));
-    let affected =
-        BTreeSet::from_iter(affected.map(|it| (&it.work.service.name, &it.work.operation)));
-    let services = BTreeSet::from_iter(affected.iter().map(|it| it.0));
-    let is_affected = |symptom: &Symptom| match &symptom.endpoint {
-        Some(endpoint) => affected.contains(&(&symptom.service, endpoint)),
-        None => services.contains(&symptom.service),
-    };
-    let first_affected = episode.descriptions().position(is_affected);
-    if let Some(at) = first_affected {
-        episode.symptoms[..=at].rotate_right(1);
-    }
-}
-
-struct Description<'d, 'c, 'a> {
-    finding: &'d Finding<'c, 'a>,
-    all: &'c [Cell<'a>],
-}
-
-impl<'c, 'a> Description<'_, 'c, 'a> {
-    fn to_cause(&self) -> Cause {
-        let (kind, name, namespace) = match self.finding.suspect.scope {
-            Scope::Service(it, Facet::WaitsIn(_)) => {
-                (CauseKind::Consumer, &*it.name, &*it.namespace)
+            .filter(|it| it.description.service == work.service.name);
+        own.any(|it| match (&it.description.endpoint, &work.kind) {
+            (Some(endpoint), _) => *endpoint == work.operation,
+            (None, WorkKind::Call(callee)) if it.signal.has_callee() => {
+                it.part.starts_with(&callee.name)
             }
-            Scope::Service(it, _) => (CauseKind::Service, &*it.name, &*it.namespace),
-            Scope::Backend(it) if it.kind == NodeKind::Database => {
-                (CauseKind::Database, &*it.name, "")
-            }
-            Scope::Backend(it) if it.kind == NodeKind::Queue => (CauseKind::Queue, &*it.name, ""),
-            Scope::Backend(it) => (CauseKind::External, &*it.name, ""),
-            Scope::Location {
-                level: Level::Node,
-                name,
-                ..
-            } => (CauseKind::Node, name, ""),
-            Scope::Location {
-                level: Level::Zone,
-                name,
-                ..
-            } => (CauseKind::Zone, name, ""),
-        };
-        let details = self.details();
-        let runs_elsewhere = |version: &str, pod: &str| {
-            let mut running = self.requests().filter(|it| it.measured[1].count > 0.0);
-            running.any(|it| it.instance.version == version && it.instance.pod != pod)
-        };
-        let subject = match (&details.version, &details.pod) {
-            (Some(version), pod) if pod.as_ref().is_none_or(|it| !runs_elsewhere(version, it)) => {
-                format!("{name} {version}")
-            }
-            (_, Some(pod)) => format!("{name} (pod {pod})"),
-            _ => name.to_owned(),
-        };
-        Cause {
-            kind,
-            name: name.to_owned(),
-            namespace: namespace.to_owned(),
-            summary: format!("{subject} {}.", self.predicate(&details)),
-            evidence: self.evidence(),
-            examples: self.examples(),
-            details,
-        }
-    }
-
-    fn anomalies(&self) -> impl Iterator<Item = (&'c Cell<'a>, &'c Anomaly<'a>)> {
-        let cells = self.finding.cells.iter().copied();
-        cells.flat_map(|cell| cell.anomalies[1].iter().map(move |it| (cell, it)))
-    }
-
-    /// Returns the value of `key` whose anomalies do the most harm.
-    fn worst<K: Ord>(&self, key: impl Fn(&Cell<'a>, &Anomaly<'a>) -> Option<K>) -> Option<K> {
-        let mut harm = BTreeMap::<K, f64>::new();
-        for (cell, anomaly) in self.anomalies() {
-            if let Some(key) = key(cell, anomaly) {
-                *harm.entry(key).or_default() += anomaly.weight * anomaly.severity;
-            }
-        }
-        Some(harm.into_iter().max_by(|a, b| a.1.total_cmp(&b.1))?.0)
-    }
-
-    /// Returns the cells that count all requests of the suspected service, or none if the suspect is not a service.
-    fn requests(&self) -> impl Iterator<Item = &'c Cell<'a>> {
-        let scope = self.finding.suspect.scope;
-        self.all.iter().filter(move |it| {
-            (it.kind, &it.work.kind) == (AnomalyKind::Failure, &WorkKind::Request)
-                && matches!(scope, Scope::Service(service, _) if *service == it.work.service)
+            (None, _) => !it.signal.has_callee(),
         })
-    }
+    };
+    let groups = sample.iter().filter(has_symptom);
+    groups
+        .flat_map(|it| &it.measurements)
+        .map(|it| it.trace)
+        .collect()
+}
 
-    /// Whether this version handled no request before the incident.
-    fn is_new(&self, version: &str) -> bool {
-        !self
-            .requests()
-            .any(|it| it.measured[0].count > 0.0 && it.instance.version == version)
+/// Adds a second finding about the same service to its cause.
+fn add_finding(known: &mut Cause, mut cause: Cause, description: &Description<'_, '_, '_>) {
+    known.details.statement = known.details.statement.take().or(cause.details.statement);
+    // The first sentence must name the error, even if slowness does more harm.
+    if known.details.exception.is_none() && cause.details.exception.is_some() {
+        let predicate = description.predicate(&CauseDetails::default());
+        known.summary = format!("{}, and {predicate}.", known.summary.trim_end_matches('.'));
+        known.details.exception = cause.details.exception;
+    } else {
+        known.evidence.push(cause.summary);
     }
+    known.evidence.append(&mut cause.evidence);
+}
 
-    /// Returns the version that has all anomalies, if it was deployed as the incident began. The
-    /// incident's first step can still have healthy requests to the version before it.
-    fn new_version(&self) -> Option<String> {
-        let scope = self.finding.suspect.scope;
-        let mut versions = self.anomalies().map(|it| &scope.member(it.0).1.version);
-        let version = versions.next().filter(|it| !it.is_empty())?;
-        let has_baseline = self.requests().any(|it| it.measured[0].count > 0.0);
-        (has_baseline && self.is_new(version) && versions.all(|it| it == version))
-            .then(|| version.clone())
-    }
+fn trace_cause<'a>(
+    cause: Cause,
+    finding: &Finding<'_, 'a>,
+    sample: &[MeasurementGroup],
+    graph: &CallGraph<&'a Component>,
+) -> TracedCause {
+    let measured = finding.cells.iter().flat_map(|it| &it.traces);
+    let mut outcomes = BTreeMap::from_iter(measured.map(|it| (*it, false)));
+    outcomes.extend(finding.anomalies().map(|(_, it)| (it.trace, true)));
 
-    fn details(&self) -> CauseDetails {
-        let (scope, cells) = (self.finding.suspect.scope, &self.finding.cells);
-        // A value narrows a cause down if all of its cells have it, and the service also has other values.
-        let distinctive = |values: BTreeSet<&String>, others: Vec<&String>| {
-            let only = values
-                .first()
-                .filter(|it| values.len() == 1 && !it.is_empty())?;
-            others.iter().any(|it| it != only).then(|| (*only).clone())
-        };
-        let of_instance = |field: fn(&Instance) -> &String| {
-            let values = cells.iter().map(|it| field(scope.member(it).1));
-            distinctive(
-                values.collect(),
-                self.requests().map(|it| field(it.instance)).collect(),
-            )
-        };
-        let endpoints = cells
-            .iter()
-            .map(|it| &it.work.operation)
-            .filter(|_| matches!(scope, Scope::Service(_, Facet::OwnWork)));
-        let names_statement =
-            matches!(scope, Scope::Service(_, Facet::OwnWork | Facet::CallsTo(_)));
-        let operation =
-            self.worst(|cell, _| Some((cell.operation, cell.is_statement && names_statement)));
-        CauseDetails {
-            version: of_instance(|it| &it.version).or_else(|| self.new_version()),
-            // The last pod that still runs is not to blame for the others.
-            pod: of_instance(|it| &it.pod).filter(|pod| {
-                self.requests()
-                    .any(|it| it.measured[1].count > 0.0 && it.instance.pod != *pod)
-            }),
-            endpoint: distinctive(
-                endpoints.collect(),
-                self.requests().map(|it| &it.work.operation).collect(),
-            ),
-            statement: operation.filter(|it| it.1).map(|it| it.0.to_owned()),
-            exception: self.worst(|_, it| it.failure).and_then(|description| {
-                let error = ErrorDescription::parse(description);
-                [error.kind, error.message]
-                    .into_iter()
-                    .find(|it| !it.is_empty())
-                    .map(str::to_owned)
-            }),
-        }
-    }
-
-    /// Returns the typical unusual value, and the usual value of the same work.
-    fn typical_values(&self) -> [f64; 2] {
-        let median = |value: fn(&Cell<'a>, &Anomaly<'a>) -> f64| {
-            let values = self
-                .anomalies()
-                .map(|(cell, it)| (value(cell, it), it.weight));
-            weighted_quantile(values.collect(), 0.5).unwrap_or_default()
-        };
-        [median(|_, it| it.value), median(|cell, _| cell.usual)]
-    }
-
-    /// Returns the part of the sentence that follows the name of the cause.
-    fn predicate(&self, details: &CauseDetails) -> String {
-        let (suspect, [value, usual]) = (self.finding.suspect, self.typical_values());
-        let (times, added) = (
-            format!("{} instead of {}", duration(value), duration(usual)),
-            duration(value - usual),
-        );
-        let endpoint = details
-            .endpoint
-            .as_ref()
-            .map_or_else(String::new, |it| format!(" in {it}"));
-        let services = || match suffering_services(suspect.scope, &self.finding.cells)[..] {
-            [only] => only.name.clone(),
-            ref several => format!("{} services", several.len()),
-        };
-        let callee = |it: &Component| {
-            if it.name.is_empty() {
-                "another server".to_owned()
-            } else {
-                it.name.clone()
-            }
-        };
-        match (suspect.kind, suspect.scope) {
-            (AnomalyKind::MoreCalls, _) => self.calls_predicate(details) + &endpoint,
-            (AnomalyKind::Failure, Scope::Service(_, Facet::OwnWork)) => {
-                self.failure_predicate() + &endpoint
-            }
-            (AnomalyKind::Failure, Scope::Service(_, Facet::IncomingCalls)) => {
-                "does not respond".to_owned()
-            }
-            (AnomalyKind::Failure, Scope::Service(_, Facet::CallsTo(it))) => {
-                match &details.statement {
-                    Some(statement) => format!("fails to run {}", code(statement)),
-                    None => format!("fails in its calls to {}", callee(it)),
-                }
-            }
-            (AnomalyKind::Failure, Scope::Service(..)) => {
-                "cannot reach the services that it depends on".to_owned()
-            }
-            (
-                AnomalyKind::Failure,
-                Scope::Location {
-                    is_network: false, ..
-                },
-            ) => format!("makes {} fail", services()),
-            (AnomalyKind::Failure, _) => format!("fails the calls of {}", services()),
-            (AnomalyKind::Slow, Scope::Service(_, facet)) => match (facet, &details.statement) {
-                (Facet::OwnWork, _) => format!("spends {times} outside its calls{endpoint}"),
-                (Facet::IncomingCalls, _) => {
-                    format!("delays each incoming call by {added}")
-                }
-                (Facet::OutgoingCalls, _) => format!("loses {added} in each call that it makes"),
-                (Facet::Network, _) => {
-                    format!("has a slow network, which adds {added} to each call")
-                }
-                (Facet::CallsTo(_), Some(statement)) => {
-                    format!("waits {times} for {}", code(statement))
-                }
-                (Facet::CallsTo(it), None) => {
-                    format!("loses {added} in each call to {}", callee(it))
-                }
-                (Facet::WaitsIn(queue), _) => format!("does not keep up with {}", queue.name),
-            },
-            (AnomalyKind::Slow, Scope::Backend(_)) => {
-                format!("takes {times} per call from {}", services())
-            }
-            (AnomalyKind::Slow, Scope::Location { is_network, .. }) => match is_network {
-                true => format!(
-                    "has a slow network, which adds {added} to the calls of {}",
-                    services()
-                ),
-                false => format!("slows down {}", services()),
-            },
-        }
-    }
-
-    fn calls_predicate(&self, details: &CauseDetails) -> String {
-        let operation = self.worst(|cell, _| Some(cell.operation));
-        let operation = code(operation.unwrap_or_default());
-        let verb = if details.statement.is_some() {
-            "runs"
-        } else {
-            "calls"
-        };
-        match self
-            .typical_values()
-            .map(|it| (it > 0.0).then(|| number(it)))
-        {
-            [Some(now), Some(usual)] => {
-                format!("{verb} {operation} {now} times per request instead of {usual}")
-            }
-            [Some(now), None] if now != "1" => {
-                format!("{verb} {operation} {now} times per request")
-            }
-            _ => format!("{verb} {operation} in more requests than before"),
-        }
-    }
-
-    fn failure_predicate(&self) -> String {
-        let description = self.worst(|_, it| it.failure).unwrap_or_default();
-        let mut earlier = self.requests().flat_map(|it| &it.anomalies[0]);
-        let (is_new, name) = (
-            !earlier.any(|it| it.failure == Some(description)),
-            error_name(description),
-        );
-        let is_exception = name.ends_with("Exception") || name.ends_with("Error");
-        match (is_exception, is_new) {
-            (true, true) => format!("throws a new {name}"),
-            (true, false) => format!("throws {name} more often"),
-            (false, true) => format!("fails with a new {name} error"),
-            (false, false) => format!("fails with {name} errors more often"),
-        }
-    }
-
-    fn evidence(&self) -> Vec<String> {
-        let (suspect, cells) = (self.finding.suspect, &self.finding.cells);
-        let sum = |value: fn(&Cell<'a>) -> f64| cells.iter().map(|it| value(it)).sum::<f64>();
-        let (count, weight) = (
-            sum(|it| it.measured[1].count),
-            sum(|it| it.measured[1].weight),
-        );
-        let fraction = percent(self.anomalies().map(|it| it.1.weight).sum::<f64>() / weight);
-        let things = match cells[0].work.kind {
-            WorkKind::Request => "requests",
-            WorkKind::Call(_) => "calls",
-            WorkKind::Wait(_) => "messages",
-        };
-        let [value, usual] = self.typical_values();
-        let finding = match suspect.kind {
-            AnomalyKind::Failure => {
-                let description = self.worst(|_, it| it.failure).unwrap_or_default();
-                format!("failed, most often with: {}", error_details(description))
-            }
-            AnomalyKind::Slow => format!(
-                "were unusually slow, typically {} instead of {}",
-                duration(value),
-                duration(usual)
-            ),
-            AnomalyKind::MoreCalls => format!(
-                "made more calls than usual, typically {} instead of {}",
-                number(value),
-                number(usual)
-            ),
-        };
-        let mut evidence = vec![format!(
-            "{fraction} of {count} sampled {things} {}.",
-            finding.trim_end_matches(", most often with: ")
-        )];
-        if !matches!(suspect.scope, Scope::Service(..)) {
-            let names = suffering_services(suspect.scope, cells)
-                .into_iter()
-                .map(|it| &*it.name);
-            evidence.push(format!("It affects {}.", Vec::from_iter(names).join(", ")));
-        }
-        evidence
-    }
-
-    /// Returns traces with typical anomalies, because the worst ones may be outliers.
-    fn examples(&self) -> Vec<String> {
-        let mut anomalies = Vec::from_iter(self.anomalies().map(|it| it.1));
-        anomalies.sort_by(|a, b| b.severity.total_cmp(&a.severity));
-        let (mut seen, first) = (
-            BTreeSet::new(),
-            anomalies.len().saturating_sub(MAX_EXAMPLES) / 4,
-        );
-        let traces = anomalies[first..]
-            .iter()
-            .map(|it| it.trace)
-            .filter(|it| seen.insert(*it));
-        traces.take(MAX_EXAMPLES).map(|it| it.to_string()).collect()
-    }
-
-    /// Adds what else changed in the suspected service: a new version, missing pods, or a surge of requests.
-    fn add_circumstances(&self, cause: &mut Cause, episode: &Episode) {
-        let Scope::Service(service, _) = self.finding.suspect.scope else {
-            return;
-        };
-        if let Some(version) = cause.details.version.as_ref().filter(|it| self.is_new(it)) {
-            cause.evidence.push(format!(
-                "Version {version} is in none of the sampled traces from before the incident."
-            ));
-        }
-        let mut pods = BTreeMap::<&str, Sides<f64>>::new();
-        for cell in self.requests().filter(|it| !it.instance.pod.is_empty()) {
-            let counts = pods.entry(&cell.instance.pod).or_default();
-            *counts = [0, 1].map(|side| counts[side] + cell.measured[side].count);
-        }
-        let [before, during] = [0, 1].map(|side| pods.values().map(|it| it[side]).sum::<f64>());
-        let is_missing = |counts: &Sides<f64>| {
-            counts[1] == 0.0 && counts[0] / before * during >= MIN_MISSED_REQUESTS
-        };
-        let missing = Vec::from_iter(pods.iter().filter(|it| is_missing(it.1)).map(|it| *it.0));
-        if !missing.is_empty() && pods.values().all(|it| it[0] > 0.0) {
-            cause.evidence.push(format!(
-                "{} of its {} pods no longer handle requests: {}.",
-                missing.len(),
-                pods.len(),
-                missing.join(", ")
-            ));
-        }
-        if let Some(surge) = episode.surges.iter().find(|it| it.service == *service) {
-            let (endpoint, baseline, current) = (
-                &surge.endpoint,
-                number(surge.baseline),
-                number(surge.current),
-            );
-            let load = format!("{current} requests a minute to {endpoint}, instead of {baseline}");
-            // Callers also send more requests because they retry the failed ones.
-            if self.finding.suspect.kind == AnomalyKind::Slow && cause.details.version.is_none() {
-                cause.summary = format!("{} is overloaded by {load}.", cause.name);
-                cause.details = CauseDetails {
-                    endpoint: Some(endpoint.clone()),
-                    ..CauseDetails::default()
-                };
-            } else {
-                cause.evidence.push(format!("It gets {load}."));
+    let mut operations = BTreeSet::new();
+    for group in sample {
+        let mut traces = group.measurements.iter().map(|it| it.trace);
+        if traces.any(|it| outcomes.get(&it) == Some(&true)) {
+            let work = &group.work;
+            operations.insert((work.service.name.clone(), work.operation.clone()));
+            if let WorkKind::Call(callee) = &work.kind {
+                operations.insert((callee.name.clone(), String::new()));
             }
         }
+    }
+
+    let dependencies = finding.component().map(|it| graph.dependencies(it));
+    let dependencies = dependencies.into_iter().flatten();
+    TracedCause {
+        cause,
+        kind: Some(finding.suspect.kind),
+        outcomes,
+        operations,
+        dependencies: dependencies.map(|it| it.name.clone()).collect(),
+    }
+}
+
+/// Blames a caller for the trouble of the first cause, if the caller's additional calls are its own
+/// doing: it is a job, or has a new version. Other callers only pass on the users' load, or retry.
+fn find_overloading_caller(
+    episode: &Episode,
+    causes: &[TracedCause],
+    samples: &Samples,
+) -> Option<TracedCause> {
+    let victim = causes.first()?;
+    if victim.kind == Some(AnomalyKind::MoreCalls) || victim.cause.details.version.is_some() {
+        return None;
+    }
+
+    let mut busy_callers = episode.busy_callers.iter();
+    let busy = busy_callers.find(|it| it.callee.name == victim.cause.name)?;
+    let [before, during] = samples.each_ref().map(|it| requests_of(it, &busy.caller));
+    let version = main_version(&during).filter(|it| Some(*it) != main_version(&before));
+    if version.is_none() && !during.iter().any(|it| it.is_job) {
+        return None;
+    }
+
+    let mut cause = describe_overload(busy, version);
+    cause.examples = during
+        .iter()
+        .flat_map(|it| &it.measurements)
+        .take(MAX_EXAMPLES)
+        .map(|it| it.trace.to_string())
+        .collect();
+    Some(TracedCause {
+        operations: victim.operations.clone(),
+        dependencies: [victim.cause.name.clone()].into(),
+        ..cause.into()
+    })
+}
+
+fn requests_of<'s>(
+    sample: &'s [MeasurementGroup],
+    service: &Component,
+) -> Vec<&'s MeasurementGroup> {
+    let is_request =
+        |it: &&MeasurementGroup| it.work.service == *service && it.work.kind == WorkKind::Request;
+    sample.iter().filter(is_request).collect()
+}
+
+/// Returns the version that handles the most requests.
+fn main_version<'s>(requests: &[&'s MeasurementGroup]) -> Option<&'s str> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for group in requests {
+        *counts.entry(&group.instance.version).or_default() += group.measurements.len();
+    }
+    let (version, _) = counts.into_iter().max_by_key(|it| it.1)?;
+    Some(version).filter(|it| !it.is_empty())
+}
+
+fn describe_overload(busy: &BusyCaller, version: Option<&str>) -> Cause {
+    let name = &busy.caller.name;
+    let subject = version.map_or_else(|| name.clone(), |it| format!("{name} {it}"));
+    let summary = format!(
+        "{subject} overloads {} with {} calls a minute instead of {}.",
+        busy.callee.name,
+        number(busy.calls.during),
+        number(busy.calls.before)
+    );
+    Cause {
+        namespace: busy.caller.namespace.clone(),
+        details: CauseDetails {
+            version: version.map(str::to_owned),
+            ..CauseDetails::default()
+        },
+        evidence: vec![format!(
+            "In the hours before the incident, it made at most {} calls a minute.",
+            number(busy.calls.peak_before)
+        )],
+        ..Cause::new(CauseKind::Service, name, summary)
     }
 }

@@ -5,6 +5,8 @@
 
 use std::ops::{Add, Range, Sub};
 
+use crate::likelihood::{binomial_likelihood, x_ln_y};
+
 /// The lengths in steps of the periods that are tested.
 const TESTED_LENGTHS: [usize; 10] = [1, 2, 3, 4, 6, 8, 11, 15, 21, 30];
 const MAX_CHANGES: usize = 8;
@@ -19,6 +21,8 @@ const DRIFT_FRACTION: f64 = 1.0 / 3.0;
 const RECOVERY_EVIDENCE: f64 = 4.0;
 /// The number of clearly healthy steps that one change can contain.
 const MAX_PAUSE_STEPS: usize = 10;
+/// Steps are scored as if at most this fraction failed, so that a few successes end no outage.
+const MAX_SCORED_FRACTION: f64 = 0.8;
 
 /// The sums of the observations in one or more steps.
 #[derive(Debug, Clone, Copy, Default)]
@@ -34,6 +38,12 @@ pub(super) struct Sums {
 impl Sums {
     pub(super) fn mean(self) -> f64 {
         self.values / self.count
+    }
+
+    /// Returns a mean above zero, because a period without events does not show that they are
+    /// impossible.
+    fn positive_mean(self) -> f64 {
+        self.values.max(0.5) / self.count
     }
 
     pub(super) fn mean_measure(self) -> f64 {
@@ -81,6 +91,8 @@ pub(super) enum Distribution {
     Normal,
     /// The values are counts of events.
     Poisson,
+    /// The values count the observations that have some property, such as the failed requests.
+    Binomial,
 }
 
 /// The conditions that a change must meet.
@@ -103,6 +115,8 @@ pub(super) struct Change {
     pub(super) is_ongoing: bool,
     /// The log-likelihood ratio of the change against no change.
     pub(super) evidence: f64,
+    /// The steps that `before` adds up.
+    pub(super) baseline: Vec<usize>,
     pub(super) before: Sums,
     pub(super) during: Sums,
     /// For each step, the log-likelihood ratio of the changed level against the earlier one.
@@ -159,6 +173,7 @@ impl ChangeTest<'_> {
                     },
                     is_ongoing,
                     evidence: candidate.evidence,
+                    baseline: steps[baseline.clone()].to_vec(),
                     before: if start > 0 {
                         sum(&observed[baseline])
                     } else {
@@ -229,6 +244,10 @@ impl ChangeTest<'_> {
                 let term = |it: Sums| x_ln_y(it.values, it.mean());
                 term(before) + term(during) - term(before + during)
             }
+            Distribution::Binomial => {
+                let term = |it: Sums| binomial_likelihood(it.values, it.count, it.mean());
+                term(before) + term(during) - term(before + during)
+            }
         }
     }
 
@@ -243,7 +262,7 @@ impl ChangeTest<'_> {
             Distribution::Normal => {
                 (all.squared_deviations() - between) / (all.count - steps).max(1.0)
             }
-            Distribution::Poisson => all.mean(),
+            Distribution::Poisson | Distribution::Binomial => all.mean(),
         };
         let by_chance = variance * (steps + (2.0 * steps).sqrt());
         DRIFT_FRACTION * (between - by_chance).max(0.0) / all.count
@@ -257,9 +276,15 @@ impl ChangeTest<'_> {
                 excess * (during.mean() - before.mean()) / pooled_variance(before, during)
             }
             Distribution::Poisson => {
-                // A period without events does not show that they are impossible.
-                let [earlier, later] = [before, during].map(|it| it.values.max(0.5) / it.count);
+                let [earlier, later] = [before, during].map(Sums::positive_mean);
                 step.values * (later / earlier).ln() - step.count * (later - earlier)
+            }
+            Distribution::Binomial => {
+                let likelihood = |level: Sums| {
+                    let rate = level.positive_mean().min(MAX_SCORED_FRACTION);
+                    binomial_likelihood(step.values, step.count, rate)
+                };
+                likelihood(during) - likelihood(before)
             }
         }
     }
@@ -300,9 +325,4 @@ pub(super) fn best_length<'a>(scores: impl IntoIterator<Item = &'a f64>) -> usiz
         }
     }
     length
-}
-
-/// Returns x · ln(y), which is 0 if x is.
-pub(super) fn x_ln_y(x: f64, y: f64) -> f64 {
-    if x > 0.0 && y > 0.0 { x * y.ln() } else { 0.0 }
 }

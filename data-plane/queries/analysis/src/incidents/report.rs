@@ -8,8 +8,10 @@ pub struct IncidentReport {
     pub start: u64,
     pub end: u64,
     pub step_seconds: u64,
-    /// The incidents that overlap the range: first the ongoing ones, and then by severity.
+    /// The incidents that overlap the range: first the ongoing ones, and then by harm.
     pub incidents: Vec<Incident>,
+    /// Changes that are real, but harm too few requests to be incidents.
+    pub minor_changes: Vec<Incident>,
     /// Whether all counts were read. The report can still be partial, if traces that would show a cause were not.
     #[serde(skip)]
     pub is_detection_complete: bool,
@@ -32,6 +34,10 @@ pub struct Incident {
     pub baseline_start: u64,
     /// One sentence with the first symptom and the first cause, or with the words "no clear cause".
     pub summary: String,
+    /// The estimated numbers of requests and messages that failed or were delayed, beyond the usual
+    /// ones. They are counted in the affected services that are closest to the users.
+    pub failed_requests: u64,
+    pub delayed_requests: u64,
     /// The changes that were detected, starting with the one that is closest to the users. Never empty.
     pub symptoms: Vec<Symptom>,
     pub endpoints: Vec<AffectedEndpoint>,
@@ -117,6 +123,8 @@ pub enum CauseKind {
     External,
     Node,
     Zone,
+    /// Spans are missing, while the application may be healthy.
+    Telemetry,
 }
 
 /// The parts of a service to which a cause is narrowed down.
@@ -134,9 +142,51 @@ pub struct CauseDetails {
     /// The type of the error, or its message if it has no type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exception: Option<String>,
+    /// The attribute values that set the affected requests apart. Each narrows the previous ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Condition {
+    /// An attribute with its scope, such as `span.app.customer`.
+    pub key: String,
+    pub value: String,
+}
+
+impl Incident {
+    /// Whether spans are missing, and nothing shows that the application has a fault.
+    #[must_use]
+    pub fn is_missing_telemetry(&self) -> bool {
+        let first = self.causes.first();
+        first.is_some_and(|it| it.kind == CauseKind::Telemetry)
+    }
 }
 
 impl Cause {
+    pub(super) fn new(kind: CauseKind, name: &str, summary: String) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+            namespace: String::new(),
+            summary,
+            details: CauseDetails::default(),
+            evidence: Vec::new(),
+            examples: Vec::new(),
+        }
+    }
+
+    /// Adds conditions to the details, and to the end of the summary.
+    pub(super) fn narrow_to(&mut self, conditions: Vec<Condition>) {
+        if conditions.is_empty() {
+            return;
+        }
+        let describe = |it: &Condition| format!("`{}` is `{}`", it.key, it.value);
+        let text = Vec::from_iter(conditions.iter().map(describe)).join(" and ");
+        self.summary = format!("{} when {text}.", self.summary.trim_end_matches('.'));
+        self.details.conditions = conditions;
+    }
+
     /// Whether both causes blame the same service, backend or location.
     pub(super) fn is_same_as(&self, other: &Self) -> bool {
         (&self.name, &self.namespace) == (&other.name, &other.namespace)

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use takt_trace::services::NodeKind;
 
-use super::anomalies::{AnomalyKind, Cell};
-use super::changes::x_ln_y;
+use super::anomalies::{Anomaly, AnomalyKind, Cell};
+use crate::likelihood::binomial_likelihood;
 use crate::measurements::{Component, Instance, WorkKind};
 
 const MIN_SCORE: f64 = 8.0;
@@ -75,6 +75,27 @@ pub(super) struct Finding<'c, 'a> {
     pub(super) cells: Vec<&'c Cell<'a>>,
     /// The weighted sum of the severities of the anomalies that exceed the usual rate.
     pub(super) impact: f64,
+}
+
+impl<'c, 'a> Finding<'c, 'a> {
+    /// Returns the anomalies during the incident, each with its cell.
+    pub(super) fn anomalies(&self) -> impl Iterator<Item = (&'c Cell<'a>, &'c Anomaly<'a>)> {
+        let cells = self.cells.iter().copied();
+        cells.flat_map(|cell| cell.anomalies[1].iter().map(move |it| (cell, it)))
+    }
+
+    /// Returns the fraction of the measurements during the incident that are anomalies.
+    pub(super) fn anomaly_rate(&self) -> f64 {
+        Totals::of(self.cells.iter().copied()).rate()
+    }
+
+    /// Returns the service or backend that the finding blames, unless it blames a location.
+    pub(super) fn component(&self) -> Option<&'a Component> {
+        match self.suspect.scope {
+            Scope::Service(component, _) | Scope::Backend(component) => Some(component),
+            Scope::Location { .. } => None,
+        }
+    }
 }
 
 impl Level {
@@ -145,7 +166,7 @@ impl Totals {
             totals.measured += measured;
             totals.anomalies += anomalies;
             totals.expected += measured * cell.usual_rate;
-            totals.usual_likelihood += likelihood(anomalies, measured, cell.usual_rate);
+            totals.usual_likelihood += binomial_likelihood(anomalies, measured, cell.usual_rate);
         }
         totals
     }
@@ -155,15 +176,16 @@ impl Totals {
     }
 
     fn score(self) -> f64 {
-        match self.anomalies >= MIN_CONTRAST * self.expected {
-            true => likelihood(self.anomalies, self.measured, self.rate()) - self.usual_likelihood,
-            false => 0.0,
+        if self.anomalies == 0.0 || self.anomalies < MIN_CONTRAST * self.expected {
+            return 0.0;
         }
+        binomial_likelihood(self.anomalies, self.measured, self.rate()) - self.usual_likelihood
     }
 }
 
-fn likelihood(anomalies: f64, measured: f64, rate: f64) -> f64 {
-    x_ln_y(anomalies, rate) + x_ln_y(measured - anomalies, 1.0 - rate)
+/// Returns how unlikely the anomalies of some cells are at their usual rates.
+pub(super) fn score(cells: &[Cell<'_>]) -> f64 {
+    Totals::of(cells).score()
 }
 
 /// Returns the suspects that explain the anomalies in `cells`, by descending impact.

@@ -6,10 +6,14 @@ use takt_query::scan::ServiceMapNodeId;
 use takt_trace::rollup::tally;
 use takt_trace::services::NodeKind;
 
-use super::changes::{Change, ChangeTest, Distribution, Sums, sum};
-use super::report::{Symptom, SymptomKind};
-use super::text::{duration, error_name, number, percent};
-use crate::measurements::weighted_quantile;
+use super::changes::{ChangeTest, Distribution, Sums, sum};
+use super::series::{duration_sums, failure_rates, median_seconds, rates, request_rates};
+use super::seriousness::{self, HarmAssessor};
+use super::signals::{DetectedSymptom, Signal, Subject};
+use super::silence;
+use crate::harm::{Delay, FAILURES, Harm, HarmLimit};
+use crate::harm::{NOTICEABLE_DELAY, QUEUE_DELAY, REJECTIONS, SEVERE_DELAY};
+use crate::health_checks::is_health_check;
 use crate::timeline::{Series, StepCounts, Steps, Timeline};
 
 /// The accepted probability that chance alone produces a symptom, for each [`Signal`] in one request.
@@ -39,214 +43,104 @@ const MAX_BASELINE_FACTOR: f64 = 4.0;
 /// A series of fewer events cannot show a change, and does not count as a test.
 const MIN_EVENTS: f64 = 4.0;
 
-/// A quantity that is tested for changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Signal {
-    EndpointErrors,
-    ServiceErrors,
-    UnansweredCalls,
-    ErrorGroup,
-    QueueDelay,
-    EndpointLatency,
-    CallLatency,
-    OwnTime,
-    Traffic,
-    CallsPerRequest,
-}
+type Symptoms<'a> = Vec<DetectedSymptom<'a>>;
 
-impl Signal {
-    pub(super) fn kind(self) -> SymptomKind {
-        match self {
-            Self::EndpointErrors
-            | Self::ServiceErrors
-            | Self::UnansweredCalls
-            | Self::ErrorGroup => SymptomKind::Errors,
-            Self::QueueDelay => SymptomKind::QueueDelay,
-            Self::EndpointLatency | Self::CallLatency | Self::OwnTime => SymptomKind::Latency,
-            Self::Traffic => SymptomKind::Traffic,
-            Self::CallsPerRequest => SymptomKind::Calls,
-        }
-    }
-
-    pub(super) fn has_endpoint(self) -> bool {
-        matches!(
-            self,
-            Self::EndpointErrors | Self::EndpointLatency | Self::OwnTime
-        )
-    }
-
-    /// Whether the signal adds up several operations, so that another mix of requests can change it.
-    pub(super) fn depends_on_mix(self) -> bool {
-        matches!(
-            self,
-            Self::ServiceErrors | Self::ErrorGroup | Self::CallLatency | Self::CallsPerRequest
-        )
-    }
-}
-
-/// A signal of one service.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Subject<'a> {
-    pub(super) signal: Signal,
-    pub(super) service: ServiceMapNodeId<'a>,
-    /// The endpoint, the description of the error, or the name of the callee or queue.
-    pub(super) part: &'a str,
-}
-
-#[derive(Debug)]
-pub(super) struct DetectedSymptom<'a> {
-    pub(super) subject: Subject<'a>,
-    pub(super) change: Change,
-    /// The measure in each step.
-    pub(super) values: Vec<Option<f64>>,
-}
-
-impl DetectedSymptom<'_> {
-    pub(super) fn describe(&self) -> Symptom {
-        let Subject {
-            signal,
-            service,
-            part,
-        } = self.subject;
-        let (name, change) = (service.name, &self.change);
-        let (baseline, current) = (change.before.mean_measure(), change.during.mean_measure());
-        let times = || format!("{} instead of {}", duration(current), duration(baseline));
-        let summary = match signal {
-            Signal::EndpointErrors => {
-                format!("{name} fails {} of requests to {part}", percent(current))
-            }
-            Signal::ServiceErrors => format!("{name} fails {} of its requests", percent(current)),
-            Signal::UnansweredCalls => format!(
-                "{name} sees {} of its calls to {part} fail",
-                percent(current)
-            ),
-            Signal::ErrorGroup => format!(
-                "{name} has {} {} errors per 100 requests",
-                number(100.0 * current),
-                error_name(part)
-            ),
-            Signal::QueueDelay => format!("{name} gets messages from {part} after {}", times()),
-            Signal::EndpointLatency => format!("{name} takes {} to handle {part}", times()),
-            Signal::CallLatency => format!("{name} waits {} for {part}", times()),
-            Signal::OwnTime => format!("{name} spends {} outside its calls in {part}", times()),
-            Signal::Traffic => format!(
-                "{name} handles {} requests a minute instead of {}",
-                number(60.0 * current),
-                number(60.0 * baseline)
-            ),
-            Signal::CallsPerRequest => format!(
-                "{name} calls {part} {} times per request instead of {}",
-                number(current),
-                number(baseline)
-            ),
-        };
-        Symptom {
-            kind: signal.kind(),
-            service: name.to_owned(),
-            namespace: service.namespace.to_owned(),
-            endpoint: signal.has_endpoint().then(|| part.to_owned()),
-            summary,
-            baseline,
-            current,
-        }
-    }
-}
-
-struct Detector<'a> {
+struct Detector<'t, 'a> {
+    timeline: &'t Timeline<'a>,
     steps: Steps,
     /// The first step in which any service has a request.
     first_step: usize,
     /// The number of series of each signal that were tested.
     tests: BTreeMap<Signal, f64>,
-    found: Vec<DetectedSymptom<'a>>,
 }
 
-/// Returns all changes for the worse in a timeline.
-pub(super) fn find_symptoms<'a>(timeline: &Timeline<'a>) -> Vec<DetectedSymptom<'a>> {
+/// Returns all changes for the worse in a timeline, with their harm.
+pub(super) fn find_symptoms<'a>(timeline: &Timeline<'a>) -> Symptoms<'a> {
     let mut detector = Detector {
+        timeline,
         steps: timeline.steps,
-        first_step: timeline
-            .requests
-            .values()
-            .filter_map(Series::first_step)
-            .min()
-            .unwrap_or(0),
+        first_step: timeline.first_step(),
         tests: BTreeMap::new(),
-        found: Vec::new(),
     };
-    detector.test_endpoints(timeline);
-    detector.test_services(timeline);
-    detector.test_calls(timeline);
-    let mut found = std::mem::take(&mut detector.found);
-    found.retain(|it| {
-        it.change.evidence >= detector.min_evidence(detector.tests[&it.subject.signal])
-    });
+    let mut found = detector.test_endpoints();
+    found.extend(detector.test_services());
+    found.extend(detector.test_queues());
+    let in_calls = detector.test_calls(&found);
+    found.extend(in_calls);
+
+    found.retain(|it| it.change.evidence >= detector.min_evidence(it.subject.signal));
     found
 }
 
-impl<'a> Detector<'a> {
-    fn test_endpoints(&mut self, timeline: &Timeline<'a>) {
-        for (&(service, part), series) in &timeline.endpoints {
+impl<'a> Detector<'_, 'a> {
+    fn test_endpoints(&mut self) -> Symptoms<'a> {
+        let mut found = Vec::new();
+        let endpoints = self.timeline.endpoints.iter();
+        for (&(service, part), series) in endpoints.filter(|it| !is_health_check(it.0.1)) {
             let subject = |signal| Subject {
                 signal,
                 service,
                 part,
             };
             let requests = series.by_step(self.steps);
-            let errors = rates(&requests, |step| requests[step].tallies[tally::ERRORS]);
-            self.test_rate(subject(Signal::EndpointErrors), &errors, MIN_ADDED_RATE);
-            self.test_durations(subject(Signal::EndpointLatency), &requests, 0.0);
-            if let Some(own) = timeline.own_times.get(&(service, part)) {
+            let errors = subject(Signal::EndpointErrors);
+            found.extend(self.test_failures(errors, &requests, failed, FAILURES));
+            found.extend(self.test_durations(subject(Signal::EndpointLatency), &requests, 0.0));
+
+            if let Some(own) = self.timeline.own_times.get(&(service, part)) {
                 let min_added = MIN_ADDED_FRACTION * median_seconds(&requests);
-                let found = self.found.len();
-                self.test_durations(
-                    subject(Signal::OwnTime),
-                    &own.by_step(self.steps),
-                    min_added,
-                );
+                let own = own.by_step(self.steps);
+                let mut slower = self.test_durations(subject(Signal::OwnTime), &own, min_added);
                 // If the spans of calls are lost, their time counts as own time, but requests take no longer.
-                self.retain_if_total_grew(found, &duration_sums(&requests, &|seconds| seconds));
+                let total = duration_sums(&requests, &|seconds| seconds);
+                slower.retain(|it| self.shows_in_total(it, &total));
+                found.extend(slower);
             }
         }
+        found
     }
 
-    fn test_services(&mut self, timeline: &Timeline<'a>) {
-        for (&service, series) in &timeline.requests {
-            let subject = |signal, part| Subject {
+    fn test_services(&mut self) -> Symptoms<'a> {
+        let mut found = Vec::new();
+        for &service in self.timeline.requests.keys() {
+            let subject = |signal| Subject {
                 signal,
                 service,
-                part,
+                part: "",
             };
-            let requests = series.by_step(self.steps);
-            self.test_traffic(subject(Signal::Traffic, ""), &requests);
-            let errors = rates(&requests, |step| requests[step].tallies[tally::ERRORS]);
-            self.test_rate(subject(Signal::ServiceErrors, ""), &errors, MIN_ADDED_RATE);
-            self.test_error_groups(timeline, service, &requests);
+            let requests = self.timeline.work_of(service);
+            let errors = subject(Signal::ServiceErrors);
+            found.extend(self.test_traffic(subject(Signal::Traffic), &requests));
+            found.extend(self.test_failures(errors, &requests, failed, FAILURES));
+            found.extend(self.test_error_groups(service, &requests));
         }
-        for (&(queue, service), series) in &timeline.queue_delays {
-            let (signal, part) = (Signal::QueueDelay, queue.name);
-            let min_wait = MIN_QUEUE_LENGTH * median_seconds(&timeline.requests_of(service));
-            let delays = series.by_step(self.steps);
-            self.test_durations(
-                Subject {
-                    signal,
-                    service,
-                    part,
-                },
-                &delays,
-                min_wait.max(MIN_QUEUE_SECONDS),
-            );
-        }
+        found
     }
 
+    fn test_queues(&mut self) -> Symptoms<'a> {
+        let mut found = Vec::new();
+        for (&(queue, service), series) in &self.timeline.queue_delays {
+            let subject = Subject {
+                signal: Signal::QueueDelay,
+                service,
+                part: queue.name,
+            };
+            let min_wait = MIN_QUEUE_LENGTH * median_seconds(&self.timeline.work_of(service));
+            let delays = series.by_step(self.steps);
+            found.extend(self.test_durations(subject, &delays, min_wait.max(MIN_QUEUE_SECONDS)));
+        }
+        found
+    }
+
+    /// Tests the failures that begin in a service. They do no harm unless requests or calls fail.
     fn test_error_groups(
         &mut self,
-        timeline: &Timeline<'a>,
         service: ServiceMapNodeId<'a>,
         requests: &[StepCounts],
-    ) {
-        let (found, mut all) = (self.found.len(), Series::default());
-        let groups = timeline.failures.range((service, "")..);
+    ) -> Symptoms<'a> {
+        let mut found = Vec::new();
+        let mut all = Series::default();
+        let groups = self.timeline.failures.range((service, "")..);
         for (&(_, part), group) in groups.take_while(|it| it.0.0 == service) {
             let subject = Subject {
                 signal: Signal::ErrorGroup,
@@ -254,41 +148,43 @@ impl<'a> Detector<'a> {
                 part,
             };
             let errors = failure_rates(requests, &group.all.by_step(self.steps));
-            self.test_rate(subject, &errors, MIN_ADDED_RATE);
+            found.extend(self.test_rate(subject, Distribution::Poisson, &errors, MIN_ADDED_RATE));
             all.add(&group.all);
         }
+
         // An error that only got another message takes the place of the old one.
-        self.retain_if_total_grew(found, &failure_rates(requests, &all.by_step(self.steps)));
+        let total = failure_rates(requests, &all.by_step(self.steps));
+        found.retain(|it| self.shows_in_total(it, &total));
+        found
     }
 
-    /// Removes the symptoms from position `first` on whose gain clearly does not show in `total`, of which they measure a part.
-    fn retain_if_total_grew(&mut self, first: usize, total: &[Sums]) {
+    /// Whether the gain of a symptom can show in `total`, of which the symptom measures a part.
+    fn shows_in_total(&self, symptom: &DetectedSymptom<'a>, total: &[Sums]) -> bool {
         let (_, max_baseline) = self.baseline_steps();
-        let shows_in_total = |symptom: &DetectedSymptom<'a>| {
-            let (change, start) = (&symptom.change, symptom.change.steps.start);
-            // An earlier fault raises the mean of the baseline, so leave out the steps in which the total was much higher.
-            let during = sum(&total[change.steps.clone()]);
-            let baseline = total[start.saturating_sub(max_baseline)..start]
-                .iter()
-                .copied();
-            let usual =
-                baseline.filter(|it| it.values <= MAX_BASELINE_FACTOR * during.mean() * it.count);
-            let before = sum(&Vec::from_iter(usual));
-            let margin = 2.0 * (before.variance_of_mean() + during.variance_of_mean()).sqrt();
-            let gain = change.during.mean_measure() - change.before.mean_measure();
-            before.count == 0.0 || during.mean() - before.mean() + margin >= gain / 2.0
-        };
-        let kept = Vec::from_iter(self.found.drain(first..).filter(shows_in_total));
-        self.found.extend(kept);
+        let change = &symptom.change;
+        let start = change.steps.start;
+        let during = sum(&total[change.steps.clone()]);
+
+        // An earlier fault raises the mean of the baseline, so leave out the steps in which the
+        // total was much higher.
+        let baseline = total[start.saturating_sub(max_baseline)..start].iter();
+        let usual = baseline
+            .copied()
+            .filter(|it| it.values <= MAX_BASELINE_FACTOR * during.mean() * it.count);
+        let before = sum(&Vec::from_iter(usual));
+
+        let margin = 2.0 * (before.variance_of_mean() + during.variance_of_mean()).sqrt();
+        let gain = change.during.mean_measure() - change.before.mean_measure();
+        before.count == 0.0 || during.mean() - before.mean() + margin >= gain / 2.0
     }
 
-    fn test_calls(&mut self, timeline: &Timeline<'a>) {
-        let from_services = timeline
-            .calls
-            .iter()
-            .filter(|it| it.0.0.kind == NodeKind::Service);
-        for edges in Vec::from_iter(from_services).chunk_by(|a, b| a.0.0 == b.0.0) {
-            let requests = timeline.requests_of(edges[0].0.0);
+    /// Tests the calls of all services. `known` has the symptoms of their requests.
+    fn test_calls(&mut self, known: &[DetectedSymptom<'a>]) -> Symptoms<'a> {
+        let mut found = Vec::new();
+        let edges = self.timeline.calls.iter();
+        let from_services = Vec::from_iter(edges.filter(|it| it.0.0.kind == NodeKind::Service));
+        for edges in from_services.chunk_by(|a, b| a.0.0 == b.0.0) {
+            let requests = self.timeline.work_of(edges[0].0.0);
             let request_seconds = median_seconds(&requests);
             for &(&(service, callee), series) in edges {
                 let subject = |signal| Subject {
@@ -297,146 +193,195 @@ impl<'a> Detector<'a> {
                     part: callee.name,
                 };
                 let calls = series.by_step(self.steps);
-                let unanswered = rates(&calls, |step| calls[step].tallies[tally::UNANSWERED]);
-                self.test_rate(
-                    subject(Signal::UnansweredCalls),
-                    &unanswered,
-                    MIN_ADDED_RATE,
-                );
-                self.test_durations(subject(Signal::CallLatency), &calls, 0.0);
+                let errors = subject(Signal::UnansweredCalls);
+                found.extend(self.test_failures(errors, &calls, unanswered, FAILURES));
+                found.extend(self.test_durations(subject(Signal::CallLatency), &calls, 0.0));
+
+                let errors = subject(Signal::RejectedCalls);
+                let mut rejections = self.test_failures(errors, &calls, rejected, REJECTIONS);
+                rejections.retain(|it| {
+                    it.harm.is_serious
+                        && !has_failed_meanwhile(callee, it, known)
+                        && !seriousness::are_extra_calls(self.timeline, series, callee, it)
+                });
+                found.extend(rejections);
+
                 // In the latest steps, calls have arrived whose requests are still running.
                 let per_request = rates(&requests[..self.steps.settled], |step| calls[step].total);
                 let min_added = MIN_ADDED_FRACTION * request_seconds.max(MIN_ADDED_SECONDS)
                     / median_seconds(&calls);
-                self.test_rate(subject(Signal::CallsPerRequest), &per_request, min_added);
+                let more = subject(Signal::CallsPerRequest);
+                found.extend(self.test_rate(more, Distribution::Poisson, &per_request, min_added));
             }
         }
+        found
     }
 
-    fn test_rate(&mut self, subject: Subject<'a>, series: &[Sums], min_added: f64) {
+    fn test_failures(
+        &mut self,
+        subject: Subject<'a>,
+        steps: &[StepCounts],
+        count_failures: fn(&StepCounts) -> f64,
+        limit: HarmLimit,
+    ) -> Symptoms<'a> {
+        let series = rates(steps, |at| count_failures(&steps[at]).min(steps[at].total));
+        let mut found = self.test_rate(subject, Distribution::Binomial, &series, MIN_ADDED_RATE);
+        for symptom in &mut found {
+            symptom.harm = self.assessor(symptom, steps).harm(limit, count_failures);
+        }
+        found
+    }
+
+    fn test_rate(
+        &mut self,
+        subject: Subject<'a>,
+        distribution: Distribution,
+        series: &[Sums],
+        min_added: f64,
+    ) -> Symptoms<'a> {
         let is_worse = |before, during| has_grown(before, during, min_added);
-        self.test(subject, Distribution::Poisson, series, &is_worse);
+        self.test(subject, distribution, series, &is_worse)
     }
 
-    /// Tests whether typical durations grew. If they did not, tests whether very long ones became more frequent.
-    fn test_durations(&mut self, subject: Subject<'a>, steps: &[StepCounts], min_added: f64) {
+    /// Tests whether typical durations grew, and whether very long ones became more frequent.
+    fn test_durations(
+        &mut self,
+        subject: Subject<'a>,
+        steps: &[StepCounts],
+        min_added: f64,
+    ) -> Symptoms<'a> {
         let adds_time = |before: Sums, during: Sums| {
             during.mean_measure() - before.mean_measure() >= min_added.max(MIN_ADDED_SECONDS)
         };
-        // The offset keeps changes of a few microseconds, and durations of zero, from dominating.
-        let logarithms = duration_sums(steps, &|seconds| (seconds + MIN_ADDED_SECONDS / 10.0).ln());
-        let found = self.found.len();
-        self.test(
-            subject,
-            Distribution::Normal,
-            &logarithms,
-            &|before, during| {
-                during.mean() - before.mean() >= MIN_SLOWDOWN.ln() && adds_time(before, during)
-            },
-        );
-        let typical = found..self.found.len();
-
-        let threshold = TAIL_FACTOR * median_seconds(steps);
-        let tail = duration_sums(steps, &|seconds| f64::from(seconds > threshold));
-        self.test(subject, Distribution::Poisson, &tail, &|before, during| {
+        let is_slower = |before: Sums, during: Sums| {
+            during.mean() - before.mean() >= MIN_SLOWDOWN.ln() && adds_time(before, during)
+        };
+        let has_longer_tail = |before: Sums, during: Sums| {
             has_grown(before, during, MIN_ADDED_RATE)
                 && during.mean_measure() >= MIN_SLOWDOWN * before.mean_measure()
                 && adds_time(before, during)
-        });
-        // Of two findings about the same period, keep the one with more evidence.
-        for in_tail in self.found.split_off(typical.end) {
-            let (start, end) = (in_tail.change.steps.start, in_tail.change.steps.end);
-            let overlaps = |it: &&mut DetectedSymptom<'a>| {
-                it.change.steps.start < end && start < it.change.steps.end
-            };
-            match self.found[typical.clone()].iter_mut().find(overlaps) {
-                Some(same) if same.change.evidence < in_tail.change.evidence => *same = in_tail,
-                Some(_) => {}
-                None => self.found.push(in_tail),
+        };
+
+        // The offset keeps changes of a few microseconds, and durations of zero, from dominating.
+        let logarithms = duration_sums(steps, &|seconds| (seconds + MIN_ADDED_SECONDS / 10.0).ln());
+        let mut all = self.test(subject, Distribution::Normal, &logarithms, &is_slower);
+        let median = median_seconds(steps);
+        let mut thresholds = vec![TAIL_FACTOR * median, SEVERE_DELAY.threshold(median)];
+        thresholds.dedup();
+        for threshold in thresholds {
+            let tail = duration_sums(steps, &|seconds| f64::from(seconds > threshold));
+            all.extend(self.test(subject, Distribution::Poisson, &tail, &has_longer_tail));
+        }
+
+        let delays: &[Delay] = match subject.signal {
+            Signal::QueueDelay => &[QUEUE_DELAY],
+            _ => &[NOTICEABLE_DELAY, SEVERE_DELAY],
+        };
+        for symptom in &mut all {
+            let assessor = self.assessor(symptom, steps);
+            let harms = delays.iter().map(|it| assessor.harm_of_delay(*it));
+            symptom.harm = harms.fold(Harm::default(), Harm::max);
+        }
+
+        // Of several findings about the same period, keep the one that matters most.
+        all.sort_by(DetectedSymptom::cmp_by_priority);
+        let mut found = Symptoms::new();
+        for symptom in all {
+            if !found.iter().any(|it| it.overlaps(&symptom)) {
+                found.push(symptom);
             }
         }
+        seriousness::demote_periodic(&mut found);
+        found
     }
 
-    fn test_traffic(&mut self, subject: Subject<'a>, requests: &[StepCounts]) {
-        let (mut scale, seconds) = (0.0, self.steps.seconds() as f64);
-        // Steps before the first request have no observations. Later steps without requests keep the last sample rate.
-        let series = Vec::from_iter(requests[..self.steps.settled].iter().map(|step| {
-            if step.total > 0.0 {
-                scale = stored_fraction(step);
-            }
-            let values = scale * step.total;
-            Sums {
-                count: scale * seconds,
-                values,
-                squares: 0.0,
-                measure: values,
-            }
-        }));
-        let has_fallen =
-            |before: Sums, during: Sums| during.mean() <= MAX_REMAINING_TRAFFIC * before.mean();
-        let found = self.found.len();
-        self.test(subject, Distribution::Poisson, &series, &has_fallen);
-        // Traffic also falls every night, but not at once.
+    fn test_traffic(&mut self, subject: Subject<'a>, requests: &[StepCounts]) -> Symptoms<'a> {
+        let series = request_rates(&requests[..self.steps.settled], self.steps);
+        let mut found = self.test(subject, Distribution::Poisson, &series, &has_fallen);
+        found.retain(|it| self.is_abrupt_loss(it, &series) && self.was_busy(it, &series));
+
+        for symptom in &mut found {
+            symptom.harm = self.assessor(symptom, requests).harm_of_lost_traffic();
+            silence::explain(self.timeline, symptom);
+        }
+        seriousness::demote_periodic(&mut found);
+        found
+    }
+
+    /// Whether traffic fell at once. It also falls every night, but slowly.
+    fn is_abrupt_loss(&self, symptom: &DetectedSymptom<'a>, series: &[Sums]) -> bool {
         let around = if self.steps.minutes == 1 { 3 } else { 1 };
-        let is_abrupt = |it: &DetectedSymptom<'a>| {
-            let start = it.change.steps.start;
-            let earlier = sum(&series[start.saturating_sub(around)..start]);
-            let later = sum(&series[start + 1..series.len().min(start + 1 + around)]);
-            has_fallen(
-                earlier,
-                if later.count > 0.0 {
-                    later
-                } else {
-                    series[start]
-                },
-            )
-        };
-        let (first_step, (_, max_baseline)) = (self.first_step, self.baseline_steps());
-        let min_steps = (MIN_BUSY_MINUTES / self.steps.minutes) as usize;
-        let was_busy = |it: &DetectedSymptom<'a>| {
-            let start = it.change.steps.start;
-            let earlier = &series[start.saturating_sub(max_baseline).max(first_step)..start];
-            let busy = earlier
-                .iter()
-                .filter(|step| step.count > 0.0 && !has_fallen(it.change.before, **step));
-            busy.count() as f64 >= MIN_BUSY_FRACTION * earlier.len().max(min_steps) as f64
-        };
-        let losses = Vec::from_iter(self.found.drain(found..).filter(is_abrupt).filter(was_busy));
-        self.found.extend(losses);
+        let start = symptom.change.steps.start;
+        let earlier = sum(&series[start.saturating_sub(around)..start]);
+        let later = sum(&series[start + 1..series.len().min(start + 1 + around)]);
+        let has_later = later.count > 0.0;
+        has_fallen(earlier, if has_later { later } else { series[start] })
     }
 
+    fn was_busy(&self, symptom: &DetectedSymptom<'a>, series: &[Sums]) -> bool {
+        let (_, max_baseline) = self.baseline_steps();
+        let start = symptom.change.steps.start;
+        let earlier = &series[start.saturating_sub(max_baseline).max(self.first_step)..start];
+        let busy = earlier
+            .iter()
+            .filter(|step| step.count > 0.0 && !has_fallen(symptom.change.before, **step));
+
+        let min_steps = (MIN_BUSY_MINUTES / self.steps.minutes) as usize;
+        busy.count() as f64 >= MIN_BUSY_FRACTION * earlier.len().max(min_steps) as f64
+    }
+
+    /// Returns the changes in one series, without their harm.
     fn test(
         &mut self,
         subject: Subject<'a>,
         distribution: Distribution,
         series: &[Sums],
         is_worse: &dyn Fn(Sums, Sums) -> bool,
-    ) {
+    ) -> Symptoms<'a> {
         let events = match distribution {
             Distribution::Normal => sum(series).count,
-            Distribution::Poisson => sum(series).values,
+            Distribution::Poisson | Distribution::Binomial => sum(series).values,
         };
         if events < MIN_EVENTS {
-            return;
+            return Vec::new();
         }
+
         *self.tests.entry(subject.signal).or_default() += 1.0;
         let test = ChangeTest {
             distribution,
             // The number of tests is known only at the end.
-            min_evidence: self.min_evidence(self.tests[&subject.signal]),
+            min_evidence: self.min_evidence(subject.signal),
             min_steps: if self.steps.minutes == 1 { 2 } else { 1 },
             baseline_steps: self.baseline_steps(),
             is_worse,
         };
-        for change in test.find_changes(series, self.steps.count()) {
+        let changes = test.find_changes(series, self.steps.count());
+
+        let to_symptom = |change| {
             let measure = |it: &Sums| (it.count > 0.0).then(|| it.mean_measure());
             let mut values = Vec::from_iter(series.iter().map(measure));
             values.resize(self.steps.count(), None);
-            self.found.push(DetectedSymptom {
+            DetectedSymptom {
                 subject,
                 change,
+                harm: Harm::default(),
+                cause: None,
                 values,
-            });
+            }
+        };
+        changes.into_iter().map(to_symptom).collect()
+    }
+
+    fn assessor<'s>(
+        &self,
+        symptom: &'s DetectedSymptom<'a>,
+        counts: &'s [StepCounts],
+    ) -> HarmAssessor<'s> {
+        HarmAssessor {
+            change: &symptom.change,
+            counts,
+            steps: self.steps,
+            baseline_steps: self.baseline_steps(),
         }
     }
 
@@ -449,64 +394,44 @@ impl<'a> Detector<'a> {
     }
 
     /// Applies Bonferroni's correction. Periods that overlap are not independent, so every fourth step counts as a test.
-    fn min_evidence(&self, series: f64) -> f64 {
-        (series * self.steps.count() as f64 / 4.0 / FALSE_ALARM_RATE).ln()
+    fn min_evidence(&self, signal: Signal) -> f64 {
+        let steps = self.steps.count() - self.first_step;
+        (self.tests[&signal] * steps as f64 / 4.0 / FALSE_ALARM_RATE).ln()
     }
+}
+
+fn failed(step: &StepCounts) -> f64 {
+    step.tallies[tally::ERRORS]
+}
+
+fn unanswered(step: &StepCounts) -> f64 {
+    step.tallies[tally::UNANSWERED]
+}
+
+fn rejected(step: &StepCounts) -> f64 {
+    failed(step) - unanswered(step)
+}
+
+/// Whether the requests of `service` have a symptom that already covers `rejection`.
+fn has_failed_meanwhile<'a>(
+    service: ServiceMapNodeId<'a>,
+    rejection: &DetectedSymptom<'a>,
+    known: &[DetectedSymptom<'a>],
+) -> bool {
+    known.iter().any(|it| {
+        matches!(
+            it.subject.signal,
+            Signal::EndpointErrors | Signal::ServiceErrors
+        ) && it.subject.service == service
+            && it.harm.is_serious
+            && it.overlaps(rejection)
+    })
 }
 
 fn has_grown(before: Sums, during: Sums, min_added: f64) -> bool {
     during.mean() >= (MIN_GROWTH * before.mean()).max(before.mean() + min_added)
 }
 
-/// Returns the series of a function of the durations in seconds.
-fn duration_sums(steps: &[StepCounts], value: &dyn Fn(f64) -> f64) -> Vec<Sums> {
-    Vec::from_iter(steps.iter().map(|step| {
-        let scale = stored_fraction(step);
-        Sums {
-            count: scale * step.total,
-            values: scale * step.sum(value),
-            squares: scale * step.sum(|it| value(it).powi(2)),
-            measure: scale * step.sum(|it| it),
-        }
-    }))
-}
-
-/// Returns the series of `events` per request. Counts are scaled to the stored requests, which decide how certain a rate is.
-fn rates(requests: &[StepCounts], events: impl Fn(usize) -> f64) -> Vec<Sums> {
-    let rate = |(at, step): (usize, &StepCounts)| {
-        let values = stored_fraction(step) * events(at);
-        Sums {
-            count: stored_fraction(step) * step.total,
-            values,
-            squares: 0.0,
-            measure: values,
-        }
-    };
-    requests.iter().enumerate().map(rate).collect()
-}
-
-/// Like [`rates`], but scales the counts to the stored failures. Sampling often keeps all of those, and few other requests.
-fn failure_rates(requests: &[StepCounts], failures: &[StepCounts]) -> Vec<Sums> {
-    let total = |value: fn(&StepCounts) -> f64| failures.iter().map(value).sum::<f64>();
-    let scale = (total(|it| it.stored) / total(|it| it.total)).min(1.0);
-    let rate = |(requests, failures): (&StepCounts, &StepCounts)| Sums {
-        count: scale * requests.total,
-        values: scale * failures.total,
-        squares: 0.0,
-        measure: scale * failures.total,
-    };
-    requests.iter().zip(failures).map(rate).collect()
-}
-
-fn stored_fraction(step: &StepCounts) -> f64 {
-    if step.total > 0.0 {
-        (step.stored / step.total).min(1.0)
-    } else {
-        0.0
-    }
-}
-
-fn median_seconds(steps: &[StepCounts]) -> f64 {
-    let durations = steps.iter().flat_map(|it| &it.durations).copied();
-    weighted_quantile(durations.collect(), 0.5).unwrap_or_default()
+fn has_fallen(before: Sums, during: Sums) -> bool {
+    during.mean() <= MAX_REMAINING_TRAFFIC * before.mean()
 }

@@ -7,8 +7,8 @@ use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNode
 use takt_trace::services::NodeKind;
 use takt_trace::span_groups::{MINUTE, mix_bits};
 
-use super::SymptomKind;
 use super::episodes::{Episode, find_episodes};
+use super::{HISTORY_MINUTES, SymptomKind};
 use crate::timeline::{Series, Steps, Timeline};
 
 const DAY: u64 = 24 * 60;
@@ -86,7 +86,12 @@ fn generate(number: u64, steps: Steps, fault: Fault<'_>) -> [Vec<(u32, f64)>; 2]
 /// A service has one to three endpoints. Its second one calls a database, and its third one consumes a queue.
 fn episodes(services: usize, start: u64, end: u64, fault: Fault<'_>) -> Vec<Episode> {
     let [start, end] = [start, end].map(|it| UnixNano(it * MINUTE));
-    let steps = Steps::new(TimeRange { start, end }, UnixNano(100 * DAY * MINUTE)).unwrap();
+    let steps = Steps::new(
+        TimeRange { start, end },
+        HISTORY_MINUTES,
+        UnixNano(100 * DAY * MINUTE),
+    )
+    .unwrap();
     let counts = Vec::from_iter((0..services).map(|service| {
         let numbers = (0..=service % 3).map(|endpoint| (1000 * endpoint + service) as u64);
         let endpoints = Vec::from_iter(numbers.map(|it| generate(it, steps, fault)));

@@ -21,10 +21,6 @@ pub(super) const EXPLAINED_RATIO: f64 = 0.5;
 /// A callee is blamed only if failed calls to it are at least this many times as common in the service's failed
 /// requests as in the service's successful requests.
 const MIN_CONTRAST: f64 = 2.0;
-/// A service counts as slower if its 95th percentile of latency has grown by this factor since the previous period, and
-/// by at least [`MIN_SLOWDOWN`] seconds.
-const SLOWER_FACTOR: f64 = 1.5;
-const MIN_SLOWDOWN: f64 = 0.005;
 /// Minimum number of requests in a period for a meaningful comparison between the current and the previous period.
 const MIN_REQUESTS: f64 = 50.0;
 
@@ -97,16 +93,13 @@ impl<'a> ServiceHealth<'a> {
         let is_unreachable = unanswered.is_alarming(unanswered_before);
 
         let comparable = |it: Option<PeriodTotals>| it.filter(|it| it.requests >= MIN_REQUESTS);
-        let is_slower = |(now, before): (PeriodTotals, PeriodTotals)| {
-            now.p95 >= (before.p95 * SLOWER_FACTOR).max(before.p95 + MIN_SLOWDOWN)
-        };
         let (current, previous) = (requests.current, comparable(requests.previous));
         let checks = [
             (ServiceProblem::Failing, is_failing),
             (ServiceProblem::Unreachable, is_unreachable),
             (
                 ServiceProblem::Slower,
-                comparable(current).zip(previous).is_some_and(is_slower),
+                comparable(current).and(previous).is_some() && requests.is_delayed,
             ),
             (
                 ServiceProblem::Silent,

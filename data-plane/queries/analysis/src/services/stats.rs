@@ -5,6 +5,7 @@ use takt_engine::metrics::fine_quantile;
 use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY};
 use takt_trace::rollup::{TALLIES, tally};
 
+use super::delays::{Period, is_delayed};
 use super::periods::ReportPeriods;
 
 /// A sparse array of counts, as (index, count) pairs sorted by index. Each *slot* of `CELLS_PER_SLOT` indexes holds a
@@ -21,6 +22,9 @@ pub(super) struct RequestStats {
     pub(super) previous: Option<PeriodTotals>,
     #[serde(skip_serializing_if = "Option::is_none")]
     series: Option<RequestTimeSeries>,
+    /// Whether so many more requests are delayed than before that an incident would report it.
+    #[serde(skip)]
+    pub(super) is_delayed: bool,
 }
 
 /// The requests, errors and latency of one period. The rate is per second, and the percentiles are in seconds.
@@ -93,13 +97,21 @@ impl RequestStats {
     pub(super) fn from_counts(cells: &SparseCounts, periods: ReportPeriods) -> Self {
         let (previous, current) = cells.split_at(cells.partition_point(|it| it.0 < CELLS_PER_SLOT));
         let (start, end) = (periods.start, periods.end);
+        let current = Period {
+            cells: current,
+            seconds: periods.elapsed_seconds(start, end),
+        };
+        let previous = Period {
+            cells: previous,
+            seconds: periods.elapsed_seconds(periods.previous_start, start),
+        };
+
+        let before = PeriodTotals::from_counts(previous.cells, previous.seconds);
         Self {
-            current: PeriodTotals::from_counts(current, periods.elapsed_seconds(start, end)),
-            previous: PeriodTotals::from_counts(
-                previous,
-                periods.elapsed_seconds(periods.previous_start, start),
-            ),
+            current: PeriodTotals::from_counts(current.cells, current.seconds),
+            previous: before,
             series: None,
+            is_delayed: before.is_some_and(|it| is_delayed(current, previous, it.p50)),
         }
     }
 

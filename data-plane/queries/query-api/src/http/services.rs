@@ -3,7 +3,7 @@
 use axum::Router;
 use axum::response::Response;
 use axum::routing::any;
-use takt_analysis::{ServicesRequest, TimelineRequest};
+use takt_analysis::{MinorChanges, ServicesRequest, TimelineRequest, find_incidents};
 use takt_query::InvalidRequest;
 use takt_query::scan::ServiceSelection;
 
@@ -36,7 +36,8 @@ async fn get_incidents(query: IncomingQuery) -> Response {
     query
         .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
             let request = parse_timeline_request(&call)?;
-            let report = takt_analysis::find_incidents(&call.context, &call.tenants, &request);
+            let report =
+                find_incidents(&call.context, &call.tenants, &request, MinorChanges::Listed);
             call.respond_json(Box::pin(report).await?).await
         })
         .await

@@ -15,13 +15,15 @@ const MAX_SERIES: usize = 100;
 /// Removes the charts from an incident report, because their values would fill a language model's context.
 pub(super) fn without_charts(report: &[u8]) -> serde_json::Result<String> {
     let mut report: Json = serde_json::from_slice(report)?;
-    let incidents = report.get_mut("incidents").and_then(Json::as_array_mut);
-    for incident in incidents
-        .into_iter()
-        .flatten()
-        .filter_map(Json::as_object_mut)
-    {
-        incident.remove("chart");
+    for list in ["incidents", "minorChanges"] {
+        let changes = report.get_mut(list).and_then(Json::as_array_mut);
+        for change in changes
+            .into_iter()
+            .flatten()
+            .filter_map(Json::as_object_mut)
+        {
+            change.remove("chart");
+        }
     }
     Ok(report.to_string())
 }

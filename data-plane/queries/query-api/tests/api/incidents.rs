@@ -1,5 +1,7 @@
 //! Incidents, error groups and slow statements, on 40 minutes of traffic whose last ten minutes have a fault.
 
+mod paging;
+
 use std::sync::Arc;
 
 use axum::Extension;
@@ -257,13 +259,7 @@ async fn a_lower_sample_rate_is_no_loss_of_traffic() {
         fixture.sample(SINGLE).await;
         let found = get(&fixture, &incidents_from(START)).await["incidents"].take();
         assert_eq!(found.as_array().unwrap().len(), incidents, "{found:#}");
-        assert!(
-            incidents == 0
-                || found[0]["summary"]
-                    .as_str()
-                    .unwrap()
-                    .ends_with("with no clear cause.")
-        );
+        assert!(incidents == 0 || found[0]["causes"][0]["kind"] == "telemetry");
         fixture.close().await;
     }
 }
@@ -391,7 +387,11 @@ async fn statement_totals_do_not_grow_with_an_empty_part_of_the_range() {
 }
 
 /// Returns the incidents of a service that handles `requests(second)` every four seconds, each in a trace of its own.
-async fn incidents_of(mut requests: impl FnMut(u64, &dyn Fn(u64) -> Span) -> Vec<Span>) -> Value {
+async fn incidents_of(requests: impl FnMut(u64, &dyn Fn(u64) -> Span) -> Vec<Span>) -> Value {
+    report_of(requests).await["incidents"].take()
+}
+
+async fn report_of(mut requests: impl FnMut(u64, &dyn Fn(u64) -> Span) -> Vec<Span>) -> Value {
     let fixture = Fixture::open(Settings::default());
     let spans = (START + 1..END).step_by(4).flat_map(|second| {
         requests(second, &|number| {
@@ -401,9 +401,9 @@ async fn incidents_of(mut requests: impl FnMut(u64, &dyn Fn(u64) -> Span) -> Vec
         })
     });
     fixture.send(SINGLE, &Vec::from_iter(spans)).await;
-    let incidents = get(&fixture, &incidents_from(START)).await["incidents"].take();
+    let report = get(&fixture, &incidents_from(START)).await;
     fixture.close().await;
-    incidents
+    report
 }
 
 #[tokio::test]
@@ -445,7 +445,7 @@ async fn a_surge_of_requests_that_slows_a_service_down_is_the_cause() {
             };
             request(number)
                 .named(name)
-                .at(second, factor * (15 + random.below(10) as u64))
+                .at(second, factor * (75 + random.below(50) as u64))
         }))
     })
     .await;
@@ -475,7 +475,7 @@ async fn a_rare_endpoint_that_fails_is_sampled_by_itself() {
     assert!(
         evidence
             .to_string()
-            .contains("of 150 sampled requests failed"),
+            .contains("of 150 sampled requests to cart failed"),
         "{incidents:#}"
     );
 }
@@ -533,7 +533,7 @@ async fn an_exception_without_a_message_is_told_apart_by_its_top_frame() {
 }
 
 #[tokio::test]
-async fn of_two_faults_that_begin_together_the_one_that_lasts_comes_first() {
+async fn unrelated_faults_that_begin_together_are_two_incidents() {
     let incidents = incidents_of(|second, request| {
         let [cart, stock] = [0, 1].map(|it| request(it).named("GET /").at(second, 20));
         let stock = stock.of("stock");
@@ -551,7 +551,7 @@ async fn of_two_faults_that_begin_together_the_one_that_lasts_comes_first() {
         ]
     })
     .await;
-    let names = [0, 1].map(|it| &incidents[0]["causes"][it]["name"]);
+    let names = [0, 1].map(|it| &incidents[it]["causes"][0]["name"]);
     assert_eq!(names, ["stock", "cart"], "{incidents:#}");
     assert_eq!(incidents[0]["symptoms"][0]["service"], "stock");
 }

@@ -225,3 +225,48 @@ fn a_rule_that_goes_resolves_what_fires() {
     );
     assert_eq!(alerts.active().count(), 0);
 }
+
+fn incident(cause: &str, start: u64, services: &str) -> AlertSeries {
+    let annotations = [
+        ("summary", cause.to_owned()),
+        (crate::INCIDENT_START, start.to_string()),
+        (crate::INCIDENT_SERVICES, services.to_owned()),
+    ];
+    AlertSeries {
+        annotations: annotations.map(|(key, text)| (key.to_owned(), text)).into(),
+        ..series(cause, 1.0)
+    }
+}
+
+/// Evaluates one result each minute. Returns the label and the summary of each firing alert.
+fn firing_incidents(results: &[&[AlertSeries]]) -> Vec<String> {
+    let mut alerts = Alerts::default();
+    for (number, result) in (0..).zip(results) {
+        alerts.evaluate(&rule(""), minute(number), result).unwrap();
+    }
+    let firing = alerts.0.iter();
+    let firing = firing.filter(|(_, it)| matches!(it.phase, AlertPhase::Firing { .. }));
+    firing
+        .map(|(labels, it)| format!("{} {}", labels.get("s").unwrap(), it.annotations["summary"]))
+        .collect()
+}
+
+#[test]
+fn a_revised_cause_changes_only_the_annotations_of_an_incident() {
+    let first = [incident("web", 600, "web")];
+    let revised = incident("db", 540, "api, web");
+    let firing = firing_incidents(&[&first, std::slice::from_ref(&revised)]);
+    assert_eq!(firing, ["web db"]);
+
+    let second = incident("bank", 660, "pay, web");
+    let both = firing_incidents(&[&first, &[revised.clone()], &[revised, second]]);
+    assert_eq!(both.len(), 2, "{both:?}");
+}
+
+#[test]
+fn another_incident_gets_its_own_alert() {
+    let first = [incident("web", 600, "web")];
+    for other in [incident("db", 600, "api"), incident("db", 3000, "web")] {
+        assert_eq!(firing_incidents(&[&first, &[other]]), ["db db"]);
+    }
+}

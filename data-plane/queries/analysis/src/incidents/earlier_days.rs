@@ -1,0 +1,103 @@
+//! Recognizes the slowdowns and the losses of traffic that happen at the same time every day or
+//! every week.
+
+use std::time::Duration;
+
+use takt_model::{TenantId, TimeRange};
+use takt_query::RequestContext;
+use takt_query::scan::ReportContent;
+
+use super::episodes::Episode;
+use super::report::{Symptom, SymptomKind};
+use super::symptoms::find_symptoms;
+use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
+
+/// An episode is usual if it happened on all days of one of these lists, counted back from its own.
+const SCHEDULES: [[u32; 2]; 2] = [[1, 2], [7, 14]];
+const DAY: Duration = Duration::from_hours(24);
+/// Maximum difference between the times of day at which two symptoms begin.
+const MAX_SHIFT: Duration = Duration::from_mins(30);
+/// Only this much of an episode is compared, which keeps the steps at one minute.
+const MAX_COMPARED: Duration = Duration::from_hours(2);
+const HISTORY_MINUTES: u32 = 60;
+/// The episode may be longer or slower than the earlier one by this factor.
+const MAX_GROWTH: f64 = 2.0;
+
+/// Whether the first symptom of an episode is part of the system's routine. Failures never are, and
+/// a day that cannot be read proves nothing.
+pub(super) async fn is_routine(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TimelineRequest,
+    episode: &Episode,
+) -> bool {
+    let mut serious = episode.symptoms.iter().filter(|it| it.harm.is_serious);
+    if serious.any(|it| it.description.kind == SymptomKind::Errors) {
+        return false;
+    }
+
+    let happened = |days| Box::pin(happened_days_ago(context, tenants, request, episode, days));
+    for [recent, earlier] in SCHEDULES {
+        if happened(recent).await && happened(earlier).await {
+            return true;
+        }
+    }
+    false
+}
+
+async fn happened_days_ago(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TimelineRequest,
+    episode: &Episode,
+    days: u32,
+) -> bool {
+    let period = episode.timeline_steps.time_range(episode.steps.clone());
+    if period.start.as_secs() < (DAY * days + MAX_SHIFT).as_secs() {
+        return false;
+    }
+    let start = period.start.minus(DAY * days);
+    let length = period.end.since(period.start).min(MAX_COMPARED);
+    let earlier = TimelineRequest {
+        window: TimeRange {
+            start: start.minus(MAX_SHIFT),
+            end: start.plus(length + MAX_SHIFT),
+        },
+        ..request.clone()
+    };
+
+    let symptom = episode.symptoms[0].description.clone();
+    let has_symptom = move |timeline: &Timeline<'_>| {
+        find_symptoms(timeline).iter().any(|it| {
+            let period = timeline.steps.time_range(it.change.steps.clone());
+            let shift = period.start.since(start).max(start.since(period.start));
+            shift <= MAX_SHIFT
+                && length <= period.end.since(period.start).mul_f64(MAX_GROWTH)
+                && is_comparable(&symptom, &it.describe())
+        })
+    };
+    let content = ReportContent::Timeline;
+    let found = analyze_timeline(
+        context,
+        tenants,
+        &earlier,
+        content,
+        HISTORY_MINUTES,
+        has_symptom,
+    );
+    match Box::pin(found).await {
+        Ok(found) => found.message && found.partial_reasons.is_empty(),
+        Err(error) => {
+            tracing::debug!(%error, days, "cannot compare an incident with an earlier day");
+            false
+        }
+    }
+}
+
+fn is_comparable(own: &Symptom, earlier: &Symptom) -> bool {
+    own.kind == earlier.kind
+        && own.service == earlier.service
+        && own.namespace == earlier.namespace
+        && own.endpoint == earlier.endpoint
+        && (own.kind == SymptomKind::Traffic || own.current <= MAX_GROWTH * earlier.current)
+}
