@@ -33,7 +33,7 @@ export function AlertDetails({ alert, tenant }: Props) {
         )}
         <ReportMessage of={report} className={page.faint} />
       </Section>
-      {incident && <CausesSection causes={incident.causes} search={search} />}
+      {incident && <CausesSection incident={incident} search={search} />}
     </>
   );
 }

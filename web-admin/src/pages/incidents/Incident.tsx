@@ -1,4 +1,5 @@
 import { Link } from "@tanstack/react-router";
+import { capitalize } from "../../format/text";
 import { formatMinuteInZone, formatPeriodInZone } from "../../format/timeZone";
 import { incidents as route } from "../../routes";
 import { Breadcrumb } from "../../ui/Breadcrumb";
@@ -15,22 +16,24 @@ import { useEnvironments } from "../traces/useEnvironments";
 import { useReport } from "../traces/useReport";
 import { CausesSection } from "./Causes";
 import { describeSymptomCoverage } from "./coverage";
+import { describeHarm } from "./harm";
 import { IncidentList } from "./IncidentList";
 import css from "./Incidents.module.css";
 import { differencesSearch, slowerSearch } from "./links";
-import { type Incident, type IncidentReport, nearestIncident } from "./report";
+import { MinorChangesSection } from "./MinorChanges";
+import { type Incident, type IncidentReport, isMissingSpans } from "./report";
 import { SymptomChart, SymptomsSection } from "./Symptoms";
+import { selectIncident } from "./selection";
 
-/** The number of steps by which the start of one incident can differ between two requests. */
-const MAX_DRIFT_STEPS = 5;
-
-/** Shows the incident that the URL selects, or else lists all incidents of the time range. */
+/** Shows the incident or minor change that the URL selects, or else lists all of them for the time range. */
 export function IncidentPage() {
-  const { began, service, ...rest } = route.useSearch();
+  const { began, service, minor, ...rest } = route.useSearch();
   const search = readTracesSearch(rest);
   const zone = useTimeZone();
   const { environments, isPending } = useEnvironments(search);
   const { data, failureReason } = useReport<IncidentReport>("incidents", search, { enabled: !isPending });
+  const selected = data && selectIncident(data, { began, service, minor });
+  const noun = (selected ? selected.isMinor : minor) ? "minor change" : "incident";
   const title =
     began === undefined ? (
       "Incidents"
@@ -39,20 +42,27 @@ export function IncidentPage() {
         <Breadcrumb to="/incidents" search={search} activeOptions={{ exact: true }}>
           Incidents
         </Breadcrumb>
-        Incident
+        {capitalize(noun)}
       </>
     );
   const content = (report: IncidentReport) => {
-    const incident = began !== undefined && nearestIncident(report.incidents, began, service ? [service] : []);
-    if (!incident) return <IncidentList incidents={report.incidents} search={search} />;
+    if (began === undefined || !selected) {
+      const { incidents, minorChanges = [] } = report;
+      return (
+        <>
+          <IncidentList incidents={incidents} search={search} />
+          {minorChanges.length > 0 && <MinorChangesSection changes={minorChanges} search={search} />}
+        </>
+      );
+    }
     return (
       <>
-        {Math.abs(incident.start - began) > MAX_DRIFT_STEPS * report.stepSeconds && (
+        {!selected.isExact && (
           <p role="status" className={page.faint}>
-            No incident in this time range began at {formatMinuteInZone(began, zone)}. This is the nearest one.
+            No {noun} in this time range began at {formatMinuteInZone(began, zone)}. This is the nearest one.
           </p>
         )}
-        <IncidentDetails incident={incident} report={report} search={search} />
+        <IncidentDetails incident={selected.incident} report={report} search={search} />
       </>
     );
   };
@@ -68,8 +78,15 @@ type DetailsProps = { incident: Incident; report: IncidentReport; search: Traces
 function IncidentDetails({ incident, report, search }: DetailsProps) {
   const zone = useTimeZone();
   const end = incident.end ?? report.end;
+  const harm = describeHarm(incident);
   return (
     <>
+      {isMissingSpans(incident) && (
+        <p role="status" className={services.silence}>
+          <b>Missing spans.</b> The application may be healthy, because the figures below count only the spans that
+          arrived. Check your SDKs and Collectors.
+        </p>
+      )}
       <div className={services.summary}>
         <div className={css.headline}>
           <h2>
@@ -78,18 +95,25 @@ function IncidentDetails({ incident, report, search }: DetailsProps) {
           <p>
             {formatPeriodInZone(incident.start, incident.end, zone)}. {describeSymptomCoverage(incident.symptoms[0])}
           </p>
+          {harm && (
+            <p>
+              <b>{harm}</b> beyond the usual numbers, counted in the affected services closest to the users.
+            </p>
+          )}
         </div>
-        <nav aria-label="Investigate" className={services.actions}>
-          <Link to="/slower" search={slowerSearch(incident, end, search)}>
-            Why is it slower?
-          </Link>
-          <Link to="/differences" search={differencesSearch(incident, end, search)}>
-            What is different?
-          </Link>
-        </nav>
+        {!isMissingSpans(incident) && (
+          <nav aria-label="Investigate" className={services.actions}>
+            <Link to="/slower" search={slowerSearch(incident, end, search)}>
+              Why is it slower?
+            </Link>
+            <Link to="/differences" search={differencesSearch(incident, end, search)}>
+              What is different?
+            </Link>
+          </nav>
+        )}
       </div>
       <SymptomChart incident={incident} stepSeconds={report.stepSeconds} search={search} />
-      <CausesSection causes={incident.causes} search={search} />
+      <CausesSection incident={incident} search={search} />
       <SymptomsSection symptoms={incident.symptoms} />
       {incident.endpoints.length > 0 && (
         <Section title="Affected endpoints">

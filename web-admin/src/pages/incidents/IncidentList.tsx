@@ -7,9 +7,10 @@ import type { ServiceNode } from "../services/report";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
 import { ReportMessage } from "../traces/ScopedPage";
 import { useReport } from "../traces/useReport";
+import { describeHarm } from "./harm";
 import css from "./Incidents.module.css";
 import { incidentLink } from "./links";
-import { affects, type Incident, type IncidentReport } from "./report";
+import { affects, type Incident, type IncidentReport, isMissingSpans, withoutOngoingSilence } from "./report";
 
 const MAX_TOP_INCIDENTS = 3;
 
@@ -17,17 +18,13 @@ type ListProps = { incidents: readonly Incident[]; search: TracesSearch; empty?:
 
 /** Shows each incident as one sentence that links to its page. */
 export function IncidentList({ incidents, search, empty = "No incidents in this time range." }: ListProps) {
-  const zone = useTimeZone();
   if (incidents.length === 0) return <p className={page.faint}>{empty}</p>;
   return (
     <ul className={css.incidents} aria-label="Incidents">
       {incidents.map((incident) => (
         <li key={`${incident.start} ${incident.summary}`}>
-          <Link {...incidentLink(incident, search)} className={incident.end === undefined ? css.ongoing : undefined}>
-            <b>
-              <TextWithCode>{incident.summary}</TextWithCode>
-            </b>{" "}
-            <span>{formatPeriodInZone(incident.start, incident.end, zone)}</span>
+          <Link {...incidentLink(incident, search)} className={highlightClass(incident)}>
+            <IncidentSummary incident={incident} />
           </Link>
         </li>
       ))}
@@ -35,24 +32,55 @@ export function IncidentList({ incidents, search, empty = "No incidents in this 
   );
 }
 
+function highlightClass(incident: Incident) {
+  if (incident.end !== undefined) return undefined;
+  return isMissingSpans(incident) ? css.warning : css.ongoing;
+}
+
+/** The content of a row in a list of incidents or minor changes. */
+export function IncidentSummary({ incident }: { incident: Incident }) {
+  const zone = useTimeZone();
+  const harm = isMissingSpans(incident) ? "The application may be healthy" : describeHarm(incident);
+  return (
+    <>
+      <b>
+        {isMissingSpans(incident) && "Missing spans: "}
+        <TextWithCode>{incident.summary}</TextWithCode>
+      </b>{" "}
+      <span>
+        {harm && `${harm} · `}
+        {formatPeriodInZone(incident.start, incident.end, zone)}
+      </span>
+    </>
+  );
+}
+
+type TopOptions = {
+  service?: ServiceNode;
+  /** Whether the page already says that spans have stopped. */
+  hasSilenceNotice?: boolean;
+};
+
 /**
  * Loads the most important incidents, or only those of one service. All pages send the same
  * request, so that they share its response.
  */
-export function useTopIncidents(search: TracesSearch, service?: ServiceNode) {
+export function useTopIncidents(search: TracesSearch, { service, hasSilenceNotice }: TopOptions) {
   const { data: report, error } = useReport<IncidentReport>("incidents", search);
   const all = report?.incidents.filter((incident) => !service || affects(incident, service)) ?? [];
-  return { shown: all.slice(0, MAX_TOP_INCIDENTS), total: all.length, report, error, service };
+  const listed = hasSilenceNotice ? withoutOngoingSilence(all) : all;
+  const isOnlySilence = all.length > 0 && listed.length === 0;
+  return { shown: listed.slice(0, MAX_TOP_INCIDENTS), total: listed.length, isOnlySilence, report, error, service };
 }
 
 type TopProps = { incidents: ReturnType<typeof useTopIncidents>; search: TracesSearch };
 
 /** The incidents at the top of another page. That page works without them. */
-export function TopIncidents({ incidents: { shown, total, report, error, service }, search }: TopProps) {
+export function TopIncidents({ incidents: { shown, total, isOnlySilence, report, error, service }, search }: TopProps) {
   const empty = service && "No incidents affect this service in this time range.";
   return (
     <div className={css.top}>
-      {report && <IncidentList incidents={shown} search={search} empty={empty} />}
+      {report && !isOnlySilence && <IncidentList incidents={shown} search={search} empty={empty} />}
       {report && total > shown.length && (
         <p className={page.links}>
           <Link to="/incidents" search={readTracesSearch(search)}>

@@ -1,10 +1,20 @@
 import { expect, test } from "vitest";
 import { formatPeriodInZone } from "../../format/timeZone";
 import { overlappingIncident } from "../alerts/firing";
-import { describeEvidenceCoverage } from "./coverage";
+import { describeEvidenceCoverage, wasExamined } from "./coverage";
+import { describeHarm } from "./harm";
 import { differencesSearch } from "./links";
-import { affects, type Incident, type IncidentCause, nearestIncident } from "./report";
+import {
+  affects,
+  type Incident,
+  type IncidentCause,
+  type IncidentReport,
+  isService,
+  nearestIncident,
+  withoutOngoingSilence,
+} from "./report";
 import { fromNotificationSearch } from "./search";
+import { minorChangeLink, selectIncident } from "./selection";
 
 const incident = (service: string, start: number, end?: number): Incident => ({
   start,
@@ -71,5 +81,72 @@ test("failed requests are compared with other requests to the same endpoints", (
   expect(differencesSearch(caused, 9600, {})).toMatchObject({
     q: '{ resource.service.name = "routes" && name =~ "(?:GET /.+)" && kind != client }',
     selection: "{ status = error }",
+  });
+});
+
+const pipeline: IncidentCause = { ...routes, kind: "telemetry", name: "telemetry pipeline" };
+
+test("the harm omits counts that are zero or absent", () => {
+  const harm = (fields: Partial<Incident>) => describeHarm({ ...incident("cart", 9000), ...fields });
+  expect(harm({ failedRequests: 1200, delayedRequests: 30 })).toBe("About 1,200 failed and 30 delayed requests");
+  expect(harm({ failedRequests: 0, delayedRequests: 1 })).toBe("About 1 delayed request");
+  expect(harm({ failedRequests: 0, delayedRequests: 0 })).toBeUndefined();
+  expect(harm({})).toBeUndefined();
+  expect(harm({ failedRequests: 50, causes: [pipeline] })).toBeUndefined();
+});
+
+test("the telemetry pipeline is not a service, and has no sampled evidence", () => {
+  expect(isService(pipeline)).toBe(false);
+  expect(isService({ ...pipeline, name: "routes" })).toBe(true);
+  expect(describeEvidenceCoverage(pipeline)).toBe("Evidence from span counts");
+});
+
+test("the notice that spans have stopped replaces only ongoing incidents about missing spans", () => {
+  const ongoing = { ...incident("cart", 9000), causes: [pipeline] };
+  const others = [{ ...ongoing, end: 9600 }, { ...ongoing, causes: [routes, pipeline] }, incident("cart", 9000)];
+  expect(withoutOngoingSilence([ongoing, ...others])).toEqual(others);
+});
+
+test("a change without causes was examined only if its summary says so", () => {
+  expect(wasExamined({ ...incident("cart", 9000), summary: "cart is slow; no clear cause." })).toBe(true);
+  expect(wasExamined({ ...incident("cart", 9000), summary: "cart is slow." })).toBe(false);
+});
+
+const report = (incidents: Incident[], minorChanges?: Incident[]): IncidentReport => ({
+  status: "COMPLETE",
+  start: 0,
+  end: 10_000,
+  stepSeconds: 60,
+  incidents,
+  ...(minorChanges && { minorChanges }),
+});
+
+test("each link opens its own minor change, even if others began at the same time", () => {
+  const [major, failing, slow] = [incident("routes", 9000), incident("routes", 9000), incident("routes", 9000)];
+  slow.symptoms[0].kind = "latency";
+  const changes = [{ ...incident("gateway", 9000), causes: [routes] }, failing, slow];
+  const both = report([major], changes);
+  for (const change of changes) expect(selectIncident(both, minorChangeLink(change, {}).search)?.incident).toBe(change);
+  expect(selectIncident(both, { began: 9000, service: "routes" })?.incident).toBe(major);
+});
+
+test("a link follows a change from one list to the other", () => {
+  const [change, other] = [incident("cart", 9000), incident("cart", 3000)];
+  const { search } = minorChangeLink(change, {});
+  expect(selectIncident(report([change], [other]), search)).toEqual({
+    incident: change,
+    isMinor: false,
+    isExact: true,
+  });
+  expect(selectIncident(report([other], [change]), { began: 9000, service: "cart" })?.isMinor).toBe(true);
+  expect(selectIncident(report([other]), search)).toBeUndefined();
+});
+
+test("a notification's link never opens a minor change", () => {
+  const [major, minor] = [incident("cart", 3000), incident("cart", 9000)];
+  expect(selectIncident(report([major], [minor]), { began: 9000 })).toEqual({
+    incident: major,
+    isMinor: false,
+    isExact: false,
   });
 });

@@ -12,7 +12,7 @@ export type Symptom = {
   current: number;
 };
 export type IncidentCause = {
-  kind: "service" | "consumer" | "database" | "queue" | "external" | "node" | "zone";
+  kind: "service" | "consumer" | "database" | "queue" | "external" | "node" | "zone" | "telemetry";
   name: string;
   namespace?: string;
   summary: string;
@@ -21,6 +21,8 @@ export type IncidentCause = {
   endpoint?: string;
   statement?: string;
   exception?: string;
+  /** The attribute values that set the affected requests apart. */
+  conditions?: { key: string; value: string }[];
   evidence: string[];
   examples: string[];
 };
@@ -30,6 +32,9 @@ export type Incident = {
   end?: number;
   baselineStart: number;
   summary: string;
+  /** Estimates beyond the usual numbers. Older servers omit them. */
+  failedRequests?: number;
+  delayedRequests?: number;
   symptoms: [Symptom, ...Symptom[]];
   endpoints: { service: string; namespace?: string; name: string }[];
   causes: IncidentCause[];
@@ -38,9 +43,28 @@ export type Incident = {
 };
 
 /** The response of `/api/incidents`. */
-export type IncidentReport = ReportStatus & { start: number; end: number; stepSeconds: number; incidents: Incident[] };
+export type IncidentReport = ReportStatus & {
+  start: number;
+  end: number;
+  stepSeconds: number;
+  incidents: Incident[];
+  /** Changes that harm too few requests to be incidents. Older servers omit them. */
+  minorChanges?: Incident[];
+};
 
-export const isService = ({ kind }: IncidentCause) => kind === "service" || kind === "consumer";
+/** The name of a `telemetry` cause that affects all services. */
+const PIPELINE = "telemetry pipeline";
+
+/** Whether the name of a cause is that of a service. */
+export const isService = ({ kind, name }: IncidentCause) =>
+  kind === "service" || kind === "consumer" || (kind === "telemetry" && name !== PIPELINE);
+
+/** Whether spans are missing, and nothing shows that the application has a fault. */
+export const isMissingSpans = ({ causes }: Incident) => causes[0]?.kind === "telemetry";
+
+/** Removes the incidents that repeat the notice that spans have stopped. */
+export const withoutOngoingSilence = (incidents: readonly Incident[]) =>
+  incidents.filter((incident) => !isMissingSpans(incident) || incident.end !== undefined);
 
 /** Returns the service that is the first cause, or else the one with the first symptom. */
 export function responsibleService({ causes: [cause], symptoms: [symptom] }: Incident) {

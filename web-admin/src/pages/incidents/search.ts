@@ -4,7 +4,8 @@ import { ALL_ENVIRONMENTS, readTracesSearch, type TracesSearch } from "../traces
 // `began` and `service` select an incident. Links in notifications have `start`, `end` and `at` instead.
 const readSelection = searchParser({ began: integerParam, service: textParam, start: integerParam, end: integerParam });
 
-export type IncidentsSearch = TracesSearch & ReturnType<typeof readSelection>;
+// `minor` selects a minor change. The router passes it through as text, so it needs no reader in the entry chunk.
+export type IncidentsSearch = TracesSearch & ReturnType<typeof readSelection> & { minor?: string | undefined };
 
 export const readIncidentsSearch = (search: Record<string, unknown>): IncidentsSearch => ({
   ...readTracesSearch(search),

@@ -94,7 +94,7 @@ type DetailsProps = {
 function ServiceDetails({ service, report, search, spans }: DetailsProps) {
   const { versions = [], errorGroups = [], models = [] } = report;
   const id = nodeId(serviceNode(service));
-  const incidents = useTopIncidents(search, serviceNode(service));
+  const incidents = useTopIncidents(search, { service: serviceNode(service) });
   const failing = report.operations.filter(({ current }) => current?.errors);
   // Failed requests are compared with other requests. Among all spans, the many calls that they make would hide the cause.
   const kinds = ["server", "consumer"].filter((kind) => failing.some((operation) => operation.kind === kind));

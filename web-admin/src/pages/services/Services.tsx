@@ -16,7 +16,7 @@ import { HealthStatus, metricColumns } from "./metrics";
 import { ServiceReportLayout } from "./ReportPage";
 import { displayName, nodeId, type ServiceReport, type ServiceStats, serviceLink, serviceNode } from "./report";
 import css from "./Services.module.css";
-import { SilenceNotice } from "./SilenceNotice";
+import { SilenceNotice, useSilenceStart } from "./SilenceNotice";
 
 const COLUMNS: Column<ServiceStats>[] = [
   {
@@ -50,7 +50,9 @@ export function ServicesPage() {
 function ServiceList({ report }: { report: ServiceReport }) {
   const { services, models = [] } = report;
   const search = route.useSearch();
-  const incidents = useTopIncidents(search);
+  const silenceStart = useSilenceStart(report, search);
+  const hasSilenceNotice = silenceStart !== undefined;
+  const incidents = useTopIncidents(search, { hasSilenceNotice });
   const navigate = route.useNavigate();
   const scroller = useRef<HTMLDivElement>(null);
   const [text, setText] = useState(search.name ?? "");
@@ -64,7 +66,7 @@ function ServiceList({ report }: { report: ServiceReport }) {
   return (
     <>
       <div className={css.lead}>
-        <SilenceNotice report={report} search={search} />
+        {hasSilenceNotice && <SilenceNotice start={silenceStart} search={search} />}
         <TopIncidents incidents={incidents} search={search} />
         <TopAlerts tenant={search.tenant} />
         <FailureSummary services={services} incidents={incidents.shown} search={search} />

@@ -10,10 +10,9 @@ import type { ServiceReport } from "./report";
 import css from "./Services.module.css";
 import { isUnusualSilence, lastActiveStep } from "./silence";
 
-/** Says when the spans of all services have stopped, if the time range ends now. */
-export function SilenceNotice({ report, search }: { report: ServiceReport; search: TracesSearch }) {
+/** Returns the time at which the spans of all services stopped, if they did and the time range ends now. */
+export function useSilenceStart(report: ServiceReport, search: TracesSearch): number | undefined {
   const { tenant } = search;
-  const zone = useTimeZone();
   const range = rangeFromSearch(search);
   const q = inEnvironment(spanFilterText(search.q), search);
 
@@ -33,12 +32,16 @@ export function SilenceNotice({ report, search }: { report: ServiceReport; searc
     refetchInterval: REFRESH_MS,
     enabled,
   });
-  if (!enabled || !data || !isUnusualSilence(report, data.silentSeconds)) return null;
+  return enabled && data && isUnusualSilence(report, data.silentSeconds) ? data.ended : undefined;
+}
 
+/** Says that no spans have arrived since `start`. */
+export function SilenceNotice({ start, search }: { start: number; search: TracesSearch }) {
+  const zone = useTimeZone();
   return (
     <p role="status" className={css.silence}>
       <b>
-        No {search.q && "matching "}spans since {formatMinuteInZone(data.ended, zone)} {zoneName(zone)}.
+        No {search.q && "matching "}spans since {formatMinuteInZone(start, zone)} {zoneName(zone)}.
       </b>{" "}
       This page does not show the current state. Check that your SDKs and Collectors are sending.
     </p>
