@@ -82,9 +82,13 @@ class Response:
         return dict(json.loads(self.body))
 
 
-def call(port: int, path: str, protobuf: bytes | None = None, token: str | None = None) -> Response:
+def call(
+    port: int, path: str, protobuf: bytes | None = None, token: str | None = None, tenant: str | None = None
+) -> Response:
     """Sends a GET request, or a POST request if there is a body. The time excludes connecting."""
     headers = {"Authorization": f"Bearer {token}"} if token else {}
+    if tenant:
+        headers["X-Scope-OrgID"] = tenant
     connection = http.client.HTTPConnection(HOST, port, timeout=TIMEOUT_SECONDS)
     try:
         connection.connect()
