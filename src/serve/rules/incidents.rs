@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
 use reqwest::Url;
-use takt_analysis::{Incident, IncidentReport, MinorChanges, TimelineRequest, find_incidents};
+use takt_analysis::{
+    Incident, IncidentReport, MinorChanges, Symptom, TimelineRequest, find_incidents,
+};
 use takt_model::{TenantId, TimeRange};
 use takt_query::RequestContext;
 use takt_query::scan::ServiceSelection;
@@ -58,7 +60,7 @@ fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
             .append_pair("start", &start.to_string())
             .append_pair("end", &report.end.to_string())
             .append_pair("at", &incident.start.to_string());
-        let services = BTreeSet::from_iter(incident.symptoms.iter().map(|it| &*it.service));
+        let services = BTreeSet::from_iter(incident.symptoms.iter().map(qualified_service));
         let services = Vec::from_iter(services).join(SERVICE_SEPARATOR);
 
         InstantSample {
@@ -76,6 +78,13 @@ fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
     samples
         .filter(|sample| seen.insert(sample.labels.clone()))
         .collect()
+}
+
+fn qualified_service(symptom: &Symptom) -> String {
+    match symptom.namespace.as_str() {
+        "" => symptom.service.clone(),
+        namespace => format!("{namespace}/{}", symptom.service),
+    }
 }
 
 /// Returns the labels with which an incident's alert first fires. The ruler keeps them afterwards.
@@ -100,7 +109,7 @@ fn labels(incident: &Incident) -> Vec<(String, String)> {
 
 #[cfg(test)]
 mod tests {
-    use takt_analysis::{Cause, CauseDetails, CauseKind, Symptom, SymptomChart, SymptomKind};
+    use takt_analysis::{Cause, CauseDetails, CauseKind, SymptomChart, SymptomKind};
     use takt_rules::Labels;
 
     use super::*;

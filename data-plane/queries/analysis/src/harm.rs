@@ -73,9 +73,9 @@ pub(crate) const REJECTIONS: HarmLimit = HarmLimit {
 /// A duration above which a request counts as delayed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Delay {
-    /// The factor by which a delayed request exceeds the usual median.
+    /// The factor by which a delayed request exceeds the usual duration.
     factor: f64,
-    /// The time that it also adds to that median.
+    /// The time that it also adds to that duration.
     added_seconds: f64,
     pub(crate) limit: HarmLimit,
 }
@@ -111,8 +111,8 @@ pub(crate) const QUEUE_DELAY: Delay = Delay {
 };
 
 impl Delay {
-    pub(crate) fn threshold(self, median_seconds: f64) -> f64 {
-        (self.factor * median_seconds).max(median_seconds + self.added_seconds)
+    pub(crate) fn threshold(self, usual_seconds: f64) -> f64 {
+        (self.factor * usual_seconds).max(usual_seconds + self.added_seconds)
     }
 }
 

@@ -1,19 +1,26 @@
 //! Recognizes the endpoints that monitors call. Their requests continue whatever users experience.
 
 /// Words that mark a health check wherever they stand in a name.
-const MARKERS: [&str; 9] = [
+const MARKERS: [&str; 7] = [
     "grpc.health.v1.health",
     "health-check",
     "health_check",
     "healthcheck",
     "healthz",
-    "liveness",
     "livez",
-    "readiness",
     "readyz",
 ];
 /// Words that mark a health check only at the start of a path, unlike in `/orders/ready`.
-const FIRST_SEGMENTS: [&str; 6] = ["health", "healthy", "live", "metrics", "ping", "ready"];
+const FIRST_SEGMENTS: [&str; 8] = [
+    "health",
+    "healthy",
+    "live",
+    "liveness",
+    "metrics",
+    "ping",
+    "readiness",
+    "ready",
+];
 /// Words that can come before those.
 const PREFIXES: [&str; 8] = ["", "-", "actuator", "api", "get", "head", "internal", "q"];
 
@@ -50,6 +57,7 @@ mod tests {
             "GET /patients/{id}/health",
             "GET /live/{id}",
             "POST /metrics",
+            "POST /kyc/liveness",
         ] {
             assert!(!is_health_check(name), "{name}");
         }

@@ -213,7 +213,7 @@ impl Examiner<'_> {
 fn keep_most_relevant(episodes: &mut Vec<Episode>, max: usize, selection: &ServiceSelection) {
     let selected = selection.service.as_ref();
     episodes.sort_by_key(|it| {
-        let is_unrelated = selected.is_some_and(|name| !it.reach.contains(name));
+        let is_unrelated = selected.is_some_and(|name| !it.reach.iter().any(|it| it.1 == *name));
         (is_unrelated, it.may_be_mix, !it.is_ongoing)
     });
     episodes.truncate(max);

@@ -8,8 +8,9 @@ pub const INCIDENT_START: &str = "incident_start";
 /// The annotation with the services that have symptoms, separated by [`SERVICE_SEPARATOR`].
 pub const INCIDENT_SERVICES: &str = "incident_services";
 pub const SERVICE_SEPARATOR: &str = ", ";
-/// Later evaluations can move the start of an incident by this many seconds.
-const MAX_START_SHIFT: u64 = 15 * 60;
+/// Later evaluations can move the start of an incident by this many seconds. An incident that
+/// begins even later is another fault, and must page again.
+const MAX_START_SHIFT: u64 = 3 * 60;
 
 /// Whether two alerts with these annotations describe one incident, even if their causes differ.
 pub(crate) fn is_same_incident(

@@ -17,13 +17,13 @@ const SCHEDULES: [[u32; 2]; 2] = [[1, 2], [7, 14]];
 const DAY: Duration = Duration::from_hours(24);
 /// Maximum difference between the times of day at which two symptoms begin.
 const MAX_SHIFT: Duration = Duration::from_mins(30);
-/// Only this much of an episode is compared, which keeps the steps at one minute.
-const MAX_COMPARED: Duration = Duration::from_hours(2);
+/// A longer episode is no part of a daily routine.
+const MAX_LENGTH: Duration = Duration::from_hours(12);
 const HISTORY_MINUTES: u32 = 60;
 /// The episode may be longer or slower than the earlier one by this factor.
 const MAX_GROWTH: f64 = 2.0;
 
-/// Whether the first symptom of an episode is part of the system's routine. Failures never are, and
+/// Whether the serious symptoms of an episode are part of the system's routine. Failures never are, and
 /// a day that cannot be read proves nothing.
 pub(super) async fn is_routine(
     context: &RequestContext,
@@ -53,11 +53,11 @@ async fn happened_days_ago(
     days: u32,
 ) -> bool {
     let period = episode.timeline_steps.time_range(episode.steps.clone());
-    if period.start.as_secs() < (DAY * days + MAX_SHIFT).as_secs() {
+    let length = period.end.since(period.start);
+    if length > MAX_LENGTH || period.start.as_secs() < (DAY * days + MAX_SHIFT).as_secs() {
         return false;
     }
     let start = period.start.minus(DAY * days);
-    let length = period.end.since(period.start).min(MAX_COMPARED);
     let earlier = TimelineRequest {
         window: TimeRange {
             start: start.minus(MAX_SHIFT),
@@ -66,15 +66,16 @@ async fn happened_days_ago(
         ..request.clone()
     };
 
-    let symptom = episode.symptoms[0].description.clone();
-    let has_symptom = move |timeline: &Timeline<'_>| {
-        find_symptoms(timeline).iter().any(|it| {
+    let symptoms = Vec::from_iter(episode.leading_symptoms().map(|it| it.description.clone()));
+    let has_symptoms = move |timeline: &Timeline<'_>| {
+        let at_same_time = find_symptoms(timeline).into_iter().filter(|it| {
             let period = timeline.steps.time_range(it.change.steps.clone());
             let shift = period.start.since(start).max(start.since(period.start));
-            shift <= MAX_SHIFT
-                && length <= period.end.since(period.start).mul_f64(MAX_GROWTH)
-                && is_comparable(&symptom, &it.describe())
-        })
+            shift <= MAX_SHIFT && length <= period.end.since(period.start).mul_f64(MAX_GROWTH)
+        });
+        let earlier = Vec::from_iter(at_same_time.map(|it| it.describe()));
+        let happened = |own: &Symptom| earlier.iter().any(|it| is_comparable(own, it));
+        symptoms.iter().all(happened)
     };
     let content = ReportContent::Timeline;
     let found = analyze_timeline(
@@ -83,7 +84,7 @@ async fn happened_days_ago(
         &earlier,
         content,
         HISTORY_MINUTES,
-        has_symptom,
+        has_symptoms,
     );
     match Box::pin(found).await {
         Ok(found) => found.message && found.partial_reasons.is_empty(),

@@ -37,8 +37,8 @@ pub(super) struct Episode {
     pub(super) deepest_services: Vec<SearchedService>,
     /// The health checks of those services, which the samples leave out.
     pub(super) health_checks: BTreeSet<String>,
-    /// The names of the services with symptoms, and of all that they depend on.
-    pub(super) reach: BTreeSet<String>,
+    /// The namespaces and names of the services with symptoms, and of all that they depend on.
+    pub(super) reach: BTreeSet<(String, String)>,
     pub(super) surges: Vec<Surge>,
     pub(super) busy_callers: Vec<BusyCaller>,
     /// The causes of the losses of traffic.
@@ -205,7 +205,9 @@ fn build_episode<'a>(
     let reach = services
         .iter()
         .flat_map(|it| dependencies.of(*it).iter().chain([it]));
-    let reach = reach.map(|it| it.name.to_owned()).collect();
+    let reach = reach
+        .map(|it| (it.namespace.to_owned(), it.name.to_owned()))
+        .collect();
 
     let with_traffic = symptoms
         .iter()

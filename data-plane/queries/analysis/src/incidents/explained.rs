@@ -156,6 +156,12 @@ impl ExplainedEpisode {
 
     /// Whether two episodes belong to one fault.
     fn is_same_fault(&self, other: &Self) -> bool {
+        // The two kinds page different teams, so missing spans must not hide a real fault.
+        if other.episode.is_serious() && self.is_missing_telemetry() != other.is_missing_telemetry()
+        {
+            return false;
+        }
+
         let pause = max_pause(&self.episode);
         let is_within = |pause| are_within(&self.episode, &other.episode, pause);
         match (self.causes.first(), other.causes.first()) {
@@ -251,7 +257,12 @@ fn is_part_of(part: &Episode, whole: &Episode, max_lag: usize) -> bool {
 
 /// Whether a service with a symptom in one episode is, or depends on, such a service in the other.
 fn are_related(one: &Episode, other: &Episode) -> bool {
-    let reaches =
-        |from: &Episode, to: &Episode| to.descriptions().any(|it| from.reach.contains(&it.service));
+    let reaches = |from: &Episode, to: &Episode| {
+        let mut services = to.descriptions();
+        services.any(|it| {
+            from.reach
+                .contains(&(it.namespace.clone(), it.service.clone()))
+        })
+    };
     reaches(one, other) || reaches(other, one)
 }

@@ -35,8 +35,17 @@ pub(super) fn rates_around(
     period: &Range<usize>,
     value: impl Fn(&StepCounts) -> f64,
 ) -> Rates {
+    rates_of_steps(timeline, &series.by_step(timeline.steps), period, value)
+}
+
+/// Like [`rates_around`], for counts that are already divided into steps.
+pub(super) fn rates_of_steps(
+    timeline: &Timeline<'_>,
+    counts: &[StepCounts],
+    period: &Range<usize>,
+    value: impl Fn(&StepCounts) -> f64,
+) -> Rates {
     let steps = timeline.steps;
-    let counts = series.by_step(steps);
     let per_minute = |step: &StepCounts| value(step) / f64::from(steps.minutes);
     let mean = |counts: &[StepCounts]| {
         counts.iter().map(per_minute).sum::<f64>() / counts.len().max(1) as f64

@@ -70,7 +70,7 @@ fn stored_fraction(step: &StepCounts) -> f64 {
     }
 }
 
-pub(super) fn median_seconds<'s>(steps: impl IntoIterator<Item = &'s StepCounts>) -> f64 {
-    let durations = steps.into_iter().flat_map(|it| &it.durations).copied();
+pub(super) fn median_seconds(steps: &[StepCounts]) -> f64 {
+    let durations = steps.iter().flat_map(|it| &it.durations).copied();
     weighted_quantile(durations.collect(), 0.5).unwrap_or_default()
 }

@@ -9,7 +9,6 @@ use takt_trace::rollup::tally;
 
 use super::changes::Change;
 use super::rates::{Rates, rates_around};
-use super::series::median_seconds;
 use super::signals::DetectedSymptom;
 use crate::harm::{Baseline, Delay, Harm, HarmLimit, Outcomes};
 use crate::health_checks::is_health_check;
@@ -53,8 +52,14 @@ impl HarmAssessor<'_> {
     }
 
     pub(super) fn harm_of_delay(&self, delay: Delay) -> Harm {
-        let threshold = delay.threshold(median_seconds(self.baseline()));
-        self.harm(delay.limit, |step| step.sum(|it| f64::from(it > threshold)))
+        // If many requests are always slow, such as cache misses, those can become much slower too.
+        let harms = [0.5, 0.95].map(|fraction| {
+            let durations = self.baseline().flat_map(|it| &it.durations).copied();
+            let usual = weighted_quantile(durations.collect(), fraction);
+            let threshold = delay.threshold(usual.unwrap_or_default());
+            self.harm(delay.limit, |step| step.sum(|it| f64::from(it > threshold)))
+        });
+        harms[0].max(harms[1])
     }
 
     pub(super) fn harm_of_lost_traffic(&self) -> Harm {

@@ -10,7 +10,7 @@ use super::changes::{ChangeTest, Distribution, Sums, sum};
 use super::series::{duration_sums, failure_rates, median_seconds, rates, request_rates};
 use super::seriousness::{self, HarmAssessor};
 use super::signals::{DetectedSymptom, Signal, Subject};
-use super::silence;
+use super::silence::{self, TenantTraffic};
 use crate::harm::{Delay, FAILURES, Harm, HarmLimit};
 use crate::harm::{NOTICEABLE_DELAY, QUEUE_DELAY, REJECTIONS, SEVERE_DELAY};
 use crate::health_checks::is_health_check;
@@ -52,6 +52,8 @@ struct Detector<'t, 'a> {
     first_step: usize,
     /// The number of series of each signal that were tested.
     tests: BTreeMap<Signal, f64>,
+    /// Computed when the first loss of traffic is found.
+    tenant: Option<TenantTraffic>,
 }
 
 /// Returns all changes for the worse in a timeline, with their harm.
@@ -61,6 +63,7 @@ pub(super) fn find_symptoms<'a>(timeline: &Timeline<'a>) -> Symptoms<'a> {
         steps: timeline.steps,
         first_step: timeline.first_step(),
         tests: BTreeMap::new(),
+        tenant: None,
     };
     let mut found = detector.test_endpoints();
     found.extend(detector.test_services());
@@ -302,7 +305,10 @@ impl<'a> Detector<'_, 'a> {
 
         for symptom in &mut found {
             symptom.harm = self.assessor(symptom, requests).harm_of_lost_traffic();
-            silence::explain(self.timeline, symptom);
+            let tenant = self
+                .tenant
+                .get_or_insert_with(|| TenantTraffic::new(self.timeline));
+            silence::explain(self.timeline, tenant, symptom);
         }
         seriousness::demote_periodic(&mut found);
         found

@@ -1,6 +1,8 @@
 //! Decides whether a service is slower than in the period before, by the limits of incidents.
 
-use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY};
+use std::ops::Add as _;
+
+use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT};
 use takt_trace::rollup::fine_bucket_duration;
 
 use super::stats::SparseCounts;
@@ -28,7 +30,18 @@ impl Period<'_> {
                 stored: count,
             })
         });
-        buckets.sum()
+        let mut outcomes: Outcomes = buckets.sum();
+
+        // Earlier releases do not report the stored requests.
+        let stored = self
+            .cells
+            .iter()
+            .filter(|it| it.0 % CELLS_PER_SLOT == STORED_COUNT);
+        outcomes.stored = stored
+            .map(|it| it.1)
+            .reduce(f64::add)
+            .unwrap_or(outcomes.total);
+        outcomes
     }
 }
 
@@ -48,10 +61,12 @@ pub(super) fn is_delayed(current: Period<'_>, previous: Period<'_>, usual_median
     })
 }
 
-/// Returns the log-likelihood ratio of two different fractions against one.
+/// Returns the log-likelihood ratio of two different fractions against one. Only stored requests
+/// are evidence, whatever their weights.
 fn evidence(now: Outcomes, before: Outcomes) -> f64 {
     let likelihood = |it: Outcomes| binomial_likelihood(it.bad, it.total, it.bad_fraction());
-    likelihood(now) + likelihood(before) - likelihood([now, before].into_iter().sum())
+    let both: Outcomes = [now, before].into_iter().sum();
+    (likelihood(now) + likelihood(before) - likelihood(both)) * both.stored / both.total
 }
 
 #[cfg(test)]
@@ -61,12 +76,13 @@ mod tests {
     use super::*;
 
     /// Compares two hours, whose requests take 20 ms except for these numbers that take a second.
-    fn has_slowed(requests: f64, slow_before: f64, slow_now: f64) -> bool {
+    fn has_slowed(requests: f64, stored: f64, slow_before: f64, slow_now: f64) -> bool {
         let bucket = |nanos: u64| u32::from(fine_bucket_index(nanos));
         let cells = |slow| {
             [
                 (bucket(20_000_000), requests - slow),
                 (bucket(1_000_000_000), slow),
+                (STORED_COUNT, stored),
             ]
         };
         let period = |cells| Period {
@@ -79,9 +95,10 @@ mod tests {
 
     #[test]
     fn a_slow_tail_must_grow_clearly_and_beyond_chance() {
-        assert!(has_slowed(1000.0, 5.0, 60.0));
+        assert!(has_slowed(1000.0, 1000.0, 5.0, 60.0));
         // The 95th percentile jumps from 20 ms to a second.
-        assert!(!has_slowed(10_000.0, 450.0, 550.0));
-        assert!(!has_slowed(100.0, 1.0, 6.0));
+        assert!(!has_slowed(10_000.0, 10_000.0, 450.0, 550.0));
+        assert!(!has_slowed(100.0, 100.0, 1.0, 6.0));
+        assert!(!has_slowed(3000.0, 30.0, 0.0, 100.0));
     }
 }

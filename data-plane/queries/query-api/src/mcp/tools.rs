@@ -99,7 +99,7 @@ impl Tool {
                 "List the services with their request rate, errors and latency percentiles, the same values for the period before, and the calls between services, databases, queues and external hosts. Unhealthy services come first. Use this to check the health of a service, or to find which services call another."
             }
             Self::Incidents => {
-                "Find what broke, when, and why. Returns each change for the worse in errors, latency, traffic or queue delay as one incident, with its start and end in Unix seconds, its symptoms, and ranked causes with evidence and example traces. Start here if something is wrong."
+                "Find what broke, when, and why. Returns each change that fails or delays requests, or stops traffic, as one incident, with its start and end in Unix seconds, its symptoms, and ranked causes with evidence and example traces. Harmless changes are in minorChanges. Start here if something is wrong."
             }
             Self::DocsTraceql => {
                 "Read the TraceQL documentation: basic for searches, aggregates for pipelines, structural for relationships between spans, metrics for time series."

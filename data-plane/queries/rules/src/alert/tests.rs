@@ -266,7 +266,7 @@ fn a_revised_cause_changes_only_the_annotations_of_an_incident() {
 #[test]
 fn another_incident_gets_its_own_alert() {
     let first = [incident("web", 600, "web")];
-    for other in [incident("db", 600, "api"), incident("db", 3000, "web")] {
+    for other in [incident("db", 600, "api"), incident("db", 900, "web")] {
         assert_eq!(firing_incidents(&[&first, &[other]]), ["db db"]);
     }
 }

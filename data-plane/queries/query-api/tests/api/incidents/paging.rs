@@ -160,6 +160,55 @@ async fn missing_spans_are_told_from_missing_users() {
 }
 
 #[tokio::test]
+async fn an_entry_service_whose_callee_stays_busy_has_only_lost_its_spans() {
+    let incidents = incidents_of(|second, _| {
+        let spans = Call::to_api(second, 0).succeed();
+        spans[if second > ONSET { 2 } else { 0 }..].to_vec()
+    })
+    .await;
+    assert_eq!(first_causes(&incidents), ["telemetry web"]);
+}
+
+#[tokio::test]
+async fn a_rare_caller_does_not_hide_that_the_users_are_gone() {
+    let incidents = incidents_of(|second, request| {
+        let mut spans = vec![health_check(second, "cart")];
+        spans.extend((second < ONSET).then(|| request(0).named("GET /").at(second, 20)));
+        if second / 4 % 15 == 0 {
+            spans.extend(Call::new(second, 1, ["sync", "cart"], 4).succeed());
+        }
+        spans
+    })
+    .await;
+    assert_eq!(first_causes(&incidents), ["none none"], "{incidents:#}");
+}
+
+#[tokio::test]
+async fn missing_spans_do_not_hide_a_later_fault() {
+    let incidents = incidents_of(|second, _| {
+        let call = Call::to_api(second, 0);
+        match second {
+            ..7300 => call.succeed(),
+            7300..ONSET => vec![call.root, call.client],
+            _ => vec![call.root.failed(""), call.client.failed("refused")],
+        }
+    })
+    .await;
+    assert_eq!(first_causes(&incidents)[0], "service api", "{incidents:#}");
+}
+
+#[tokio::test]
+async fn requests_that_were_always_slow_can_become_an_incident() {
+    let incidents = incidents_of(|second, request| {
+        let miss = if second > ONSET { 30_000 } else { 400 };
+        let millis = if second / 4 % 20 < 11 { 5 } else { miss };
+        vec![request(0).named("GET /").at(second, millis)]
+    })
+    .await;
+    assert_eq!(first_causes(&incidents), ["service cart"], "{incidents:#}");
+}
+
+#[tokio::test]
 async fn a_cause_is_narrowed_to_the_affected_customer() {
     let incidents = incidents_of(|second, _| {
         let mut call = Call::to_api(second, 0);

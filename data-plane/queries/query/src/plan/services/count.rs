@@ -14,15 +14,15 @@ use takt_engine::{
 };
 use takt_model::TimeRange;
 use takt_trace::rollup::{
-    ActivityKind, Rollup, WeightedCount, can_count_all_in_rollup, can_count_in_rollup,
-    steps_keep_cells_whole,
+    ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_all_in_rollup,
+    can_count_in_rollup, steps_keep_cells_whole,
 };
 use takt_trace::services::{self, Node, NodeTable, ServiceModel, SpanWorkKind, replace_ids};
 use takt_trace::span_groups::MINUTE;
 use takt_trace::{Dict, Projection, SpanColumns, reorder};
 use takt_traceql::{Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
 
-use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, ServiceReportKey};
+use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceReportKey};
 use super::{ReportContent, ServiceReportQuery, ServiceSelection};
 use crate::plan::hints::{
     REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START, REPORT_TIMELINE,
@@ -375,6 +375,19 @@ impl<'a> CountsByReportKey<'a> {
 
     fn add_tallies(&mut self, subject: ServiceReportKey<'a>, slot: u32, tallies: &[WeightedCount]) {
         self.add_indexed_counts(subject, slot, (FIRST_TALLY..).zip(tallies.iter().copied()));
+    }
+
+    /// Counts spans without their sample weights, which shows how certain the other counts are.
+    fn add_stored_count(
+        &mut self,
+        subject: ServiceReportKey<'a>,
+        slot: u32,
+        durations: &DurationHistogram,
+    ) {
+        let count = durations.count();
+        let weight = count as f64;
+        let stored = (STORED_COUNT, WeightedCount { count, weight });
+        self.add_indexed_counts(subject, slot, std::iter::once(stored));
     }
 
     fn add_indexed_counts(

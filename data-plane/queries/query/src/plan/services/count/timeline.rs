@@ -10,7 +10,7 @@ use takt_trace::services::SpanWorkKind;
 
 use super::CountsByReportKey;
 use crate::plan::services::ReportContent;
-use crate::plan::services::report_key::{STORED_COUNT, ServiceMapNodeId, ServiceReportKey};
+use crate::plan::services::report_key::{ServiceMapNodeId, ServiceReportKey};
 
 impl<'a> CountsByReportKey<'a> {
     /// Counts a rollup's requests. `names` maps span names to endpoints.
@@ -115,10 +115,8 @@ impl<'a> CountsByReportKey<'a> {
             let index = coarse_bucket_index(it.index).into();
             (index, WeightedCount { count, weight })
         });
-        let count = durations.count();
-        let weight = count as f64;
-        let stored = (STORED_COUNT, WeightedCount { count, weight });
-        self.add_indexed_counts(subject, slot, buckets.chain([stored]));
+        self.add_indexed_counts(subject, slot, buckets);
+        self.add_stored_count(subject, slot, durations);
         self.add_tallies(subject, slot, tallies);
     }
 }

@@ -92,6 +92,7 @@ impl<'a> CountsByReportKey<'a> {
         let has_series = counter.has_series(subject);
         let service_slot = if has_series { slot } else { period };
         self.add(subject, service_slot, durations, tallies);
+        self.add_stored_count(subject, service_slot, durations);
 
         if role == SpanWorkKind::Request && counter.counts_by_environment(node) {
             let key = ServiceReportKey::RequestsInEnvironment {
