@@ -33,7 +33,8 @@ use crate::config::{AckMode, ClusterConfig, ProcessRole, storage_path};
 /// How long a process that has a saved copy of the settings (view) waits for the control plane before it serves anyway.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a process without the `control-plane` role waits for the bucket before it starts anyway.
-const BUCKET_TIMEOUT: Duration = Duration::from_secs(3);
+/// That allows several consecutive requests to a slow bucket.
+const BUCKET_TIMEOUT: Duration = Duration::from_secs(12);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a process that is cut off from the rest of its cluster reports that it is not ready. After that it reports
 /// ready again, because it may be the only process left.

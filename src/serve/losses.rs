@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the process looks for the [`SpoolMarker`]s of stopped nodes.
 const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time by which the removal of a [`SpoolMarker`] delays a shutdown.
-const REMOVE_TIMEOUT: Duration = Duration::from_secs(2);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Opens the list of lost disks in the block store, and keeps it up to date until `tasks` stop. Returns `None` with
 /// Kafka, because a process then keeps no spans on its disk.

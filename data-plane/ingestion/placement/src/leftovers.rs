@@ -30,7 +30,7 @@ const FILE_LISTS: &str = "leftovers";
 const SPAN_TOPICS: [Topic; 4] = [Topic::SPANS, Topic::ARRIVALS, Topic::DROPPED, Topic::SPOOL];
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time by which an update of the list delays a shutdown.
-const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(6);
 
 #[derive(Debug, thiserror::Error)]
 pub enum LeftoverError {

@@ -23,8 +23,8 @@ use crate::executor::non_random_id_cache::RunningSamplers;
 const DISTORTED: &str = "some trace IDs in this time range are not random, so sampling has kept too many or too few traces, and the estimates may be wrong; make the senders generate random IDs, or count only the stored spans with the hint `extrapolate=false`";
 const UNCHECKED: &str = "Takt could not read all records of the samplers, so it has not checked that the trace IDs are suitable for estimates";
 
-/// Time limit for the whole check. It equals a query's wait for a new list of blocks.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time limit for the whole check. It allows a listing and a round of reads from a slow bucket.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 const CONCURRENT_READS: usize = 32;
 /// How long after the start of its day an object can have minutes: the day itself, and an hour for
 /// senders whose clocks are ahead.
