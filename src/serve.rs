@@ -12,6 +12,7 @@ mod cors;
 mod edge;
 mod first_view;
 mod generator;
+mod incidents;
 mod ingestion;
 mod kafka;
 mod losses;
@@ -100,7 +101,6 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let gateway = server.start_gateway(&control)?;
     let cells = server.build_cell_router(&storage.view)?;
     let distributor = server.start_distributor(&storage);
-    let traffic = traffic::share_traffic(&mut control, &storage, &distributor, &server.clock);
     let receiver =
         server.build_receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
     let frontend = server.build_executor(&storage, &distributor, cells)?;
@@ -111,8 +111,9 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let restorer = server.start_dropped_trace_restorer(&storage, &frontend);
     let sampling = server.build_remote_sampling(&storage);
     let metrics = takt_query_api::Metrics::register(&mut server.registry);
-    let singletons = server.start_ruler_and_canary(&control, &storage, &frontend)?;
-    let node_routes = singletons.for_nodes.merge(traffic).merge(record_routes);
+    let singletons =
+        server.start_ruler_and_canary(&control, &storage, &frontend, &records.incidents)?;
+    let node_routes = singletons.for_nodes.merge(record_routes);
     let services = (distributor, &frontend);
     let node_port = ports.nodes.take();
     server.serve_node_port(node_port, &control, &storage, services, node_routes);
@@ -137,6 +138,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let pages = edge::status_pages(&config, &stages, registry, ready.clone());
     let state = ApiState {
         executor: frontend.clone(),
+        incidents: records.incidents.clone(),
         restorer,
         metrics,
         pages: Arc::new(pages),

@@ -102,6 +102,7 @@ const LAYERS: &[(CrateLayer, &[&str])] = &[
             "takt-receive",
             "takt-query",
             "takt-analysis",
+            "takt-incidents",
             "takt-query-api",
             "takt-sampling-ops",
             "takt-remote-sampling",

@@ -12,6 +12,7 @@ mod control;
 mod cors;
 mod extra_receivers;
 mod generator;
+mod incidents;
 mod ingest;
 mod journal;
 mod kafka;
@@ -72,6 +73,7 @@ pub(crate) struct Settings {
     pub(crate) report_every: Duration,
     pub(crate) query: takt_query::Settings,
     pub(crate) query_log: takt_query_log_store::Settings,
+    pub(crate) incidents: takt_incidents::Settings,
     /// Settings for alerting and recording rules, or `None` if this process does not evaluate rules.
     pub(crate) ruler: Option<takt_rules::Settings>,
     pub(crate) generator: generator::GeneratorConfig,
@@ -116,6 +118,7 @@ impl Settings {
         let report_every = metering::read_section(fields);
         let query = query::read_section(fields, &server, &multitenancy);
         let query_log = query_log::read_section(fields, &storage);
+        let incidents = incidents::read_section(fields, &storage);
         let ruler = ruler::read_section(fields, &server, &multitenancy)
             .filter(|_| target.has(ProcessRole::QueryFrontend));
         let of_builders = ingest.kafka.as_ref().map(|it| it.consumer_group.as_str());
@@ -132,15 +135,7 @@ impl Settings {
         routing::check_cell_references(fields, &routing, &overrides);
         extra_receivers::check_forwarders(fields, &forwarders, &overrides);
         Self {
-            gateway: takt_gateway::Settings {
-                auth: callers.auth,
-                multitenancy: multitenancy.enabled,
-                prefix: query.http_api_prefix.trim_end_matches('/').to_owned(),
-                certificates: callers.certificates,
-                forward: callers.forward,
-                requests_per_second: callers.requests_per_second,
-                ..takt_gateway::Settings::default()
-            },
+            gateway: gateway_settings(callers, &multitenancy, &query.http_api_prefix),
             target,
             server,
             multitenancy,
@@ -156,6 +151,7 @@ impl Settings {
             report_every,
             query,
             query_log,
+            incidents,
             ruler,
             generator,
             canary,
@@ -166,5 +162,21 @@ impl Settings {
             console: console::ConsoleConfig::read(fields),
             telemetry: TelemetryConfig::read(fields),
         }
+    }
+}
+
+fn gateway_settings(
+    callers: auth::CallerAuthSettings,
+    multitenancy: &MultitenancyConfig,
+    api_prefix: &str,
+) -> takt_gateway::Settings {
+    takt_gateway::Settings {
+        auth: callers.auth,
+        multitenancy: multitenancy.enabled,
+        prefix: api_prefix.trim_end_matches('/').to_owned(),
+        certificates: callers.certificates,
+        forward: callers.forward,
+        requests_per_second: callers.requests_per_second,
+        ..takt_gateway::Settings::default()
     }
 }

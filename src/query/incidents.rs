@@ -71,6 +71,10 @@ fn render_incident(incident: &Value, screen: &TerminalScreen) -> String {
             None => format!("  Time     since {start}, ongoing"),
         },
     ];
+    lines.extend(incident["id"].as_str().map(|id| format!("  ID       {id}")));
+    if let Some(person) = incident["accepted"]["by"].as_str() {
+        lines.push(format!("  Accepted as normal by {person}"));
+    }
     lines.extend(describe_harm(incident).map(|harm| format!("  Harm     {harm}")));
     for symptom in array_field(incident, "symptoms") {
         lines.push(format!("  Symptom  {}", str_field(symptom, "summary")));
@@ -104,7 +108,7 @@ mod tests {
         });
         let report = json!({"minorChanges": [{"summary": "db is slower."}], "incidents": [
             {"start": 60, "failedRequests": 31, "delayedRequests": 0, "summary": "web fails.", "symptoms": [{"summary": "web fails 12 %"}], "causes": [cause]},
-            {"start": 0, "end": 120, "summary": "cart is slow, with no clear cause.", "causes": []},
+            {"id": "19700101-0000-0a1b2c", "accepted": {"by": "oncall", "at": 120}, "start": 0, "end": 120, "summary": "cart is slow, with no clear cause.", "causes": []},
         ]});
         let expected = "\
 web fails.
@@ -117,6 +121,8 @@ web fails.
 
 cart is slow, with no clear cause.
   Time     1970-01-01T00:00:00Z to 1970-01-01T00:02:00Z
+  ID       19700101-0000-0a1b2c
+  Accepted as normal by oncall
 
 Minor changes:
   db is slower.";

@@ -8,6 +8,7 @@ use takt_lane::quarantine::QuarantineDir;
 use takt_query::Executor;
 use takt_sampling_ops::DroppedTraceRestorer;
 
+use super::incidents::IncidentEraser;
 use super::records::TenantRecords;
 use super::{ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, wiring};
 use crate::config::ProcessRole;
@@ -55,6 +56,7 @@ impl ServerBuilder<'_> {
             }),
             query_log: Some(records.query_log),
             volume: Some(records.volume),
+            incidents: Some(Arc::new(IncidentEraser(records.incidents))),
             clock: Arc::clone(&self.clock),
             metrics: takt_compact::Metrics::register(&mut self.registry),
             problems: self.problems.clone(),

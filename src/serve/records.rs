@@ -1,4 +1,4 @@
-//! Starts what Takt records about a tenant besides its spans: its queries and its volume.
+//! Starts what Takt records about a tenant besides its spans: its queries, volume and incidents.
 
 use std::sync::Arc;
 
@@ -6,16 +6,18 @@ use axum::Router;
 use takt_compact::VolumeSaver;
 use takt_distributor::Distributor;
 use takt_gateway::Gateway;
+use takt_incidents::Incidents;
 use takt_query::Executor;
 use takt_query_log_store::QueryLogStore;
 
-use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
+use super::{ControlPlaneHandles, ServerBuilder, SpanStorage, traffic};
 
 /// The records that a redaction covers too.
 #[derive(Clone)]
 pub(super) struct TenantRecords {
     pub(super) query_log: QueryLogStore,
     pub(super) volume: Arc<dyn VolumeSaver>,
+    pub(super) incidents: Incidents,
 }
 
 impl ServerBuilder<'_> {
@@ -24,17 +26,25 @@ impl ServerBuilder<'_> {
         &mut self,
         control: &mut ControlPlaneHandles,
         storage: &SpanStorage,
-        distributor: &Distributor,
+        distributor: &Arc<Distributor>,
         gateway: &Gateway,
         executor: &Executor,
     ) -> (TenantRecords, Router) {
         let (query_log, query_routes) = self.start_query_log(control, storage, executor);
         let (volume, volume_routes) =
             self.share_volume(control, storage, distributor, gateway, executor);
+        let (traffic, traffic_routes) =
+            traffic::share_traffic(control, storage, distributor, &self.clock);
+        let (incidents, incident_routes) = self.start_incidents(storage, executor, traffic);
 
         super::rule_preview::connect_admin_api(control, executor);
 
-        let records = TenantRecords { query_log, volume };
-        (records, query_routes.merge(volume_routes))
+        let records = TenantRecords {
+            query_log,
+            volume,
+            incidents,
+        };
+        let routes = query_routes.merge(volume_routes);
+        (records, routes.merge(traffic_routes).merge(incident_routes))
     }
 }

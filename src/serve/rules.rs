@@ -16,13 +16,13 @@ use axum::{Json, Router};
 use futures::FutureExt as _;
 use takt_follower::{AsyncAction, ViewHandle};
 use takt_peers::{Peer, Peers};
-use takt_query::Executor;
 use takt_rules::{
     RuleStateAvailability, RuleStateSnapshot, RuleStateStore, RuleStateVersion, Ruler, Settings,
 };
 use tokio::time::sleep;
 
 use self::evaluator::RuleQueryEvaluator;
+pub(super) use self::query::RuleQueryRunner;
 use super::{ServerBuilder, SpanStorage, peer_http, singletons};
 use crate::config::ProcessRole;
 
@@ -47,7 +47,7 @@ impl ServerBuilder<'_> {
     /// processes have the ruler enabled.
     pub(super) fn set_up_rules(
         &mut self,
-        frontend: &Executor,
+        frontend: &RuleQueryRunner,
         storage: &SpanStorage,
     ) -> Result<RulerSetup> {
         let (settings, board) = (self.settings, RuleStateStore::default());
@@ -79,7 +79,7 @@ impl ServerBuilder<'_> {
     fn build_ruler_task(
         &mut self,
         settings: &Settings,
-        frontend: &Executor,
+        frontend: &RuleQueryRunner,
         storage: &SpanStorage,
         board: &RuleStateStore,
     ) -> Result<AsyncAction<Infallible>> {

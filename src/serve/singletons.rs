@@ -11,10 +11,12 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use serde::{Deserialize, Serialize};
 use takt_follower::{AsyncAction, CandidateStatus, ReplicaSelector, SingletonElection};
+use takt_incidents::Incidents;
 use takt_peers::{Peer, Peers};
 use takt_query::Executor;
 use tokio::sync::watch;
 
+use super::rules::RuleQueryRunner;
 use super::{
     ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, peer_http, rules,
     usage, wiring,
@@ -57,6 +59,7 @@ impl ServerBuilder<'_> {
         control: &ControlPlaneHandles,
         storage: &SpanStorage,
         frontend: &Executor,
+        incidents: &Incidents,
     ) -> Result<RulerAndCanaryRoutes> {
         let elected = Family::<[(&'static str, &'static str); 1], Gauge>::default();
         self.registry.register(
@@ -64,7 +67,7 @@ impl ServerBuilder<'_> {
             "1 if this process runs the duty (ruler or canary), otherwise 0. Exactly one process in a cluster should run each enabled duty",
             elected.clone(),
         );
-        let rules = self.set_up_rules(frontend, storage)?;
+        let rules = self.set_up_rules(&RuleQueryRunner::new(frontend, incidents), storage)?;
         let canary = match &self.settings.canary {
             Some(canary) => Some(crate::canary::build_embedded_canary(
                 canary,

@@ -1,4 +1,4 @@
-//! Collects the recent traffic of all processes for the admin API.
+//! Collects the recent traffic of all processes, for the admin API and incident detection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const NODE_PATH: &str = "/takt/v1/traffic";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
-struct TrafficSource {
+pub(super) struct TrafficSource {
     distributor: Arc<Distributor>,
     others: OtherProcesses,
     clock: Arc<dyn Clock>,
@@ -36,14 +36,14 @@ struct NodeTraffic {
     rejected: BTreeMap<String, BTreeMap<String, RejectionCounts>>,
 }
 
-/// Lets this process's admin API, if it has one, read the traffic of all processes. Returns the
-/// route that serves this process's part to the others.
+/// Lets this process's admin API, if it has one, read the traffic of all processes. Also returns
+/// the route that serves this process's part to the others.
 pub(super) fn share_traffic(
     control: &mut ControlPlaneHandles,
     storage: &SpanStorage,
     distributor: &Arc<Distributor>,
     clock: &Arc<dyn Clock>,
-) -> Router {
+) -> (TrafficSource, Router) {
     let source = TrafficSource {
         distributor: Arc::clone(distributor),
         others: storage.other_processes(),
@@ -55,8 +55,9 @@ pub(super) fn share_traffic(
         admin.services = admin.services.clone().with_traffic_reader(reader);
     }
 
-    let local = move || std::future::ready(Json(source.local_traffic()));
-    Router::new().route(NODE_PATH, post(local))
+    let own = source.clone();
+    let local = move || std::future::ready(Json(own.local_traffic()));
+    (source, Router::new().route(NODE_PATH, post(local)))
 }
 
 impl TrafficSource {
@@ -71,7 +72,7 @@ impl TrafficSource {
         }
     }
 
-    async fn collect(self) -> RecentTraffic {
+    pub(super) async fn collect(self) -> RecentTraffic {
         let roles = [Role::Distributor];
         let responses = self
             .others

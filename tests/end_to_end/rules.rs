@@ -1,6 +1,7 @@
 //! Tests the ruler of a running server, with mock servers in place of Alertmanager and Prometheus.
 
 mod alertmanager;
+mod incidents;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -55,7 +55,7 @@ impl Scope {
             }
             Self::RulesRead => "to read alerting and recording rules of the realms' tenants",
             Self::RulesWrite => {
-                "to read and change alerting and recording rules of the realms' tenants, but no other overrides"
+                "to read and change alerting and recording rules of the realms' tenants, and to accept their incidents as normal"
             }
             Self::SamplingAdmin => "to change the sampling policies of the realms' tenants",
             Self::TenantAdmin => {

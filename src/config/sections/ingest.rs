@@ -32,7 +32,7 @@ impl IngestConfig {
                 max_block_age: fields.value_or(
                     "max_block_age",
                     Duration::from_secs(if is_cluster { 300 } else { 30 }),
-                    "`30s`; `5m` in a cluster, where every process writes blocks",
+                    "`30s`; `5m` in a cluster",
                     "A block is flushed when its oldest span has waited this long. Larger blocks compress better and let queries skip more data.",
                 ),
                 trace_idle: fields.value(

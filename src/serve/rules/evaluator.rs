@@ -16,12 +16,12 @@ use serde::{Deserialize, Serialize};
 use takt_follower::Role;
 use takt_model::{Revision, TenantId, TimeRange};
 use takt_peers::{LocalOrPeer, Peer, Peers};
-use takt_query::{Executor, QueryError};
+use takt_query::QueryError;
 use takt_rules::{InstantSample, QueryEvaluator, RuleQueryError, Settings};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::query::RuleQuery;
+use super::query::{RuleQuery, RuleQueryRunner};
 use crate::serve::peer_http;
 
 const QUERY_PATH: &str = "/takt/v1/ruler/query";
@@ -39,7 +39,7 @@ takt_kit::metrics! {
 /// Runs each tenant's rule queries on one query frontend.
 #[derive(Debug)]
 pub(super) struct RuleQueryEvaluator {
-    frontend: Executor,
+    frontend: RuleQueryRunner,
     /// `None` for a single process.
     peers: Option<Peers>,
     timeout: Duration,
@@ -68,7 +68,7 @@ struct WireSample {
 
 impl RuleQueryEvaluator {
     pub(super) fn new(
-        frontend: &Executor,
+        frontend: &RuleQueryRunner,
         peers: Option<Peers>,
         settings: &Settings,
         registry: &mut Registry,
@@ -148,17 +148,17 @@ impl QueryEvaluator for RuleQueryEvaluator {
 }
 
 /// Returns the route on which this process runs rule queries for the ruler.
-pub(super) fn peer_router(frontend: &Executor) -> Router {
+pub(super) fn peer_router(frontend: &RuleQueryRunner) -> Router {
     let router = Router::new().route(QUERY_PATH, post(serve_query));
     router.with_state(frontend.clone())
 }
 
 async fn serve_query(
-    State(frontend): State<Executor>,
+    State(frontend): State<RuleQueryRunner>,
     Json(query): Json<RuleQuery>,
 ) -> Json<RuleQueryResponse> {
     // Without the tenant's settings, such as its cell, a result could be wrongly empty.
-    if frontend.view().revision == Revision::default() {
+    if frontend.executor.view().revision == Revision::default() {
         let reason = "the process has not received the settings yet".to_owned();
         return Json(RuleQueryResponse::Unavailable(reason));
     }

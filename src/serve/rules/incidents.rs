@@ -4,80 +4,108 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
 use reqwest::Url;
-use takt_analysis::{
-    Incident, IncidentReport, MinorChanges, Symptom, TimelineRequest, find_incidents,
-};
+use takt_analysis::{Incident, IncidentReport, Symptom, TimelineRequest};
+use takt_incidents::{DetectionError, Incidents};
 use takt_model::{TenantId, TimeRange};
 use takt_query::RequestContext;
 use takt_query::scan::ServiceSelection;
 use takt_rules::{
-    INCIDENT_SERVICES, INCIDENT_START, IncidentQuery, InstantSample, RuleQueryError,
+    INCIDENT_ID, INCIDENT_SERVICES, INCIDENT_START, IncidentQuery, InstantSample, RuleQueryError,
     SERVICE_SEPARATOR,
 };
 
 /// How much of the time before an incident its link shows.
 const SECONDS_BEFORE: u64 = 30 * 60;
 
-pub(super) async fn evaluate(
+/// Returns a report with the incidents that `query` selects.
+pub(super) async fn find(
     context: &RequestContext,
-    external_url: &Url,
+    incidents: &Incidents,
     tenant: &TenantId,
     query: IncidentQuery<'_>,
     window: TimeRange,
-) -> Result<Vec<InstantSample>, RuleQueryError> {
+) -> Result<IncidentReport, RuleQueryError> {
+    let failed = |error| RuleQueryError::Failed(Box::new(error));
+    if query.filter.is_none() {
+        match incidents.examine_until(context, tenant, window.end).await {
+            Ok(()) => {}
+            Err(DetectionError::Query(error)) => return Err(failed(error)),
+            Err(DetectionError::Partial(reason)) => return Err(RuleQueryError::Partial(reason)),
+            // A new incident must page even if it cannot be recorded.
+            Err(DetectionError::Records(error)) => {
+                tracing::warn!(%tenant, %error, "evaluating an incident rule without new records");
+            }
+        }
+    }
+
     let request = TimelineRequest {
         window,
         selection: ServiceSelection::default(),
         filter: query.filter.map(str::to_owned),
     };
-    let tenants = slice::from_ref(tenant);
-    let response = find_incidents(context, tenants, &request, MinorChanges::Omitted);
-    let response = Box::pin(response).await;
-    let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
+    let response = incidents.report_for_rule(context, slice::from_ref(tenant), &request);
+    let response = response.await.map_err(failed)?;
     // An incident must be reported even if the traces that explain it cannot be read.
     if !response.message.is_detection_complete {
         return Err(RuleQueryError::Partial(response.partial_reasons.join("; ")));
-    }
-    let mut page = takt_rules::console_url(external_url, "incidents", tenant);
-    if let Some(filter) = query.filter {
-        page.query_pairs_mut().append_pair("q", filter);
     }
 
     let mut report = response.message;
     let is_selected = |it: &Incident| it.is_missing_telemetry() == query.is_for_telemetry;
     report.incidents.retain(is_selected);
-    Ok(to_samples(&report, &page))
+    Ok(report)
+}
+
+/// Returns the URL of the console's page for the incidents of `query`.
+pub(super) fn page_url(external_url: &Url, tenant: &TenantId, query: IncidentQuery<'_>) -> Url {
+    let mut page = takt_rules::console_url(external_url, "incidents", tenant);
+    if let Some(filter) = query.filter {
+        page.query_pairs_mut().append_pair("q", filter);
+    }
+    page
 }
 
 /// Returns a sample for each ongoing incident, with its duration in seconds. Of several incidents with the same labels,
 /// only the first and most severe one is kept, because duplicate labels would fail the whole rule.
-fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
+pub(super) fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
     let ongoing = report.incidents.iter().filter(|it| it.end.is_none());
     let samples = ongoing.map(|incident| {
-        let start = incident.start.saturating_sub(SECONDS_BEFORE);
-        let mut link = page.clone();
-        link.query_pairs_mut()
-            .append_pair("start", &start.to_string())
-            .append_pair("end", &report.end.to_string())
-            .append_pair("at", &incident.start.to_string());
+        let link = link_to(incident, report, page);
         let services = BTreeSet::from_iter(incident.symptoms.iter().map(qualified_service));
         let services = Vec::from_iter(services).join(SERVICE_SEPARATOR);
+        let mut annotations = BTreeMap::from([
+            ("summary".to_owned(), incident.summary.clone()),
+            ("incident_url".to_owned(), link.to_string()),
+            (INCIDENT_START.to_owned(), incident.start.to_string()),
+            (INCIDENT_SERVICES.to_owned(), services),
+        ]);
+        annotations.extend(incident.id.clone().map(|id| (INCIDENT_ID.to_owned(), id)));
 
         InstantSample {
             labels: labels(incident),
             value: report.end.saturating_sub(incident.start) as f64,
-            annotations: BTreeMap::from([
-                ("summary".to_owned(), incident.summary.clone()),
-                ("incident_url".to_owned(), link.to_string()),
-                (INCIDENT_START.to_owned(), incident.start.to_string()),
-                (INCIDENT_SERVICES.to_owned(), services),
-            ]),
+            annotations,
         }
     });
     let mut seen = BTreeSet::new();
     samples
         .filter(|sample| seen.insert(sample.labels.clone()))
         .collect()
+}
+
+/// Returns the permanent link of a record, or else a link to the incident's time range.
+fn link_to(incident: &Incident, report: &IncidentReport, page: &Url) -> Url {
+    let mut link = page.clone();
+    if let Some(id) = &incident.id {
+        link.query_pairs_mut().append_pair("id", id);
+    } else {
+        let start = incident.start.saturating_sub(SECONDS_BEFORE);
+        link.query_pairs_mut()
+            .append_pair("start", &start.to_string())
+            .append_pair("end", &report.end.to_string())
+            .append_pair("at", &incident.start.to_string());
+    }
+    link
 }
 
 fn qualified_service(symptom: &Symptom) -> String {
@@ -134,6 +162,8 @@ mod tests {
             examples: Vec::new(),
         });
         Incident {
+            id: None,
+            accepted: None,
             start,
             end,
             baseline_start: 0,

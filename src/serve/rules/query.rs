@@ -9,6 +9,7 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
+use takt_incidents::Incidents;
 use takt_model::{TenantId, TimeRange, UnixNano, format_float};
 use takt_query::request::MetricsRequest;
 use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
@@ -16,6 +17,22 @@ use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
 use takt_wire::tempopb::PartialStatus;
 
 use super::incidents;
+
+/// The parts of a query frontend that rule queries use.
+#[derive(Debug, Clone)]
+pub(in crate::serve) struct RuleQueryRunner {
+    pub(super) executor: Executor,
+    incidents: Incidents,
+}
+
+impl RuleQueryRunner {
+    pub(in crate::serve) fn new(executor: &Executor, incidents: &Incidents) -> Self {
+        Self {
+            executor: executor.clone(),
+            incidents: incidents.clone(),
+        }
+    }
+}
 
 /// One evaluation of a rule's query. It includes the ruler's settings, because the process that
 /// runs it may have no ruler.
@@ -35,19 +52,19 @@ impl RuleQuery {
     /// Runs the query, and records it in the query log.
     pub(super) async fn run(
         &self,
-        frontend: &Executor,
+        frontend: &RuleQueryRunner,
     ) -> Result<Vec<InstantSample>, RuleQueryError> {
         let ruler = takt_kit::ReadCaller {
             name: takt_query_log::RULER.to_owned(),
             address: None,
         };
-        let context = RequestContext::new(frontend)
+        let context = RequestContext::new(&frontend.executor)
             .with_reader(ruler, takt_query::ReadApi::Rule)
             .with_journal_wait(self.journal_wait);
         let request = ReadRequest::new("rule").with_parameter("q", self.expr.as_str());
         let read = TrackedRead::begin(&context, vec![self.tenant.clone()], request);
         // Erasing the deeply nested type keeps the compiler within its recursion limit.
-        let evaluation = self.evaluate(read.context()).boxed();
+        let evaluation = self.evaluate(read.context(), &frontend.incidents).boxed();
 
         let evaluated = read.run(async { Ok(evaluation.await) }).await;
         if let Ok(Err(error)) = &evaluated {
@@ -60,6 +77,7 @@ impl RuleQuery {
     async fn evaluate(
         &self,
         context: &RequestContext,
+        records: &Incidents,
     ) -> Result<Vec<InstantSample>, RuleQueryError> {
         let window = TimeRange {
             start: self.start,
@@ -68,7 +86,9 @@ impl RuleQuery {
         if let Some(query) = IncidentQuery::parse(&self.expr) {
             let external_url = Url::parse(&self.external_url);
             let external_url = external_url.map_err(|it| RuleQueryError::Failed(Box::new(it)))?;
-            return incidents::evaluate(context, &external_url, &self.tenant, query, window).await;
+            let report = incidents::find(context, records, &self.tenant, query, window).await?;
+            let page = incidents::page_url(&external_url, &self.tenant, query);
+            return Ok(incidents::to_samples(&report, &page));
         }
 
         let tenants = slice::from_ref(&self.tenant);

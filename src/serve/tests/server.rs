@@ -9,6 +9,7 @@ use http::{HeaderMap, Request};
 use parking_lot::Mutex;
 use takt_distributor::Distributor;
 use takt_follower::FollowerHandle;
+use takt_incidents::Incidents;
 use takt_journal::bucket::BucketJournals;
 use takt_kit::{ApiError, Clock, SystemClock};
 use takt_model::{TenantId, UnixNano};
@@ -289,6 +290,9 @@ async fn build_api(
     let cells = server.build_cell_router(&storage.view).unwrap();
     let executor = server.build_executor(storage, distributor, cells).unwrap();
     let restorer = server.start_dropped_trace_restorer(storage, &executor);
+    let store = storage.catalogue.store();
+    let settings = config.settings.incidents;
+    let incidents = Incidents::new(settings, &executor, store, None, &mut server.registry);
     let sampling = server.build_remote_sampling(storage);
     let metrics = takt_query_api::Metrics::register(&mut server.registry);
     let joining = server.join_cluster(&storage.placement, &control.following);
@@ -304,6 +308,7 @@ async fn build_api(
     let registry = Arc::new(Mutex::new(server.registry));
     let state = ApiState {
         executor: executor.clone(),
+        incidents,
         restorer,
         metrics,
         pages: Arc::new(edge::status_pages(config, &server.stages, registry, ready)),

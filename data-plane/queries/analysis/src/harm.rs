@@ -6,6 +6,8 @@
 use std::iter::Sum;
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
+
 /// Fewer requests than this are never an incident.
 const MIN_HARMED_REQUESTS: f64 = 3.0;
 /// Fewer stored requests can be delayed by chance, and sample weights would multiply them.
@@ -30,7 +32,7 @@ impl Outcomes {
     }
 
     /// Returns the number of bad outcomes beyond the fraction `usual`.
-    fn excess(self, usual: f64) -> f64 {
+    pub(crate) fn excess(self, usual: f64) -> f64 {
         self.bad - usual * self.total
     }
 }
@@ -116,6 +118,18 @@ impl Delay {
     }
 }
 
+/// The level up to which a time series counts as healthy. It follows from a baseline.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Tolerance {
+    /// At most this fraction fails.
+    Failures { fraction: f64 },
+    /// At most `fraction` takes longer than `seconds`.
+    Delays { fraction: f64, seconds: f64 },
+    /// At least this many requests arrive each second.
+    Traffic { rate: f64 },
+}
+
 /// The harm of one change.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Harm {
@@ -123,13 +137,15 @@ pub(crate) struct Harm {
     pub(crate) requests: f64,
     /// Whether the change is an incident, and not a minor change.
     pub(crate) is_serious: bool,
+    /// The level that a serious change exceeds.
+    pub(crate) tolerance: Option<Tolerance>,
 }
 
 impl Harm {
     pub(crate) fn max(self, other: Self) -> Self {
         Self {
             requests: self.requests.max(other.requests),
-            is_serious: self.is_serious || other.is_serious,
+            ..if self.is_serious { self } else { other }
         }
     }
 }
@@ -142,11 +158,16 @@ pub(crate) struct Baseline {
 }
 
 impl HarmLimit {
+    /// Returns the highest fraction of bad outcomes that does no harm.
+    pub(crate) fn tolerated_fraction(self, baseline: Baseline) -> f64 {
+        let usual = baseline.outcomes.bad_fraction();
+        (self.min_growth * usual).max(usual + self.min_added_fraction)
+    }
+
     /// Assesses the steps of a change. It is serious if its worst consecutive steps are.
     pub(crate) fn assess(self, baseline: Baseline, steps: &[Outcomes], step_seconds: f64) -> Harm {
         let usual = baseline.outcomes.bad_fraction();
-        let tolerated = (self.min_growth * usual).max(usual + self.min_added_fraction);
-        let worst_steps = &steps[worst_run(steps, tolerated)];
+        let worst_steps = &steps[worst_run(steps, self.tolerated_fraction(baseline))];
         let worst: Outcomes = worst_steps.iter().copied().sum();
         let all: Outcomes = steps.iter().copied().sum();
 
@@ -159,6 +180,7 @@ impl HarmLimit {
             is_serious: harmed >= MIN_HARMED_REQUESTS
                 && harmed * worst.stored / worst.total >= self.min_stored
                 && harmed / rate >= self.min_outage_seconds,
+            tolerance: None,
         }
     }
 }

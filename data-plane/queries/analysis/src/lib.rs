@@ -21,8 +21,9 @@ mod timeline;
 pub use differences::{AttributeDifferences, DifferencesRequest, find_differences};
 pub use errors::{ErrorReport, error_report};
 pub use incidents::{
-    AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Incident, IncidentReport,
-    MinorChanges, Symptom, SymptomChart, SymptomKind, find_incidents,
+    AcceptError, Acceptance, AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Findings,
+    Incident, IncidentDetector, IncidentRecords, IncidentReport, MinorChanges, Symptom,
+    SymptomChart, SymptomKind, find_incidents,
 };
 pub use latency::{LatencyComparisonRequest, analyze_trace, compare_latency};
 pub use rule_preview::{KeyChanges, RulePreview, RulePreviewRequest, preview_rules};

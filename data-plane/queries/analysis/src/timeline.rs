@@ -99,6 +99,24 @@ impl Steps {
     pub(crate) fn start_of(self, step: usize) -> u64 {
         u64::from(self.first_minute) * 60 + step as u64 * self.seconds()
     }
+
+    /// Returns the step that contains a Unix time in seconds, or the nearest one.
+    pub(crate) fn step_at(self, seconds: u64) -> usize {
+        let step = seconds.saturating_sub(self.start_of(0)) / self.seconds();
+        usize::try_from(step)
+            .unwrap_or(usize::MAX)
+            .min(self.count())
+    }
+
+    /// Returns the steps of a request at the current time.
+    pub(crate) fn of_request(
+        context: &RequestContext,
+        request: &TimelineRequest,
+        history_minutes: u32,
+    ) -> Result<Self, InvalidRequest> {
+        Self::new(request.window, history_minutes, context.executor().now())
+            .ok_or_else(|| InvalidRequest::message("the time range is too far in the future"))
+    }
 }
 
 /// The requests, calls or messages of one step. All counts but `stored` include sample weights.
@@ -118,6 +136,10 @@ impl StepCounts {
         amounts
             .map(|(seconds, count)| value(*seconds) * count)
             .sum()
+    }
+
+    pub(crate) fn slower_than(&self, seconds: f64) -> f64 {
+        self.sum(|it| f64::from(it > seconds))
     }
 }
 
@@ -139,6 +161,15 @@ impl<'a> Series<'a> {
 
     pub(crate) fn add(&mut self, other: &Self) {
         self.0.extend(&other.0);
+    }
+
+    /// Returns the series without the steps before `step`.
+    fn since(&self, step: usize) -> Self {
+        let cut = |cells: &&'a SparseCounts| {
+            let first = cells.partition_point(|it| (it.0 / CELLS_PER_SLOT) as usize <= step);
+            &cells[first..]
+        };
+        Self(self.0.iter().map(cut).collect())
     }
 
     pub(crate) fn first_step(&self) -> Option<usize> {
@@ -201,6 +232,25 @@ pub(crate) struct FailureSeries<'a> {
     pub(crate) by_operation: BTreeMap<&'a str, Series<'a>>,
     /// The types of the exceptions that wrapped the cause. The empty string stands for none.
     pub(crate) wrappers: BTreeSet<&'a str>,
+}
+
+impl FailureSeries<'_> {
+    fn since(&self, step: usize) -> Self {
+        Self {
+            all: self.all.since(step),
+            by_version: all_since(&self.by_version, step),
+            by_operation: all_since(&self.by_operation, step),
+            wrappers: self.wrappers.clone(),
+        }
+    }
+}
+
+fn all_since<'a, K: Ord + Copy>(
+    series: &BTreeMap<K, Series<'a>>,
+    step: usize,
+) -> BTreeMap<K, Series<'a>> {
+    let shortened = series.iter().map(|(key, it)| (*key, it.since(step)));
+    shortened.collect()
 }
 
 /// A service, and the name of one of its endpoints or the description of one of its errors.
@@ -295,6 +345,20 @@ impl<'a> Timeline<'a> {
         }
     }
 
+    /// Returns the timeline as if no spans had been sent before `step`.
+    pub(crate) fn since(&self, step: usize) -> Self {
+        let failures = self.failures.iter();
+        Self {
+            steps: self.steps,
+            requests: all_since(&self.requests, step),
+            endpoints: all_since(&self.endpoints, step),
+            own_times: all_since(&self.own_times, step),
+            failures: failures.map(|(key, it)| (*key, it.since(step))).collect(),
+            calls: all_since(&self.calls, step),
+            queue_delays: all_since(&self.queue_delays, step),
+        }
+    }
+
     /// Returns the first step in which any service has a request.
     pub(crate) fn first_step(&self) -> usize {
         let first_steps = self.requests.values().filter_map(Series::first_step);
@@ -343,8 +407,7 @@ pub(crate) async fn analyze_timeline<T: Send + 'static>(
     history_minutes: u32,
     analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
 ) -> Result<QueryResponse<T>, QueryError> {
-    let steps = Steps::new(request.window, history_minutes, context.executor().now())
-        .ok_or_else(|| InvalidRequest::message("the time range is too far in the future"))?;
+    let steps = Steps::of_request(context, request, history_minutes)?;
     let query = ServiceReportQuery {
         selection: &ServiceSelection {
             environment: request.selection.environment.clone(),

@@ -18,6 +18,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use http::StatusCode;
+use takt_incidents::Incidents;
 use takt_query::Executor;
 use takt_sampling_ops::DroppedTraceRestorer;
 use tower_http::compression::CompressionLayer;
@@ -31,6 +32,7 @@ pub use status::{BuildInfo, StatusPages};
 #[derive(Debug, Clone)]
 pub struct ApiState {
     pub executor: Executor,
+    pub incidents: Incidents,
     pub restorer: DroppedTraceRestorer,
     pub metrics: Metrics,
     pub pages: Arc<StatusPages>,

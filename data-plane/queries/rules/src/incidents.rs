@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+/// The annotation with the ID of an incident's record, if it has one.
+pub const INCIDENT_ID: &str = "incident_id";
 /// The annotation with the Unix time at which an incident began.
 pub const INCIDENT_START: &str = "incident_start";
 /// The annotation with the services that have symptoms, separated by [`SERVICE_SEPARATOR`].
@@ -18,6 +20,10 @@ pub(crate) fn is_same_incident(
     other: &BTreeMap<String, String>,
 ) -> bool {
     let both = |name: &str| one.get(name).zip(other.get(name));
+    if let Some((own, theirs)) = both(INCIDENT_ID) {
+        return own == theirs;
+    }
+
     let starts = both(INCIDENT_START).and_then(|(a, b)| a.parse::<u64>().ok().zip(b.parse().ok()));
     let share_service = |(own, theirs): (&String, &String)| {
         let mut own = own.split(SERVICE_SEPARATOR);
@@ -47,7 +53,8 @@ impl<'a> IncidentQuery<'a> {
             rest = rest.strip_suffix(token)?.trim_end();
         }
         let for_telemetry = rest.strip_suffix("missing_telemetry");
-        let rest = for_telemetry.or(rest.strip_suffix("incidents"))?.trim_end();
+        let rest = for_telemetry.or_else(|| rest.strip_suffix("incidents"))?;
+        let rest = rest.trim_end();
 
         let filter = match rest {
             "" => None,

@@ -40,7 +40,9 @@ pub use group::{
     RuleStatus,
 };
 pub use http::router;
-pub use incidents::{INCIDENT_SERVICES, INCIDENT_START, IncidentQuery, SERVICE_SEPARATOR};
+pub use incidents::{
+    INCIDENT_ID, INCIDENT_SERVICES, INCIDENT_START, IncidentQuery, SERVICE_SEPARATOR,
+};
 pub use labels::Labels;
 pub use links::console_url;
 pub use metrics::Metrics;

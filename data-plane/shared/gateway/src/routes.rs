@@ -40,6 +40,12 @@ const HTTP_ROUTES: &[(&str, RouteAccess)] = &[
     ("/api/latency/compare", READS),
     ("/api/attribute-rules/preview", READS),
     ("/api/incidents", READS),
+    // Accepting an incident resolves its alert.
+    (
+        "/api/incidents/accept/*",
+        RouteAccess::RequiresScope(Scope::RulesWrite),
+    ),
+    ("/api/incidents/*", READS),
     ("/api/errors", READS),
     ("/api/statements", READS),
     ("/api/search", READS),

@@ -52,6 +52,7 @@ impl Fixture {
             quarantine: QuarantineDir::new(dir.path().join("set-aside")),
             query_log: None,
             volume: None,
+            incidents: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(clock.clone()),

@@ -47,6 +47,7 @@ use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockFormat, RollupAttributes, TenantId};
 use takt_peers::{JournalTracker, LocalOrPeer, Peers};
 use takt_placement::{Leftovers, Placement};
+use takt_query_log::Erasure;
 use takt_query_log_store::QueryLogStore;
 use takt_recent::RecentSpanLocator as _;
 use takt_store::{Catalogue, Store};
@@ -128,6 +129,14 @@ impl TenantCompactor<'_> {
     }
 }
 
+/// Removes redacted data from records that were derived from a tenant's spans.
+#[tonic::async_trait]
+pub trait RecordEraser: std::fmt::Debug + Send + Sync {
+    /// # Errors
+    /// Returns the reason why the data may remain.
+    async fn erase(&self, tenant: &TenantId, erasure: &Erasure) -> Result<(), String>;
+}
+
 /// The dependencies that the compaction planner and the workers share.
 #[derive(Debug, Clone)]
 pub struct CompactorContext {
@@ -146,6 +155,8 @@ pub struct CompactorContext {
     pub query_log: Option<QueryLogStore>,
     /// Reaches the unsaved samples of the tenants' volume, which redactions cover too.
     pub volume: Option<Arc<dyn VolumeSaver>>,
+    /// The tenants' incident records, which redactions cover too.
+    pub incidents: Option<Arc<dyn RecordEraser>>,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
     pub problems: Problems,

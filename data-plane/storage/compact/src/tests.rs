@@ -268,6 +268,7 @@ impl Tenant {
             quarantine: QuarantineDir::new(quarantine),
             query_log: None,
             volume: None,
+            incidents: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),

@@ -477,6 +477,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
         counts.delete_tenant(tenant).await?;
         let profiles = store.with_sub_prefix(takt_store::volume::DIRECTORY);
         profiles.delete_tenant(tenant).await?;
+        let incidents = store.with_sub_prefix(takt_store::incidents::DIRECTORY);
+        incidents.delete_tenant(tenant).await?;
         if let Some(log) = &self.parts.query_log {
             Box::pin(log.purge(tenant)).await?;
         }

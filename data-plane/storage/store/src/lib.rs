@@ -11,6 +11,7 @@ mod blocks;
 pub mod catalogue;
 mod conditional;
 mod counts;
+pub mod incidents;
 mod objects;
 mod open;
 mod query_log;

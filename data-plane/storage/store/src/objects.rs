@@ -1,4 +1,4 @@
-//! Writes and deletes single objects.
+//! Reads, writes and deletes single objects.
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -9,6 +9,17 @@ use takt_store_reader::objects::retry_request;
 use crate::{Error, Store};
 
 impl Store {
+    /// Reads an object, past all caches.
+    pub(crate) async fn get_if_exists(&self, path: &Path) -> Result<Option<Bytes>, Error> {
+        let read = || async {
+            match self.objects.get(path).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(None),
+                found => found?.bytes().await.map(Some),
+            }
+        };
+        retry_request(path, read).await
+    }
+
     pub(crate) async fn put(
         &self,
         path: Path,

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
-use object_store::{Attributes, ObjectMeta, ObjectStoreExt as _};
+use object_store::{Attributes, ObjectMeta};
 use takt_model::{TenantId, UnixNano};
 use takt_store_reader::objects::retry_request;
 use uuid::Uuid;
@@ -73,13 +73,7 @@ impl Store {
         id: Uuid,
     ) -> Result<Option<Bytes>, Error> {
         let path = self.redaction_criteria_path(tenant, id);
-        let read = || async {
-            match self.objects.get(&path).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(None),
-                found => found?.bytes().await.map(Some),
-            }
-        };
-        retry_request(&path, read).await
+        self.get_if_exists(&path).await
     }
 
     /// Deletes the criteria of a redaction, if they exist.

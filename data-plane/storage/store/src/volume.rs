@@ -5,8 +5,8 @@
 //! ```
 
 use bytes::Bytes;
+use object_store::Attributes;
 use object_store::path::Path;
-use object_store::{Attributes, ObjectStoreExt as _};
 use takt_model::TenantId;
 use takt_store_reader::objects::retry_request;
 
@@ -67,13 +67,7 @@ impl Store {
         key: ProfileKey,
     ) -> Result<Option<Bytes>, Error> {
         let path = self.volume_profile_path(tenant, key);
-        let read = || async {
-            match self.objects.get(&path).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(None),
-                found => found?.bytes().await.map(Some),
-            }
-        };
-        retry_request(&path, read).await
+        self.get_if_exists(&path).await
     }
 
     /// Creates or replaces a volume profile.

@@ -12,6 +12,7 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use prometheus_client::registry::Registry;
 use takt_follower::ViewHandle;
+use takt_incidents::Incidents;
 use takt_journal::{JournalEngine as _, LocalJournals, Topic};
 use takt_kit::SystemClock;
 use takt_live::LiveStore;
@@ -82,7 +83,9 @@ impl ReadPath {
             services: Box::new(String::new),
             config: Box::new(String::new),
         };
+        let settings = takt_incidents::Settings::default();
         let state = ApiState {
+            incidents: Incidents::new(settings, &executor, catalogue.store(), None, registry),
             restorer: DroppedTraceRestorer::new(&executor, catalogue.clone(), lanes, registry),
             executor,
             metrics: takt_query_api::Metrics::register(registry),

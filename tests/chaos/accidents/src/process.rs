@@ -173,6 +173,7 @@ impl Process {
             quarantine: QuarantineDir::new(PathBuf::new()),
             query_log: None,
             volume: None,
+            incidents: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::clone(&self.clock),

@@ -165,6 +165,7 @@ impl World {
             quarantine: QuarantineDir::new(self.dir.path().join("set-aside")),
             query_log: None,
             volume: None,
+            incidents: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),

@@ -31,7 +31,7 @@ const BREAKER_WORDS: [&str; 6] = [
 ];
 
 /// A cause, with what the sampled traces show about its effects.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct TracedCause {
     pub(super) cause: Cause,
     /// `None` if no finding supports the cause.

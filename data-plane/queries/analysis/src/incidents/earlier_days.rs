@@ -96,9 +96,6 @@ async fn happened_days_ago(
 }
 
 fn is_comparable(own: &Symptom, earlier: &Symptom) -> bool {
-    own.kind == earlier.kind
-        && own.service == earlier.service
-        && own.namespace == earlier.namespace
-        && own.endpoint == earlier.endpoint
+    own.is_like(earlier)
         && (own.kind == SymptomKind::Traffic || own.current <= MAX_GROWTH * earlier.current)
 }

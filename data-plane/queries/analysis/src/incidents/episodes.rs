@@ -80,6 +80,11 @@ impl Episode {
         self.symptoms.iter().any(|it| it.harm.is_serious)
     }
 
+    pub(super) fn shares_symptom_with(&self, other: &Self) -> bool {
+        let mut symptoms = self.symptoms.iter();
+        symptoms.any(|own| other.symptoms.iter().any(|it| it.is_same_as(own)))
+    }
+
     pub(super) fn make_minor(&mut self) {
         for symptom in &mut self.symptoms {
             symptom.harm.is_serious = false;

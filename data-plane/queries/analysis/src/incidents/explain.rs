@@ -12,7 +12,6 @@ use super::causes::{MAX_CAUSES, TracedCause, find_causes};
 use super::conditions::{self, TraceAttributes};
 use super::description::MAX_EXAMPLES;
 use super::episodes::Episode;
-use super::explained::ExplainedEpisode;
 use super::report::CauseKind;
 use super::silence::PIPELINE;
 use crate::measurements::{MeasurementGroup, SearchedService, search_for};
@@ -44,7 +43,7 @@ pub(super) async fn explain(
     request: &TimelineRequest,
     episode: Episode,
     bytes_read: &AtomicU64,
-) -> Result<QueryResponse<ExplainedEpisode>, QueryError> {
+) -> Result<QueryResponse<(Episode, Vec<TracedCause>)>, QueryError> {
     let running = context.begin_query(tenants);
     let handle = running.handle();
     let mut reader = EpisodeReader {
@@ -80,8 +79,7 @@ pub(super) async fn explain(
     }
     reader.add_silences(&mut episode, &mut causes).await;
 
-    let explained = ExplainedEpisode::new(episode, causes);
-    let mut response = QueryResponse::new(explained, running.partial_reasons()?);
+    let mut response = QueryResponse::new((episode, causes), running.partial_reasons()?);
     response.add_warnings(reader.warnings);
     Ok(response)
 }

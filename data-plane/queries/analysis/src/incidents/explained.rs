@@ -137,6 +137,8 @@ impl ExplainedEpisode {
         let waiting = has_stopped_consumer.then(|| count(&[SymptomKind::Traffic]));
 
         Incident {
+            id: None,
+            accepted: None,
             start: steps.start_of(episode.steps.start),
             end: (!episode.is_ongoing).then(|| steps.start_of(episode.steps.end)),
             baseline_start: steps.start_of(baseline.start),

@@ -1,6 +1,9 @@
-//! The response of `/api/incidents`. Times are Unix seconds. `docs/query-api.md` describes the fields.
+//! The response of `/api/incidents`. Times are Unix seconds. `docs/query-api.md` describes the
+//! fields. Incident records store an [`Incident`] in the same form, so new fields need defaults.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use takt_query::scan::ServiceSelection;
+use takt_trace::services::ServiceName;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -22,9 +25,14 @@ pub struct IncidentReport {
 }
 
 /// A change for the worse, with all of its symptoms.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Incident {
+    /// The ID of the incident's record. Absent if the incident was only computed for this request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<Acceptance>,
     /// The start of the first affected step. It can be before the requested range.
     pub start: u64,
     /// Absent if the incident lasts until the end of the range.
@@ -47,12 +55,20 @@ pub struct Incident {
     pub chart: SymptomChart,
 }
 
-#[derive(Debug, Clone, Serialize)]
+/// A user's decision that an incident's symptoms are the new normal state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acceptance {
+    /// The user's name, as in the query log.
+    pub by: String,
+    pub at: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Symptom {
     pub kind: SymptomKind,
     pub service: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
@@ -63,7 +79,7 @@ pub struct Symptom {
     pub current: f64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum SymptomKind {
     /// Measured as the fraction of requests or calls that fail.
@@ -78,15 +94,15 @@ pub enum SymptomKind {
     Calls,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AffectedEndpoint {
     pub service: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
     pub name: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SymptomChart {
     /// The start of the first step.
@@ -95,11 +111,11 @@ pub struct SymptomChart {
     pub values: Vec<Option<f64>>,
 }
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cause {
     pub kind: CauseKind,
     pub name: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
     /// One sentence, such as "payments 3.2.0 throws a new NullPointerException."
     pub summary: String,
@@ -111,7 +127,7 @@ pub struct Cause {
     pub examples: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CauseKind {
     Service,
@@ -128,7 +144,7 @@ pub enum CauseKind {
 }
 
 /// The parts of a service to which a cause is narrowed down.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct CauseDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
@@ -143,11 +159,11 @@ pub struct CauseDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exception: Option<String>,
     /// The attribute values that set the affected requests apart. Each narrows the previous ones.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Condition {
     /// An attribute with its scope, such as `span.app.customer`.
     pub key: String,
@@ -160,6 +176,29 @@ impl Incident {
     pub fn is_missing_telemetry(&self) -> bool {
         let first = self.causes.first();
         first.is_some_and(|it| it.kind == CauseKind::Telemetry)
+    }
+
+    /// Whether a selected service has a symptom or is a cause.
+    pub(super) fn involves(&self, selection: &ServiceSelection) -> bool {
+        let affected = self.symptoms.iter().map(|it| (&it.service, &it.namespace));
+        let causes = self.causes.iter().map(|it| (&it.name, &it.namespace));
+        let mut services = affected.chain(causes);
+        services.any(|(name, namespace)| selection.includes(ServiceName { name, namespace }))
+    }
+
+    /// Whether the incident lasts for some time between `start` and `end`.
+    pub(super) fn overlaps(&self, start: u64, end: u64) -> bool {
+        self.start.max(start) < self.end.map_or(end, |own| own.min(end))
+    }
+}
+
+impl Symptom {
+    /// Whether both symptoms have the same kind, in the same service and endpoint.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        self.kind == other.kind
+            && self.service == other.service
+            && self.namespace == other.namespace
+            && self.endpoint == other.endpoint
     }
 }
 

@@ -10,11 +10,13 @@ use takt_trace::rollup::tally;
 use super::changes::Change;
 use super::rates::{Rates, rates_around};
 use super::signals::DetectedSymptom;
-use crate::harm::{Baseline, Delay, Harm, HarmLimit, Outcomes};
+use crate::harm::{Baseline, Delay, Harm, HarmLimit, Outcomes, Tolerance};
 use crate::health_checks::is_health_check;
 use crate::measurements::weighted_quantile;
 use crate::timeline::{Series, StepCounts, Steps, Timeline};
 
+/// Traffic is lost if it falls to this fraction, within a few steps.
+pub(super) const MAX_REMAINING_TRAFFIC: f64 = 0.2;
 /// Successful calls have stayed the same if at least this fraction of them remains.
 const MIN_REMAINING_SUCCESSES: f64 = 0.7;
 /// The load is known if this many endpoints have this many requests a minute.
@@ -34,7 +36,16 @@ pub(super) struct HarmAssessor<'s> {
 }
 
 impl HarmAssessor<'_> {
-    pub(super) fn harm(&self, limit: HarmLimit, count_bad: impl Fn(&StepCounts) -> f64) -> Harm {
+    pub(super) fn harm_of_failures(&self, limit: HarmLimit, count: fn(&StepCounts) -> f64) -> Harm {
+        self.harm(limit, count, |fraction| Tolerance::Failures { fraction })
+    }
+
+    fn harm(
+        &self,
+        limit: HarmLimit,
+        count_bad: impl Fn(&StepCounts) -> f64,
+        to_tolerance: impl FnOnce(f64) -> Tolerance,
+    ) -> Harm {
         let outcomes = |step: &StepCounts| Outcomes {
             total: step.total,
             bad: count_bad(step),
@@ -48,6 +59,7 @@ impl HarmAssessor<'_> {
 
         let mut harm = limit.assess(baseline, &during, self.step_seconds());
         harm.is_serious &= self.has_reliable_baseline();
+        harm.tolerance = Some(to_tolerance(limit.tolerated_fraction(baseline)));
         harm
     }
 
@@ -56,19 +68,24 @@ impl HarmAssessor<'_> {
         let harms = [0.5, 0.95].map(|fraction| {
             let durations = self.baseline().flat_map(|it| &it.durations).copied();
             let usual = weighted_quantile(durations.collect(), fraction);
-            let threshold = delay.threshold(usual.unwrap_or_default());
-            self.harm(delay.limit, |step| step.sum(|it| f64::from(it > threshold)))
+            let seconds = delay.threshold(usual.unwrap_or_default());
+            let to_tolerance = |fraction| Tolerance::Delays { fraction, seconds };
+            self.harm(delay.limit, |step| step.slower_than(seconds), to_tolerance)
         });
         harms[0].max(harms[1])
     }
 
     pub(super) fn harm_of_lost_traffic(&self) -> Harm {
         let before: f64 = self.baseline().map(|it| it.total).sum();
-        let expected = before / self.baseline_length().max(1) as f64 * self.during().len() as f64;
+        let usual = before / self.baseline_length().max(1) as f64;
+        let expected = usual * self.during().len() as f64;
         let remaining: f64 = self.during().iter().map(|it| it.total).sum();
         Harm {
             requests: (expected - remaining).max(0.0),
             is_serious: self.has_reliable_baseline(),
+            tolerance: Some(Tolerance::Traffic {
+                rate: MAX_REMAINING_TRAFFIC * usual / self.step_seconds(),
+            }),
         }
     }
 

@@ -2,15 +2,19 @@
 
 use std::cmp::Ordering;
 
+use serde::{Deserialize, Serialize};
 use takt_query::scan::ServiceMapNodeId;
+use takt_trace::rollup::tally;
 
 use super::changes::Change;
 use super::report::{Cause, Symptom, SymptomKind};
 use super::text::{duration, error_name, number, percent};
 use crate::harm::Harm;
+use crate::timeline::StepCounts;
 
-/// A quantity that is tested for changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// A quantity that is tested for changes. Incident records store these names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) enum Signal {
     EndpointErrors,
     ServiceErrors,
@@ -38,6 +42,17 @@ impl Signal {
             Self::EndpointLatency | Self::CallLatency | Self::OwnTime => SymptomKind::Latency,
             Self::Traffic => SymptomKind::Traffic,
             Self::CallsPerRequest => SymptomKind::Calls,
+        }
+    }
+
+    /// Returns the function that counts the failures which this signal measures.
+    pub(super) fn failure_counter(self) -> fn(&StepCounts) -> f64 {
+        match self {
+            Self::UnansweredCalls => |step| step.tallies[tally::UNANSWERED],
+            Self::RejectedCalls => {
+                |step| step.tallies[tally::ERRORS] - step.tallies[tally::UNANSWERED]
+            }
+            _ => |step| step.tallies[tally::ERRORS],
         }
     }
 

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use takt_query::scan::ServiceMapNodeId;
-use takt_trace::rollup::tally;
 use takt_trace::services::NodeKind;
 
 use super::changes::{ChangeTest, Distribution, Sums, sum};
 use super::series::{duration_sums, failure_rates, median_seconds, rates, request_rates};
-use super::seriousness::{self, HarmAssessor};
+use super::seriousness::{self, HarmAssessor, MAX_REMAINING_TRAFFIC};
 use super::signals::{DetectedSymptom, Signal, Subject};
 use super::silence::{self, TenantTraffic};
 use crate::harm::{Delay, FAILURES, Harm, HarmLimit};
@@ -32,9 +31,8 @@ const MIN_ADDED_FRACTION: f64 = 0.05;
 /// normal for a busy consumer.
 const MIN_QUEUE_LENGTH: f64 = 8.0;
 const MIN_QUEUE_SECONDS: f64 = 1.0;
-/// Traffic must fall to this fraction, within a few steps.
-const MAX_REMAINING_TRAFFIC: f64 = 0.2;
-/// Before that, the service must have been busy in this fraction of the steps, unlike a batch job or a load test.
+/// Before a loss of traffic, the service must have been busy in this fraction of the steps, unlike
+/// a batch job or a load test.
 const MIN_BUSY_FRACTION: f64 = 0.8;
 /// The shortest time to which that fraction refers, for a tenant that has only just begun to send spans.
 const MIN_BUSY_MINUTES: u32 = 20;
@@ -87,7 +85,7 @@ impl<'a> Detector<'_, 'a> {
             };
             let requests = series.by_step(self.steps);
             let errors = subject(Signal::EndpointErrors);
-            found.extend(self.test_failures(errors, &requests, failed, FAILURES));
+            found.extend(self.test_failures(errors, &requests, FAILURES));
             found.extend(self.test_durations(subject(Signal::EndpointLatency), &requests, 0.0));
 
             if let Some(own) = self.timeline.own_times.get(&(service, part)) {
@@ -114,7 +112,7 @@ impl<'a> Detector<'_, 'a> {
             let requests = self.timeline.work_of(service);
             let errors = subject(Signal::ServiceErrors);
             found.extend(self.test_traffic(subject(Signal::Traffic), &requests));
-            found.extend(self.test_failures(errors, &requests, failed, FAILURES));
+            found.extend(self.test_failures(errors, &requests, FAILURES));
             found.extend(self.test_error_groups(service, &requests));
         }
         found
@@ -197,11 +195,11 @@ impl<'a> Detector<'_, 'a> {
                 };
                 let calls = series.by_step(self.steps);
                 let errors = subject(Signal::UnansweredCalls);
-                found.extend(self.test_failures(errors, &calls, unanswered, FAILURES));
+                found.extend(self.test_failures(errors, &calls, FAILURES));
                 found.extend(self.test_durations(subject(Signal::CallLatency), &calls, 0.0));
 
                 let errors = subject(Signal::RejectedCalls);
-                let mut rejections = self.test_failures(errors, &calls, rejected, REJECTIONS);
+                let mut rejections = self.test_failures(errors, &calls, REJECTIONS);
                 rejections.retain(|it| {
                     it.harm.is_serious
                         && !has_failed_meanwhile(callee, it, known)
@@ -224,13 +222,14 @@ impl<'a> Detector<'_, 'a> {
         &mut self,
         subject: Subject<'a>,
         steps: &[StepCounts],
-        count_failures: fn(&StepCounts) -> f64,
         limit: HarmLimit,
     ) -> Symptoms<'a> {
+        let count_failures = subject.signal.failure_counter();
         let series = rates(steps, |at| count_failures(&steps[at]).min(steps[at].total));
         let mut found = self.test_rate(subject, Distribution::Binomial, &series, MIN_ADDED_RATE);
         for symptom in &mut found {
-            symptom.harm = self.assessor(symptom, steps).harm(limit, count_failures);
+            let assessor = self.assessor(symptom, steps);
+            symptom.harm = assessor.harm_of_failures(limit, count_failures);
         }
         found
     }
@@ -404,18 +403,6 @@ impl<'a> Detector<'_, 'a> {
         let steps = self.steps.count() - self.first_step;
         (self.tests[&signal] * steps as f64 / 4.0 / FALSE_ALARM_RATE).ln()
     }
-}
-
-fn failed(step: &StepCounts) -> f64 {
-    step.tallies[tally::ERRORS]
-}
-
-fn unanswered(step: &StepCounts) -> f64 {
-    step.tallies[tally::UNANSWERED]
-}
-
-fn rejected(step: &StepCounts) -> f64 {
-    failed(step) - unanswered(step)
 }
 
 /// Whether the requests of `service` have a symptom that already covers `rejection`.

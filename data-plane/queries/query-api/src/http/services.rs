@@ -1,11 +1,13 @@
 //! The routes that report on services: their statistics, incidents, errors and database statements.
 
 use axum::Router;
+use axum::extract::{Path, State};
 use axum::response::Response;
-use axum::routing::any;
-use takt_analysis::{MinorChanges, ServicesRequest, TimelineRequest, find_incidents};
-use takt_query::InvalidRequest;
+use axum::routing::{any, get, post};
+use serde_json::json;
+use takt_analysis::{ServicesRequest, TimelineRequest};
 use takt_query::scan::ServiceSelection;
+use takt_query::{InvalidRequest, QueryResponse};
 
 use super::ApiState;
 use super::queries::{AdmittedQuery, IncomingQuery, OperationLabel};
@@ -18,6 +20,8 @@ pub(super) fn router() -> Router<ApiState> {
     Router::new()
         .route("/api/services", any(get_services))
         .route("/api/incidents", any(get_incidents))
+        .route("/api/incidents/{id}", get(get_incident))
+        .route("/api/incidents/accept/{id}", post(accept_incident))
         .route("/api/errors", any(get_errors))
         .route("/api/statements", any(get_statements))
 }
@@ -32,13 +36,43 @@ async fn get_services(query: IncomingQuery) -> Response {
         .await
 }
 
-async fn get_incidents(query: IncomingQuery) -> Response {
+async fn get_incidents(State(state): State<ApiState>, query: IncomingQuery) -> Response {
     query
         .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
             let request = parse_timeline_request(&call)?;
-            let report =
-                find_incidents(&call.context, &call.tenants, &request, MinorChanges::Listed);
+            let report = state
+                .incidents
+                .report(&call.context, &call.tenants, &request);
             call.respond_json(Box::pin(report).await?).await
+        })
+        .await
+}
+
+async fn get_incident(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    query: IncomingQuery,
+) -> Response {
+    query
+        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
+            let report = state.incidents.get(&call.context, &call.tenants, &id);
+            let response = QueryResponse::new(Box::pin(report).await?, Vec::new());
+            call.respond_json(response).await
+        })
+        .await
+}
+
+async fn accept_incident(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    query: IncomingQuery,
+) -> Response {
+    query
+        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
+            let accepted = state.incidents.accept(&call.context, &call.tenants, &id);
+            let message = json!({ "id": id, "accepted": Box::pin(accepted).await? });
+            let response = QueryResponse::new(message, Vec::new());
+            call.respond_json(response).await
         })
         .await
 }

@@ -73,6 +73,8 @@ const ROUTES: &[(&str, &str)] = &[
     ),
     ("/api/services", "api_services"),
     ("/api/incidents", "api_incidents"),
+    ("/api/incidents/{id}", "api_incidents_id"),
+    ("/api/incidents/accept/{id}", "api_incidents_accept_id"),
     ("/api/errors", "api_errors"),
     ("/api/statements", "api_statements"),
     ("/api/mcp", "api_mcp"),

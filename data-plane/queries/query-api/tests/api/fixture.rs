@@ -25,6 +25,7 @@ use serde_json::Value;
 use takt_block::{BlockMeta, BlockSpec};
 use takt_cells::CellRouter;
 use takt_follower::{Tenant, TenantState, View, ViewHandle};
+use takt_incidents::Incidents;
 use takt_journal::{Appender as _, LocalLog, Log as _, Offset};
 use takt_kit::{Clock, SystemClock, Tasks};
 use takt_lane::{Lane, Lanes};
@@ -340,6 +341,7 @@ impl Fixture {
         let restorer = DroppedTraceRestorer::new(&executor, catalogue.clone(), lanes, &mut entered);
         let state = ApiState {
             executor: executor.clone(),
+            incidents: incidents_without_detection(&executor, catalogue.store()),
             restorer: restorer.clone(),
             metrics: takt_query_api::Metrics::register(&mut entered),
             pages: Arc::new(pages(Arc::clone(&registry))),
@@ -363,6 +365,10 @@ impl Fixture {
 
     /// Another executor over the same spans.
     pub(crate) fn another(&self, settings: Settings) -> Executor {
+        self.another_with_clock(settings, Arc::new(SystemClock))
+    }
+
+    pub(crate) fn another_with_clock(&self, settings: Settings, clock: Arc<dyn Clock>) -> Executor {
         let lane = Lane::from_live_store(self.live.clone(), Arc::new(self.journal.clone()));
         let parts = ExecutorDeps {
             settings,
@@ -372,7 +378,7 @@ impl Fixture {
             catalogue: self.catalogue.reader(),
             dropped: Some(self.dropped.clone()),
             view: self.view.clone(),
-            clock: Arc::new(SystemClock),
+            clock,
             metrics: takt_query::Metrics::register(&mut Registry::default()),
         };
         Executor::new(parts).unwrap()
@@ -760,15 +766,34 @@ async fn store_columns(
     catalogue.add_block(encoded.meta);
 }
 
+fn incidents_without_detection(executor: &Executor, store: &Store) -> Incidents {
+    let settings = takt_incidents::Settings {
+        is_enabled: false,
+        ..takt_incidents::Settings::default()
+    };
+    Incidents::new(settings, executor, store, None, &mut Registry::default())
+}
+
+pub(crate) fn store_in_memory() -> Store {
+    let objects = Arc::new(object_store::memory::InMemory::new());
+    Store::from_client(objects, "".into(), 0, takt_store::Metrics::default())
+}
+
 /// Returns the HTTP API of an executor. It restores traces to a separate store in memory.
 pub(crate) fn pages_of(executor: &Executor) -> Router {
-    let (registry, metrics) = (&mut Registry::default(), takt_store::Metrics::default());
-    let objects = Arc::new(object_store::memory::InMemory::new());
-    let store = Store::from_client(objects, "".into(), 0, metrics.clone());
+    let incidents = incidents_without_detection(executor, &store_in_memory());
+    pages_with_incidents(executor, incidents)
+}
+
+pub(crate) fn pages_with_incidents(executor: &Executor, incidents: Incidents) -> Router {
+    let registry = &mut Registry::default();
+    let metrics = takt_store::Metrics::default();
+    let store = store_in_memory();
     let polling = takt_store::catalogue::Settings::default();
     let catalogue = Catalogue::new(store, polling, Arc::new(SystemClock), metrics);
     let state = ApiState {
         executor: executor.clone(),
+        incidents,
         restorer: DroppedTraceRestorer::new(executor, catalogue, Lanes::default(), registry),
         metrics: takt_query_api::Metrics::register(registry),
         pages: Arc::new(pages(Arc::default())),

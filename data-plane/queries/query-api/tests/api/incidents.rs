@@ -1,6 +1,7 @@
 //! Incidents, error groups and slow statements, on 40 minutes of traffic whose last ten minutes have a fault.
 
 mod paging;
+mod records;
 
 use std::sync::Arc;
 

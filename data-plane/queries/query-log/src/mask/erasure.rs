@@ -90,6 +90,12 @@ impl Erasure {
         mask_entry(entry, self) | rules.is_some_and(|rules| mask_entry(entry, rules))
     }
 
+    /// Whether the redaction has deleted this trace.
+    #[must_use]
+    pub fn has_trace(&self, id: TraceId) -> bool {
+        self.traces.contains(&id)
+    }
+
     /// Whether a name from a span contains the selected data.
     #[must_use]
     pub fn affects_name(&self, subject: ValueSubject<'_>, name: &str) -> bool {

@@ -14,6 +14,7 @@ use takt_traceql::{Query, Static};
 use tokio::time::Instant;
 
 use super::Executor;
+use crate::base::bill::UsageRecorder;
 use crate::base::error::QueryError;
 use crate::base::read_limit::ReadLimit;
 use crate::base::settings::Settings;
@@ -42,6 +43,8 @@ pub struct RequestContext {
     fails_on_missing_data: bool,
     /// Whether a standby may serve the recent spans of an unavailable process.
     reads_standbys: bool,
+    /// Whether the tenant pays for the bytes and the CPU time.
+    is_billed: bool,
 }
 
 /// The traces that a request reads.
@@ -86,6 +89,7 @@ impl RequestContext {
             cell_scope: CellScope::All,
             fails_on_missing_data: false,
             reads_standbys: true,
+            is_billed: true,
         }
     }
 
@@ -144,6 +148,13 @@ impl RequestContext {
     #[must_use]
     pub fn with_standbys(mut self, reads_standbys: bool) -> Self {
         self.reads_standbys = reads_standbys;
+        self
+    }
+
+    /// Returns a context for work that Takt does on its own, which no tenant pays for.
+    #[must_use]
+    pub fn without_billing(mut self) -> Self {
+        self.is_billed = false;
         self
     }
 
@@ -304,9 +315,14 @@ impl RequestContext {
 
     pub(crate) fn bill_bytes_read(&self, tenants: &[TenantId], bytes: u64) {
         self.executor.metrics().bytes_inspected.inc_by(bytes);
-        if let Some(bill) = self.executor.usage_recorder(tenants) {
+        if let Some(bill) = self.usage_recorder(tenants) {
             bill.add(ReadUsage::QueriedBytes, bytes);
         }
+    }
+
+    fn usage_recorder(&self, tenants: &[TenantId]) -> Option<UsageRecorder> {
+        self.is_billed
+            .then(|| self.executor.usage_recorder(tenants))?
     }
 
     /// Starts tracking a query's memory and CPU time. The memory counts toward the first tenant.
@@ -316,10 +332,7 @@ impl RequestContext {
             .first()
             .cloned()
             .unwrap_or_else(TenantId::for_single_tenant_mode);
-        RunningQuery::new(
-            self.new_query_memory(tenant),
-            self.executor.usage_recorder(tenants),
-        )
+        RunningQuery::new(self.new_query_memory(tenant), self.usage_recorder(tenants))
     }
 
     /// Like [`begin_query`](Self::begin_query), but without billing, for work that another query pays for.

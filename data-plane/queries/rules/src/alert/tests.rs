@@ -259,7 +259,11 @@ fn a_revised_cause_changes_only_the_annotations_of_an_incident() {
     assert_eq!(firing, ["web db"]);
 
     let second = incident("bank", 660, "pay, web");
-    let both = firing_incidents(&[&first, &[revised.clone()], &[revised, second]]);
+    let both = firing_incidents(&[
+        &first,
+        std::slice::from_ref(&revised),
+        &[revised.clone(), second],
+    ]);
     assert_eq!(both.len(), 2, "{both:?}");
 }
 

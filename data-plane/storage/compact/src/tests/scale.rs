@@ -4,8 +4,6 @@
 //! consecutive requests, and exclude CPU time. Blocks have few spans, but as many stripes as at
 //! full size.
 
-#![expect(clippy::print_stdout, reason = "the benchmarks print their results")]
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

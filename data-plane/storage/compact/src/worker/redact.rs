@@ -208,6 +208,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 .erase_volume_names(tenant, &erasure, deletes_traces),
         );
         names.await.map_err(JobError::Retryable)?;
+        if let Some(incidents) = &self.parts.incidents {
+            let erased = incidents.erase(tenant, &erasure).await;
+            erased.map_err(JobError::Retryable)?;
+        }
         if let Some(log) = &self.parts.query_log {
             Box::pin(log.erase(tenant, erasure)).await?;
         }

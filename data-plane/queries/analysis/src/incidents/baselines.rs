@@ -1,0 +1,131 @@
+//! The *frozen baselines* of an incident record, which tell when its symptoms have recovered.
+//!
+//! Detection compares each step with the preceding hour, so it takes a lasting fault for normal
+//! after some hours. A frozen baseline keeps the level from before the fault.
+
+use serde::{Deserialize, Serialize};
+use takt_query::scan::ServiceMapNodeId;
+use takt_trace::services::NodeKind;
+
+use super::episodes::{Episode, EpisodeSymptom};
+use super::signals::Signal;
+use crate::harm::Tolerance;
+use crate::timeline::{Series, StepCounts, Timeline};
+
+/// Maximum number of symptoms that a record watches.
+pub(super) const MAX_BASELINES: usize = 8;
+/// A symptom has recovered after this many healthy steps, with this many stored requests.
+const MIN_HEALTHY_STEPS: usize = 3;
+const MIN_HEALTHY_REQUESTS: f64 = 5.0;
+/// It has also recovered after this many steps without harm, because its endpoint may be gone.
+const MAX_QUIET_STEPS: usize = 60;
+
+/// The healthy level of one serious symptom.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct FrozenBaseline {
+    signal: Signal,
+    service: String,
+    namespace: String,
+    /// The endpoint, or the name of the callee or queue.
+    part: String,
+    tolerance: Tolerance,
+}
+
+impl FrozenBaseline {
+    /// Returns the baselines of the most important serious symptoms.
+    pub(super) fn of_episode(episode: &Episode) -> Vec<Self> {
+        let freeze = |symptom: &EpisodeSymptom| {
+            Some(Self {
+                signal: symptom.signal,
+                service: symptom.description.service.clone(),
+                namespace: symptom.description.namespace.clone(),
+                part: symptom.part.clone(),
+                tolerance: symptom.harm.tolerance?,
+            })
+        };
+        let serious = episode.symptoms.iter().filter(|it| it.harm.is_serious);
+        serious.filter_map(freeze).take(MAX_BASELINES).collect()
+    }
+
+    pub(super) fn names(&self) -> [&str; 3] {
+        [&self.service, &self.namespace, &self.part]
+    }
+
+    pub(super) fn has_same_series(&self, other: &Self) -> bool {
+        (self.signal, &self.service, &self.namespace, &self.part)
+            == (other.signal, &other.service, &other.namespace, &other.part)
+    }
+
+    /// Returns the first step after the symptom, or `None` if the symptom has not recovered. The
+    /// result is `start` if no step since then shows harm.
+    pub(super) fn recovery_step(&self, timeline: &Timeline<'_>, start: usize) -> Option<usize> {
+        let mut counts = self.counts(timeline);
+        if self.signal == Signal::Traffic {
+            // The spans of the latest steps are still arriving.
+            counts.truncate(timeline.steps.settled);
+        }
+
+        let mut end = start;
+        let mut harm = 0.0;
+        let mut max_harm = 0.0;
+        for (step, counts) in counts.iter().enumerate().skip(start) {
+            harm += self.excess(counts, timeline);
+            if harm > max_harm {
+                max_harm = harm;
+                end = step + 1;
+            }
+        }
+
+        let healthy = counts.get(end..).unwrap_or_default();
+        let requests: f64 = healthy.iter().map(|it| it.stored).sum();
+        let has_recovered = healthy.len() >= MAX_QUIET_STEPS
+            || (healthy.len() >= MIN_HEALTHY_STEPS && requests >= MIN_HEALTHY_REQUESTS);
+        has_recovered.then_some(end)
+    }
+
+    /// Returns the number of requests by which a step is worse than the tolerated level.
+    fn excess(&self, step: &StepCounts, timeline: &Timeline<'_>) -> f64 {
+        match self.tolerance {
+            Tolerance::Failures { fraction } => {
+                self.signal.failure_counter()(step) - fraction * step.total
+            }
+            Tolerance::Delays { fraction, seconds } => {
+                step.slower_than(seconds) - fraction * step.total
+            }
+            Tolerance::Traffic { rate } => rate * timeline.steps.seconds() as f64 - step.total,
+        }
+    }
+
+    fn counts(&self, timeline: &Timeline<'_>) -> Vec<StepCounts> {
+        let service = ServiceMapNodeId {
+            kind: NodeKind::Service,
+            name: &self.service,
+            namespace: &self.namespace,
+            server: "",
+        };
+        let part = (service, self.part.as_str());
+        let series = match self.signal {
+            Signal::EndpointErrors | Signal::EndpointLatency => {
+                Series::sum(timeline.endpoints.get(&part))
+            }
+            Signal::OwnTime => Series::sum(timeline.own_times.get(&part)),
+            Signal::QueueDelay => {
+                let delays = timeline.queue_delays.iter();
+                let own = delays.filter(|((queue, consumer), _)| (*consumer, queue.name) == part);
+                Series::sum(own.map(|it| it.1))
+            }
+            Signal::UnansweredCalls
+            | Signal::RejectedCalls
+            | Signal::CallLatency
+            | Signal::CallsPerRequest => {
+                let calls = timeline.calls.iter();
+                let own = calls.filter(|((caller, callee), _)| (*caller, callee.name) == part);
+                Series::sum(own.map(|it| it.1))
+            }
+            Signal::ServiceErrors | Signal::ErrorGroup | Signal::Traffic => {
+                return timeline.work_of(service);
+            }
+        };
+        series.by_step(timeline.steps)
+    }
+}

@@ -1,0 +1,168 @@
+//! Builds a report from incident records, or adds the records to a report that was computed.
+
+use std::cmp::Reverse;
+
+use takt_query::scan::ServiceSelection;
+use takt_query::{QueryError, QueryResponse, RequestContext};
+
+use super::HISTORY_MINUTES;
+use super::examiner::MAX_MINOR_CHANGES;
+use super::records::IncidentRecords;
+use super::report::{Incident, IncidentReport, SymptomChart};
+use crate::status_and_message;
+use crate::timeline::{Steps, TimelineRequest};
+
+const RECORD_STEP_SECONDS: u64 = 60;
+
+impl IncidentReport {
+    /// Returns the report for a time range that background detection has examined. `detected` has
+    /// the minor changes, and the notices of the latest round.
+    ///
+    /// # Errors
+    /// Fails if the time range is invalid.
+    pub fn from_records(
+        context: &RequestContext,
+        request: &TimelineRequest,
+        records: &IncidentRecords,
+        detected: QueryResponse<&[Incident]>,
+    ) -> Result<QueryResponse<Self>, QueryError> {
+        let steps = Steps::of_request(context, request, HISTORY_MINUTES)?;
+        let (status, message) = status_and_message(&detected);
+        let mut report = Self {
+            start: steps.start_of(steps.history),
+            end: steps.start_of(steps.count()),
+            step_seconds: steps.seconds(),
+            incidents: Vec::new(),
+            minor_changes: Vec::new(),
+            is_detection_complete: true,
+            status,
+            message,
+        };
+
+        let minor_changes = detected.message.iter();
+        let selected = minor_changes.filter_map(|it| report.select(it, &request.selection));
+        report.minor_changes = selected.collect();
+        report.add_records(records, &request.selection);
+        report.minor_changes.sort_by_key(|it| it.end.is_some());
+        report.minor_changes.truncate(MAX_MINOR_CHANGES);
+
+        Ok(QueryResponse {
+            warnings: detected.warnings,
+            ..QueryResponse::new(report, detected.partial_reasons)
+        })
+    }
+
+    /// Returns a report with one recorded incident, for the time range of its chart.
+    #[must_use]
+    pub fn of_record(incident: Incident) -> Self {
+        let chart = &incident.chart;
+        Self {
+            start: chart.start,
+            end: chart.start + chart.values.len() as u64 * RECORD_STEP_SECONDS,
+            step_seconds: RECORD_STEP_SECONDS,
+            incidents: vec![incident],
+            minor_changes: Vec::new(),
+            is_detection_complete: true,
+            status: "COMPLETE",
+            message: String::new(),
+        }
+    }
+
+    /// Gives the report's incidents the IDs of their records, and adds the other records of its
+    /// time range.
+    pub fn add_records(&mut self, records: &IncidentRecords, selection: &ServiceSelection) {
+        let matches = records.match_records(&Vec::from_iter(&self.incidents));
+        let mut computed = Vec::from_iter(self.incidents.drain(..).zip(matches));
+        let known_incidents = computed.len();
+
+        for (at, recorded) in records.incidents().enumerate() {
+            let same = computed.iter().position(|it| it.1 == Some(at));
+            match same {
+                Some(same) if is_better(&computed[same].0, recorded) => {
+                    computed[same].0.id.clone_from(&recorded.id);
+                }
+                _ => {
+                    computed.retain(|it| it.1 != Some(at));
+                    computed.extend(self.select(recorded, selection).map(|it| (it, None)));
+                }
+            }
+        }
+
+        self.incidents = computed.into_iter().map(|it| it.0).collect();
+        if self.incidents.len() != known_incidents {
+            let harm = |it: &Incident| Reverse(it.failed_requests + it.delayed_requests);
+            self.incidents.sort_by_key(harm);
+        }
+        self.incidents
+            .sort_by_key(|it| (it.end.is_some(), it.is_missing_telemetry()));
+
+        // Detection takes an incident for a minor change once it can read little of its baseline.
+        let incidents = &self.incidents;
+        self.minor_changes
+            .retain(|minor| !incidents.iter().any(|it| includes(it, minor)));
+    }
+
+    /// Gives the incidents of a report on some of the spans the IDs and acceptances of their
+    /// records. The other records are left out, because they may concern other spans.
+    pub fn identify(&mut self, records: &IncidentRecords) {
+        let matches = records.match_records(&Vec::from_iter(&self.incidents));
+        for (incident, at) in self.incidents.iter_mut().zip(matches) {
+            let Some(recorded) = at.and_then(|at| records.incidents().nth(at)) else {
+                continue;
+            };
+            incident.id.clone_from(&recorded.id);
+            if recorded.accepted.is_some() {
+                incident.accepted.clone_from(&recorded.accepted);
+                let accepted_at = recorded.end.filter(|end| *end <= self.end);
+                incident.end = incident.end.into_iter().chain(accepted_at).min();
+            }
+        }
+        self.incidents.sort_by_key(|it| it.end.is_some());
+    }
+
+    pub fn add_warning(&mut self, warning: &str) {
+        if !self.message.is_empty() {
+            self.message.push_str("; ");
+        }
+        self.message.push_str(warning);
+    }
+
+    /// Returns a recorded incident as this report shows it, unless it does not belong there.
+    fn select(&self, recorded: &Incident, selection: &ServiceSelection) -> Option<Incident> {
+        let is_selected = recorded.overlaps(self.start, self.end) && recorded.involves(selection);
+        is_selected.then(|| Incident {
+            end: recorded.end.filter(|end| *end <= self.end),
+            chart: resample(&recorded.chart, self.step_seconds, self.end),
+            ..recorded.clone()
+        })
+    }
+}
+
+/// Whether a computed incident can stand for its record. It has counted the latest spans, but it
+/// knows neither an acceptance nor a baseline from before the time that it has read.
+fn is_better(computed: &Incident, recorded: &Incident) -> bool {
+    recorded.accepted.is_none() && computed.baseline_start <= recorded.start
+}
+
+fn includes(incident: &Incident, minor: &Incident) -> bool {
+    let has_symptom = |own| incident.symptoms.iter().any(|it| it.is_like(own));
+    incident.id.is_some()
+        && incident.overlaps(minor.start, minor.end.unwrap_or(u64::MAX))
+        && minor.symptoms.first().is_some_and(has_symptom)
+}
+
+/// Converts a record's chart to steps of `step_seconds`, up to the time `end`.
+fn resample(chart: &SymptomChart, step_seconds: u64, end: u64) -> SymptomChart {
+    let times = (0..).map(|step: u64| chart.start + step * RECORD_STEP_SECONDS);
+    let minutes = Vec::from_iter(times.take_while(|time| *time < end).zip(&chart.values));
+    let steps = minutes.chunk_by(|a, b| a.0 / step_seconds == b.0 / step_seconds);
+    let mean = |minutes: &[(u64, &Option<f64>)]| {
+        let values = Vec::from_iter(minutes.iter().filter_map(|it| *it.1));
+        (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
+    };
+
+    SymptomChart {
+        start: chart.start / step_seconds * step_seconds,
+        values: steps.map(mean).collect(),
+    }
+}

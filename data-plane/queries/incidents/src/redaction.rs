@@ -1,0 +1,190 @@
+//! Removes redacted data from a tenant's records.
+//!
+//! A record's sentences repeat its names and values, so a record that has one is deleted. Reports
+//! then compute its incident from the redacted spans.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use takt_analysis::{Cause, CauseKind, Incident, IncidentRecords, Symptom, SymptomKind};
+use takt_attribute_rules::ValueSubject::{self, Attribute, Field, Text};
+use takt_model::{TenantId, TraceId};
+use takt_query_log::Erasure;
+
+use crate::Incidents;
+use crate::owner::{OwnerRequest, OwnerResponse};
+use crate::store::RecordError;
+
+/// Number of times that a redaction checks the records, which a running round can still change.
+const MAX_ATTEMPTS: usize = 4;
+
+/// The parts of a span from which each detail of a cause can come.
+const POD: [ValueSubject<'_>; 3] = [
+    Attribute("k8s.pod.name"),
+    Attribute("service.instance.id"),
+    Attribute("host.name"),
+];
+const STATEMENT: [ValueSubject<'_>; 2] = [Attribute("db.query.text"), Attribute("db.statement")];
+const EXCEPTION: [ValueSubject<'_>; 4] = [
+    Attribute("exception.message"),
+    Attribute("exception.type"),
+    Attribute("error.type"),
+    Field("span:statusMessage"),
+];
+const SERVICE: [ValueSubject<'_>; 1] = [Attribute("service.name")];
+const ENDPOINT: [ValueSubject<'_>; 1] = [Field("span:name")];
+const NAMESPACE: [ValueSubject<'_>; 1] = [Attribute("service.namespace")];
+const WATCHED: [ValueSubject<'_>; 3] = [SERVICE[0], NAMESPACE[0], ENDPOINT[0]];
+const BACKEND: [ValueSubject<'_>; 6] = [
+    Attribute("server.address"),
+    Attribute("net.peer.name"),
+    Attribute("peer.service"),
+    Attribute("db.namespace"),
+    Attribute("db.name"),
+    Attribute("messaging.destination.name"),
+];
+const LOCATION: [ValueSubject<'_>; 4] = [
+    Attribute("k8s.node.name"),
+    Attribute("host.name"),
+    Attribute("host.id"),
+    Attribute("cloud.availability_zone"),
+];
+
+impl Incidents {
+    /// Removes redacted data from a tenant's stored records, and from the memory of all frontends.
+    /// Call it after the spans are redacted.
+    ///
+    /// # Errors
+    /// Fails if the store or a frontend is unavailable.
+    pub async fn erase(&self, tenant: &TenantId, erasure: &Erasure) -> Result<(), String> {
+        for _ in 0..MAX_ATTEMPTS {
+            self.forget(tenant).await;
+            if let Some(frontends) = &self.0.frontends
+                && !frontends.call_all(tenant, &OwnerRequest::Forget).await
+            {
+                return Err("a process has not discarded its copy of the incidents".to_owned());
+            }
+
+            if !self.erase_stored(tenant, erasure).await? {
+                return Ok(());
+            }
+        }
+        Err("the incident records keep changing".to_owned())
+    }
+
+    /// Returns whether the stored records had redacted data.
+    async fn erase_stored(&self, tenant: &TenantId, erasure: &Erasure) -> Result<bool, String> {
+        let removal = match self.0.store.load(tenant).await {
+            Ok(records) => Removal::new(&records, erasure),
+            // An object that cannot be decoded may contain the data. The owner never writes it.
+            Err(RecordError::Damaged(_)) => {
+                let saved = self.0.store.save(tenant, IncidentRecords::default()).await;
+                return saved.map(|()| true).map_err(|error| error.to_string());
+            }
+            Err(error) => return Err(error.to_string()),
+        };
+        if removal.incidents.is_empty() && removal.examples.is_empty() {
+            return Ok(false);
+        }
+
+        match self.call_owner(tenant, OwnerRequest::Remove(removal)).await {
+            OwnerResponse::Unavailable(reason) => Err(reason),
+            _ => Ok(true),
+        }
+    }
+}
+
+/// The IDs of the records and of the example traces that a redaction removes. The owner applies
+/// it, so that it cannot overwrite a new record or an acceptance.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Removal {
+    incidents: BTreeSet<String>,
+    examples: BTreeSet<String>,
+}
+
+impl Removal {
+    fn new(records: &IncidentRecords, erasure: &Erasure) -> Self {
+        let is_erased = |id: &&String| TraceId::parse(id).is_ok_and(|id| erasure.has_trace(id));
+        let affects = |subjects: &[ValueSubject<'_>], text: &str| {
+            !text.is_empty() && subjects.iter().any(|it| erasure.affects_name(*it, text))
+        };
+
+        let mut removal = Self::default();
+        for (incident, watched) in records.with_watched_names() {
+            let examples = incident.causes.iter().flat_map(|it| &it.examples);
+            removal.examples.extend(examples.filter(is_erased).cloned());
+
+            let is_watched = watched.iter().any(|it| affects(&WATCHED, it));
+            let is_in_cause = incident.causes.iter().any(|it| is_in_cause(it, affects));
+            if is_watched || is_in_cause || is_in_symptoms(incident, affects) {
+                removal.incidents.extend(incident.id.clone());
+            }
+        }
+        removal
+    }
+
+    pub(crate) fn apply(&self, records: &mut IncidentRecords) {
+        records.retain(|incident| {
+            for cause in &mut incident.causes {
+                cause.examples.retain(|id| !self.examples.contains(id));
+            }
+            let id = incident.id.as_ref();
+            !id.is_some_and(|id| self.incidents.contains(id))
+        });
+    }
+}
+
+fn is_in_symptoms(
+    incident: &Incident,
+    affects: impl Fn(&[ValueSubject<'_>], &str) -> bool,
+) -> bool {
+    let is_in_names = |service: &str, namespace: &str, endpoint: &str| {
+        affects(&SERVICE, service) || affects(&NAMESPACE, namespace) || affects(&ENDPOINT, endpoint)
+    };
+    let is_in_symptom = |it: &Symptom| {
+        let endpoint = it.endpoint.as_deref().unwrap_or_default();
+        is_in_names(&it.service, &it.namespace, endpoint)
+            || affects(&[Text], &it.summary)
+            || (it.kind == SymptomKind::Errors && affects(&EXCEPTION, &it.summary))
+    };
+
+    let mut endpoints = incident.endpoints.iter();
+    incident.symptoms.iter().any(is_in_symptom)
+        || endpoints.any(|it| is_in_names(&it.service, &it.namespace, &it.name))
+}
+
+/// Returns the parts of a span from which the name of a cause can come.
+fn sources_of_name(kind: CauseKind) -> &'static [ValueSubject<'static>] {
+    match kind {
+        CauseKind::Service | CauseKind::Consumer | CauseKind::Telemetry => &SERVICE,
+        CauseKind::Database | CauseKind::Queue | CauseKind::External => &BACKEND,
+        CauseKind::Node | CauseKind::Zone => &LOCATION,
+    }
+}
+
+fn is_in_cause(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
+    let details = &cause.details;
+    let in_detail = |subjects: &[ValueSubject<'_>], detail: &Option<String>| {
+        detail.as_ref().is_some_and(|it| affects(subjects, it))
+    };
+    // The evidence of a failure quotes its message.
+    let in_sentences: &[_] = match details.exception {
+        Some(_) => &EXCEPTION,
+        None => &[Text],
+    };
+    let mut sentences = cause.evidence.iter().chain([&cause.summary]);
+    let mut conditions = details.conditions.iter();
+
+    affects(sources_of_name(cause.kind), &cause.name)
+        || affects(&NAMESPACE, &cause.namespace)
+        || in_detail(&[Attribute("service.version")], &details.version)
+        || in_detail(&POD, &details.pod)
+        || in_detail(&ENDPOINT, &details.endpoint)
+        || in_detail(&STATEMENT, &details.statement)
+        || in_detail(&EXCEPTION, &details.exception)
+        || sentences.any(|it| affects(in_sentences, it))
+        || conditions.any(|it| {
+            let (_scope, key) = it.key.split_once('.').unwrap_or_default();
+            affects(&[Attribute(key)], &it.value)
+        })
+}
