@@ -8,6 +8,7 @@ pub mod analysis;
 pub mod critical_path;
 pub mod diff;
 pub mod filter;
+pub mod impact;
 pub mod llm;
 pub mod outline;
 pub mod pruning;

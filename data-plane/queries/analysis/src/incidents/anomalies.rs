@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use takt_model::TraceId;
 use takt_trace::services::NodeKind;
+use takt_trace_view::impact::{FAILURE_SEVERITY, delay_severity};
 
 use super::suspects::score;
 use crate::harm::SEVERE_DELAY;
@@ -166,7 +167,7 @@ impl<'a> WorkComparison<'_, 'a> {
     fn failures(&self, is_chronic: &dyn Fn(&str) -> bool) -> Vec<Cell<'a>> {
         self.count(AnomalyKind::Failure, 0.0, |it| {
             let failure = it.failure.as_deref().filter(|it| !is_chronic(it));
-            let (value, severity) = (1.0, failure.map(|_| 1.0));
+            let (value, severity) = (1.0, failure.map(|_| FAILURE_SEVERITY));
             Some(Judgement { value, severity })
         })
     }
@@ -311,5 +312,8 @@ fn set_usual_rates(cells: &mut [Cell<'_>]) {
 }
 
 fn severity(added_seconds: f64, measurement: &Measurement) -> f64 {
-    (added_seconds / measurement.trace_seconds.max(MIN_ADDED_SECONDS)).min(1.0)
+    delay_severity(
+        added_seconds,
+        measurement.trace_seconds.max(MIN_ADDED_SECONDS),
+    )
 }

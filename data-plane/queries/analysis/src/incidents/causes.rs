@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use takt_model::TraceId;
+use takt_trace_view::impact;
 
 use super::anomalies::{AnomalyKind, Cell, find_anomalies};
 use super::description::{Description, MAX_EXAMPLES};
@@ -194,7 +195,7 @@ fn rank(findings: &mut Vec<Finding<'_, '_>>, episode: &Episode, sample: &[Measur
         }
     }
 
-    findings.sort_by(|a, b| b.impact.total_cmp(&a.impact));
+    impact::rank(findings, |it| it.impact);
     let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
     findings.retain(|it| it.impact > 0.0 && it.impact >= min_impact);
     // Of two faults that began together, the one that lasts matters more.

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use takt_trace::services::NodeKind;
+use takt_trace_view::impact::{self, Effect};
 
 use super::anomalies::{Anomaly, AnomalyKind, Cell};
 use crate::likelihood::binomial_likelihood;
@@ -249,14 +250,18 @@ pub(super) fn find_suspects<'c, 'a>(cells: &'c [Cell<'a>]) -> Vec<Finding<'c, 'a
             .for_each(|it| is_explained[*it] = true);
         let totals = Totals::of(selected.iter().copied());
         let anomalies = selected.iter().flat_map(|it| &it.anomalies[1]);
-        let severity: f64 = anomalies.map(|it| it.weight * it.severity).sum();
+        let effects = anomalies.map(|it| Effect {
+            weight: it.weight,
+            severity: it.severity,
+        });
+        let impact = impact::impact(effects, totals.anomalies / totals.expected);
         findings.push(Finding {
             suspect,
             cells: selected,
-            impact: severity * (1.0 - totals.expected / totals.anomalies),
+            impact,
         });
     }
-    findings.sort_by(|a, b| b.impact.total_cmp(&a.impact));
+    impact::rank(&mut findings, |it| it.impact);
     findings
 }
 

@@ -10,6 +10,7 @@ use super::measure::{LatencyTestResults, OperationLatencyChange, TraceExcessTime
 use super::profile::{CallTimes, ServiceOrEdge};
 use super::statistics::MeanDifferenceTest;
 use super::{BaselineAndCurrent, ratio};
+use crate::impact::{self, Effect, delay_severity};
 
 /// Maximum p-value at which a statistical test counts as evidence against a service. The service is reported only if at
 /// least one of its tests also has a much lower p-value.
@@ -38,6 +39,8 @@ pub struct SlowdownCause<'a> {
     pub relative_change: f64,
     /// The typical factor by which the time in the slower parts grew.
     pub slowdown_factor: f64,
+    #[serde(skip)]
+    impact: f64,
     /// The lowest p-value of the service's tests, without correction for the number of tests.
     pub p_value: f64,
     /// The numbers of sampled traces that use the slower parts.
@@ -144,9 +147,6 @@ impl<'a> SlowdownFinding<'_, 'a> {
 
 /// Returns the services with any evidence of a slowdown, the most likely cause first. `requests` is the number of
 /// requests that the current sample represents.
-///
-/// The order is by added time multiplied by the logarithm of the slowdown factor. Of two services that add the same
-/// time, one that became 20 times slower is a more likely cause than one that drifted by 20 %.
 pub(super) fn rank_causes<'a>(
     parts: &[LatencyTestResults<'a>],
     requests: f64,
@@ -159,8 +159,7 @@ pub(super) fn rank_causes<'a>(
     let mut causes: Vec<SlowdownCause<'a>> = (by_service.into_iter())
         .map(|(service, findings)| build_cause(service, &findings, requests))
         .collect();
-    let score = |cause: &SlowdownCause<'_>| cause.added_nanos * cause.slowdown_factor.ln();
-    causes.sort_by(|a, b| score(b).total_cmp(&score(a)));
+    impact::rank(&mut causes, |it| it.impact);
     causes
 }
 
@@ -284,12 +283,19 @@ fn build_cause<'a>(
         first.is_some_and(|first| first.trace.root == it.trace.root)
     };
     let comparable: Vec<_> = baseline.iter().filter(same_root).collect();
+
+    let slowdown_factor = (log_factors.sum::<f64>() / added_nanos).exp();
+    let effects = current.iter().map(|it| Effect {
+        weight: it.trace.weight,
+        severity: delay_severity(it.nanos, it.trace.duration.max(1.0)),
+    });
     SlowdownCause {
         service,
         added_nanos,
         affected_fraction: affected / requests,
         relative_change: ratio(added_nanos * requests, affected_nanos.sum()),
-        slowdown_factor: (log_factors.sum::<f64>() / added_nanos).exp(),
+        slowdown_factor,
+        impact: impact::impact(effects, slowdown_factor),
         p_value: p_values.fold(1.0, f64::min),
         traces: BaselineAndCurrent {
             baseline: baseline.len(),
