@@ -192,6 +192,15 @@ test("a service's page marks its new version, and lists its slowest statements",
   await expect(page.getByRole("treegrid", { name: "Spans" })).toContainText("SELECT items");
 });
 
+test("a version's first appearance does not move with the time range", async ({ page }) => {
+  const minute = new Date(1000 * traffic.deployedAt).toISOString().slice(11, 16);
+  for (const since of [1800, 7200, 21_600, 86_400]) {
+    await page.goto(`${shop.console}services/payments?since=${since}`);
+    await expect(table(page, "Versions").getByRole("row", { name: /^3\.2\.0/ })).toContainText(`${minute} UTC`);
+    await expect(page.getByRole("figure").first()).toContainText(`${minute}:00: 3.2.0`);
+  }
+});
+
 test("without incidents and without a ruler, the pages are quiet", async ({ page, start }) => {
   const takt = await start();
   await sendTrace(takt.otlp, 1, [{ name: "GET /" }]);

@@ -34,11 +34,12 @@ import {
   searchWithConditions,
   seriesTimestamps,
   serviceNode,
+  type VersionStats,
 } from "./report";
 import css from "./Services.module.css";
 import { StatementsSection } from "./Statements";
 import { VersionsSection } from "./Versions";
-import { versionMarks } from "./versionMarks";
+import { useVersions, versionMarks } from "./versionMarks";
 
 const FAILED = "status = error";
 const anyOf = (conditions: string[]) =>
@@ -92,7 +93,8 @@ type DetailsProps = {
 };
 
 function ServiceDetails({ service, report, search, spans }: DetailsProps) {
-  const { versions = [], errorGroups = [], models = [] } = report;
+  const { errorGroups = [], models = [] } = report;
+  const versions = useVersions(report, service, search);
   const id = nodeId(serviceNode(service));
   const incidents = useTopIncidents(search, { service: serviceNode(service) });
   const failing = report.operations.filter(({ current }) => current?.errors);
@@ -162,7 +164,7 @@ function ServiceDetails({ service, report, search, spans }: DetailsProps) {
           and latency count every span as a request.
         </p>
       )}
-      {service.series && <ServiceCharts series={service.series} report={report} />}
+      {service.series && <ServiceCharts series={service.series} report={report} versions={versions} />}
       {errorGroups.length > 0 && <ErrorGroupsSection groups={errorGroups} service={service} search={search} />}
       <CallersAndCallees of={id} edges={report.edges} search={search} />
       {versions.length > 1 && <VersionsSection versions={versions} spans={spans} />}
@@ -173,7 +175,9 @@ function ServiceDetails({ service, report, search, spans }: DetailsProps) {
   );
 }
 
-function ServiceCharts({ series, report }: { series: RequestSeries; report: ServiceReport }) {
+type ChartsProps = { series: RequestSeries; report: ServiceReport; versions: readonly VersionStats[] };
+
+function ServiceCharts({ series, report, versions }: ChartsProps) {
   const setRange = useSetRange();
   const zoom = useCallback(
     (from: number, to: number) => setRange({ from: Math.floor(from), to: Math.ceil(to) }),
@@ -183,12 +187,12 @@ function ServiceCharts({ series, report }: { series: RequestSeries; report: Serv
     const line = (name: string, colour: string, values: ChartLine["values"]): ChartLine => ({ name, colour, values });
     return {
       times: seriesTimestamps(series, report),
-      annotations: versionMarks(report),
+      annotations: versionMarks(versions),
       rate: [line("requests", "--service-1", series.rate)],
       errors: [line("failed requests", "--bad", series.errorRatio)],
       percentiles: (["p50", "p95", "p99"] as const).map((name) => line(name, PERCENTILE_COLOURS[name], series[name])),
     };
-  }, [series, report]);
+  }, [series, report, versions]);
   const shared = { times, annotations, onRange: zoom };
   return (
     <div className={css.charts}>

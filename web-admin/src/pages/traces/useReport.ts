@@ -11,11 +11,17 @@ export type ReportStatus = { status: "COMPLETE" | "PARTIAL"; message?: string };
 
 type Options = { params?: Record<string, string | undefined>; enabled?: boolean };
 
+/** Returns the parameters that limit a report to the filter and the environment of a page. */
+export const reportFilter = (search: TracesSearch) => ({
+  q: search.q && spanFilterText(search.q),
+  environment: chosenEnvironment(search),
+});
+
 /** Loads `/api/PATH` for the tenant, environment, filter and time range of a page. A relative range stays current. */
 export function useReport<T>(path: string, search: TracesSearch, { params, enabled = true }: Options = {}) {
   const { tenant } = search;
   const range = rangeFromSearch(search);
-  const scope = { q: search.q && spanFilterText(search.q), environment: chosenEnvironment(search), ...params };
+  const scope = { ...reportFilter(search), ...params };
   return useQuery({
     queryKey: ["over", path, tenant, scope, range],
     queryFn: ({ signal }) => queryApi<T>(path, { ...scope, ...alignedRangeBounds(range) }, tenant, { signal }),
