@@ -17,6 +17,8 @@ export type FiringAlert = {
   activeAt: number;
   labels: Texts;
   summary: string;
+  /** The ID of the record, if the alert reports a recorded incident. */
+  incidentId: string | undefined;
 };
 
 /** A rule whose query has failed, or whose alerts a receiver does not accept. */
@@ -47,6 +49,7 @@ export const firingAlerts = ({ groups }: RuleGroups): FiringAlert[] =>
             activeAt: Math.floor(Date.parse(activeAt) / 1000),
             labels,
             summary: annotations?.summary || describeLabels(labels),
+            incidentId: annotations?.incident_id || undefined,
           })),
       ),
     )
@@ -76,4 +79,11 @@ export function overlappingIncident(alert: Pick<FiringAlert, "activeAt" | "label
   const named = SUBJECT_LABELS.flatMap((label) => alert.labels[label] ?? []);
   const related = overlapping.filter((incident) => named.length === 0 || involves(incident, named));
   return nearestIncident(related, alert.activeAt, Object.values(alert.labels));
+}
+
+/** Whether an alert reports one of `incidents`. A list that was computed on request has no IDs to compare. */
+export function reportsIncident(alert: FiringAlert, incidents: readonly Incident[]): boolean {
+  if (!alert.incidentId) return false;
+  const unrecorded = incidents.filter(({ id, end }) => !id && end === undefined);
+  return incidents.some(({ id }) => id === alert.incidentId) || overlappingIncident(alert, unrecorded) !== undefined;
 }

@@ -1,7 +1,9 @@
 import { useQuery } from "@tanstack/react-query";
 import { authHeaders, QueryApiError, UnreachableError } from "../../api/queryApi";
 import { escapeBidi } from "../../format/text";
+import { recordScope } from "../incidents/records";
 import type { IncidentReport } from "../incidents/report";
+import { useIncidentRecord } from "../incidents/useRecord";
 import { useReport } from "../traces/useReport";
 import {
   type FailingRule,
@@ -48,9 +50,16 @@ export const useFiringAlerts = (tenant: string | undefined) =>
     refetchInterval: ({ state }) => !state.data?.unavailable && REFRESH_MS,
   });
 
-/** Finds the incident that overlaps an alert. `search` is the scope in which it was found. */
+/** Loads the record that an alert names, or else finds the incident that overlaps it. `search` is its scope. */
 export function useAlertIncident(alert: FiringAlert, tenant: string | undefined) {
+  const record = useIncidentRecord(alert.incidentId, tenant);
+  const hasRecord = alert.incidentId !== undefined && !record.isMissing;
   const search = incidentScope(alert, tenant);
-  const { data: report, error } = useReport<IncidentReport>("incidents", search);
+  const overlap = useReport<IncidentReport>("incidents", search, { enabled: !hasRecord });
+  if (hasRecord) {
+    const { report, error } = record;
+    return { incident: report?.incidents[0], search: report ? recordScope(report, tenant) : search, report, error };
+  }
+  const { data: report, error } = overlap;
   return { incident: report && overlappingIncident(alert, report.incidents), search, report, error };
 }

@@ -1,32 +1,29 @@
 import { Link } from "@tanstack/react-router";
 import { capitalize } from "../../format/text";
-import { formatMinuteInZone, formatPeriodInZone } from "../../format/timeZone";
+import { formatMinuteInZone } from "../../format/timeZone";
 import { incidents as route } from "../../routes";
 import { Breadcrumb } from "../../ui/Breadcrumb";
 import page from "../../ui/Page.module.css";
-import { Section, SectionList } from "../../ui/Section";
-import { SimpleTable } from "../../ui/SimpleTable";
-import { TextWithCode } from "../../ui/TextWithCode";
+import { SectionList } from "../../ui/Section";
 import { useTimeZone } from "../../ui/useTimeZone";
-import { NodeLink } from "../services/NodeLink";
-import services from "../services/Services.module.css";
-import { readTracesSearch, type TracesSearch } from "../traces/range";
+import { ALL_ENVIRONMENTS, readTracesSearch, type TracesSearch } from "../traces/range";
 import { ScopedPage } from "../traces/ScopedPage";
 import { useEnvironments } from "../traces/useEnvironments";
-import { useReport } from "../traces/useReport";
-import { CausesSection } from "./Causes";
-import { describeSymptomCoverage } from "./coverage";
-import { describeHarm } from "./harm";
+import { reportFilter, useReport } from "../traces/useReport";
+import { IncidentDetails } from "./IncidentDetails";
 import { IncidentList } from "./IncidentList";
-import css from "./Incidents.module.css";
-import { differencesSearch, slowerSearch } from "./links";
+import { IncidentRecordPage } from "./IncidentRecord";
 import { MinorChangesSection } from "./MinorChanges";
-import { type Incident, type IncidentReport, isMissingSpans } from "./report";
-import { SymptomChart, SymptomsSection } from "./Symptoms";
+import type { IncidentReport } from "./report";
 import { selectIncident } from "./selection";
 
-/** Shows the incident or minor change that the URL selects, or else lists all of them for the time range. */
 export function IncidentPage() {
+  const { id, ...rest } = route.useSearch();
+  return id ? <IncidentRecordPage id={id} search={readTracesSearch(rest)} /> : <IncidentsInRange />;
+}
+
+/** Shows the incident or minor change that the URL selects, or else lists all of them for the time range. */
+function IncidentsInRange() {
   const { began, service, minor, ...rest } = route.useSearch();
   const search = readTracesSearch(rest);
   const zone = useTimeZone();
@@ -62,6 +59,7 @@ export function IncidentPage() {
             No {noun} in this time range began at {formatMinuteInZone(began, zone)}. This is the nearest one.
           </p>
         )}
+        {!selected.isMinor && !selected.incident.id && <RecordsHint search={search} />}
         <IncidentDetails incident={selected.incident} report={report} search={search} />
       </>
     );
@@ -73,68 +71,19 @@ export function IncidentPage() {
   );
 }
 
-type DetailsProps = { incident: Incident; report: IncidentReport; search: TracesSearch };
-
-function IncidentDetails({ incident, report, search }: DetailsProps) {
-  const zone = useTimeZone();
-  const end = incident.end ?? report.end;
-  const harm = describeHarm(incident);
+/** Leads from an incident that was computed for some of the spans to the records, which cover all of them. */
+function RecordsHint({ search }: { search: TracesSearch }) {
+  const { q, environment } = reportFilter(search);
+  if (!q && !environment) return null;
   return (
-    <>
-      {isMissingSpans(incident) && (
-        <p role="status" className={services.silence}>
-          <b>Missing spans.</b> The application may be healthy, because the figures below count only the spans that
-          arrived. Check your SDKs and Collectors.
-        </p>
-      )}
-      <div className={services.summary}>
-        <div className={css.headline}>
-          <h2>
-            <TextWithCode>{incident.summary}</TextWithCode>
-          </h2>
-          <p>
-            {formatPeriodInZone(incident.start, incident.end, zone)}. {describeSymptomCoverage(incident.symptoms[0])}
-          </p>
-          {harm && (
-            <p>
-              <b>{harm}</b> beyond the usual numbers, counted in the affected services closest to the users.
-            </p>
-          )}
-        </div>
-        {!isMissingSpans(incident) && (
-          <nav aria-label="Investigate" className={services.actions}>
-            <Link to="/slower" search={slowerSearch(incident, end, search)}>
-              Why is it slower?
-            </Link>
-            <Link to="/differences" search={differencesSearch(incident, end, search)}>
-              What is different?
-            </Link>
-          </nav>
-        )}
-      </div>
-      <SymptomChart incident={incident} stepSeconds={report.stepSeconds} search={search} />
-      <CausesSection incident={incident} search={search} />
-      <SymptomsSection symptoms={incident.symptoms} />
-      {incident.endpoints.length > 0 && (
-        <Section title="Affected endpoints">
-          <SimpleTable
-            label="Affected endpoints"
-            rows={incident.endpoints}
-            id={(row) => JSON.stringify(row)}
-            empty=""
-            columns={[
-              {
-                name: "Service",
-                width: "30%",
-                cell: ({ service: name, namespace }) => (
-                  <NodeLink node={{ kind: "service", name, namespace }} search={search} />
-                ),
-              },
-              { name: "Endpoint", width: "auto", cell: ({ name }) => name },
-            ]}
-          />
-        </Section>
-      )}
-    </>
+    <p className={page.links}>
+      <span className={page.faint}>
+        This incident covers only the selected {environment ? "environment" : "spans"}, so it has no permanent link, and
+        you cannot accept it here.
+      </span>
+      <Link to="/incidents" search={{ ...search, environment: ALL_ENVIRONMENTS, q: undefined }}>
+        Show the incidents of all spans
+      </Link>
+    </p>
   );
 }

@@ -10,6 +10,7 @@ import { useReport } from "../traces/useReport";
 import { describeHarm } from "./harm";
 import css from "./Incidents.module.css";
 import { incidentLink } from "./links";
+import { describeAcceptance, isWithdrawn } from "./records";
 import { affects, type Incident, type IncidentReport, isMissingSpans, withoutOngoingSilence } from "./report";
 
 const MAX_TOP_INCIDENTS = 3;
@@ -22,7 +23,7 @@ export function IncidentList({ incidents, search, empty = "No incidents in this 
   return (
     <ul className={css.incidents} aria-label="Incidents">
       {incidents.map((incident) => (
-        <li key={`${incident.start} ${incident.summary}`}>
+        <li key={incident.id ?? `${incident.start} ${incident.summary}`}>
           <Link {...incidentLink(incident, search)} className={highlightClass(incident)}>
             <IncidentSummary incident={incident} />
           </Link>
@@ -50,6 +51,8 @@ export function IncidentSummary({ incident }: { incident: Incident }) {
       <span>
         {harm && `${harm} · `}
         {formatPeriodInZone(incident.start, incident.end, zone)}
+        {incident.accepted && ` · ${describeAcceptance(incident.accepted, zone)}`}
+        {isWithdrawn(incident) && " · Withdrawn"}
       </span>
     </>
   );

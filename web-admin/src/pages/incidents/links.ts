@@ -7,12 +7,13 @@ import { searchWithConditions } from "../services/report";
 import type { SlowerSearch } from "../slower/search";
 import { rangeParams, readTracesSearch, type TracesSearch } from "../traces/range";
 import { type Incident, responsibleService } from "./report";
+import type { IncidentsSearch } from "./search";
 
-/** Returns the link to an incident that was found in the scope `search`. */
-export const incidentLink = ({ start, symptoms }: Incident, search: TracesSearch) => ({
-  to: "/incidents" as const,
-  search: { ...readTracesSearch(search), began: start, service: symptoms[0].service },
-});
+/** Returns the link to an incident that was found in the scope `search`. A record needs that only for the way back. */
+export function incidentLink({ id, start, symptoms }: Incident, search: TracesSearch) {
+  const selection: IncidentsSearch = id ? { id } : { began: start, service: symptoms[0].service };
+  return { to: "/incidents" as const, search: { ...readTracesSearch(search), ...selection } };
+}
 
 /** Compares the requests of the first symptom's service before and during an incident that lasts until `end`. */
 export function slowerSearch(incident: Incident, end: number, search: TracesSearch): SlowerSearch {

@@ -26,8 +26,13 @@ export type IncidentCause = {
   evidence: string[];
   examples: string[];
 };
+/** The user who accepted an incident's symptoms as normal, and the time in Unix seconds. */
+export type Acceptance = { by: string; at: number };
 /** Times are Unix seconds. An incident without an end lasts until the end of the report. */
 export type Incident = {
+  /** The ID of the record. Minor changes have none, and incidents that are computed on request may have none. */
+  id?: string;
+  accepted?: Acceptance;
   start: number;
   end?: number;
   baselineStart: number;
@@ -42,7 +47,7 @@ export type Incident = {
   chart: { start: number; values: (number | null)[] };
 };
 
-/** The response of `/api/incidents`. */
+/** The response of `/api/incidents`, and of `/api/incidents/ID` with exactly one incident. */
 export type IncidentReport = ReportStatus & {
   start: number;
   end: number;
@@ -84,7 +89,7 @@ export function affects({ symptoms, endpoints, causes }: Incident, { name, names
 }
 
 /**
- * Returns the incident that began closest to `start`, because incidents have no ID and their start can move.
+ * Returns the incident that began closest to `start`, because the start of an incident without a record can move.
  * Incidents that involve one of `services` take precedence.
  */
 export function nearestIncident(incidents: readonly Incident[], start: number, services: readonly string[] = []) {

@@ -1,11 +1,15 @@
 import { integerParam, searchParser, textParam } from "../searchParams";
 import { ALL_ENVIRONMENTS, readTracesSearch, type TracesSearch } from "../traces/range";
 
-// `began` and `service` select an incident. Links in notifications have `start`, `end` and `at` instead.
+// `began` and `service` select an incident without a record. Its links in notifications have
+// `start`, `end` and `at` instead.
 const readSelection = searchParser({ began: integerParam, service: textParam, start: integerParam, end: integerParam });
 
-// `minor` selects a minor change. The router passes it through as text, so it needs no reader in the entry chunk.
-export type IncidentsSearch = TracesSearch & ReturnType<typeof readSelection> & { minor?: string | undefined };
+// `id` selects a record, and `minor` a minor change. The router passes them through as text, so they need no reader in
+// the entry chunk.
+type TextSelection = { id?: string | undefined; minor?: string | undefined };
+
+export type IncidentsSearch = TracesSearch & ReturnType<typeof readSelection> & TextSelection;
 
 export const readIncidentsSearch = (search: Record<string, unknown>): IncidentsSearch => ({
   ...readTracesSearch(search),

@@ -1,0 +1,30 @@
+import { type QueryClient, skipToken, useQuery } from "@tanstack/react-query";
+import { QueryApiError, queryApi } from "../../api/queryApi";
+import { REFRESH_MS } from "../traces/useReport";
+import { canChange } from "./records";
+import type { Acceptance, IncidentReport } from "./report";
+
+const QUERY_KEY = ["over", "incidents"];
+
+/** Loads the record `id`, and keeps it current while it can change. Without an ID it loads nothing. */
+export function useIncidentRecord(id: string | undefined, tenant: string | undefined) {
+  const { data, failureReason } = useQuery({
+    queryKey: [...QUERY_KEY, tenant, id],
+    queryFn: id
+      ? ({ signal }) => queryApi<IncidentReport>(`incidents/${encodeURIComponent(id)}`, {}, tenant, { signal })
+      : skipToken,
+    refetchInterval: ({ state }) =>
+      state.data?.incidents.some((it) => canChange(it, Date.now() / 1000)) ? REFRESH_MS : false,
+  });
+  const isMissing = failureReason instanceof QueryApiError && failureReason.status === 404;
+  return { report: isMissing ? undefined : data, error: isMissing ? null : failureReason, isMissing };
+}
+
+export const acceptIncident = (id: string, tenant: string | undefined) =>
+  queryApi<{ id: string; accepted: Acceptance }>(`incidents/accept/${encodeURIComponent(id)}`, {}, tenant, {
+    body: new Uint8Array(),
+  });
+
+/** Reloads all records, lists of incidents and alerts. */
+export const reloadIncidents = (queries: QueryClient) =>
+  Promise.all([QUERY_KEY, ["alerts"]].map((queryKey) => queries.invalidateQueries({ queryKey })));
