@@ -5,8 +5,9 @@ import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { incidentLink } from "../incidents/links";
+import type { Incident } from "../incidents/report";
 import css from "./Alerts.module.css";
-import { chartSearch, type FiringAlert } from "./firing";
+import { chartSearch, type FiringAlert, reportsIncident } from "./firing";
 import { useAlertIncident, useFiringAlerts } from "./useAlerts";
 
 const MAX_TOP_ALERTS = 3;
@@ -51,14 +52,21 @@ function AlertItem({ alert, tenant }: { alert: FiringAlert; tenant: string | und
   );
 }
 
+type TopProps = {
+  tenant: string | undefined;
+  /** The incidents that the page shows. Their alerts are left out. */
+  incidents?: readonly Incident[];
+};
+
 /** The newest firing alerts, for the top of another page. Shows nothing if none fire, or if the user may not see them. */
-export function TopAlerts({ tenant }: { tenant: string | undefined }) {
+export function TopAlerts({ tenant, incidents = [] }: TopProps) {
   const { data: { alerts = [] } = {}, error } = useFiringAlerts(tenant);
-  if (alerts.length === 0 && !error) return null;
+  const listed = alerts.filter((alert) => !reportsIncident(alert, incidents));
+  if (listed.length === 0 && !error) return null;
   return (
     <div>
-      {alerts.length > 0 && <AlertList alerts={alerts.slice(0, MAX_TOP_ALERTS)} tenant={tenant} />}
-      {alerts.length > MAX_TOP_ALERTS && (
+      {listed.length > 0 && <AlertList alerts={listed.slice(0, MAX_TOP_ALERTS)} tenant={tenant} />}
+      {listed.length > MAX_TOP_ALERTS && (
         <p className={page.links}>
           <Link to="/alerts" search={{ tenant }}>
             Show all {alerts.length} firing alerts

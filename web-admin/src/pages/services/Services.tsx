@@ -68,7 +68,7 @@ function ServiceList({ report }: { report: ServiceReport }) {
       <div className={css.lead}>
         {hasSilenceNotice && <SilenceNotice start={silenceStart} search={search} />}
         <TopIncidents incidents={incidents} search={search} />
-        <TopAlerts tenant={search.tenant} />
+        <TopAlerts tenant={search.tenant} incidents={incidents.shown} />
         <FailureSummary services={services} incidents={incidents.shown} search={search} />
       </div>
       <div className={page.bar}>
