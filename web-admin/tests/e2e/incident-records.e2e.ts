@@ -85,14 +85,12 @@ test("a real record opens from its alert, survives a restart, and ends when it i
   await expect(list(page, "Incidents").getByRole("link")).toHaveAttribute("href", new RegExp(`id=${id}$`));
   await expect(list(page, "Firing alerts")).toHaveCount(0);
 
-  // With a filter, the server computes the incident instead of reading its record.
+  // With a filter, the server computes the incident, and adds the ID of its record.
   await page.goto(`${takt.console}incidents?q=${encodeURIComponent('{ name != "none" }')}`);
   await list(page, "Incidents").getByRole("link").click();
-  await expect(main).toContainText("covers only the selected spans");
-  await expect(acceptButton(page)).toHaveCount(0);
+  await expect(main).toContainText(id);
+  await expect(main).toContainText("covers all environments and ignores filters");
   await review(page, "incident-filtered");
-  await page.getByRole("link", { name: "Show the incidents of all spans" }).click();
-  await expect(list(page, "Incidents").getByRole("link")).toHaveAttribute("href", new RegExp(`id=${id}$`));
 
   await page.goto("about:blank");
   await takt.away(async () => {});

@@ -1,4 +1,3 @@
-import { Link } from "@tanstack/react-router";
 import { capitalize } from "../../format/text";
 import { formatMinuteInZone } from "../../format/timeZone";
 import { incidents as route } from "../../routes";
@@ -6,10 +5,10 @@ import { Breadcrumb } from "../../ui/Breadcrumb";
 import page from "../../ui/Page.module.css";
 import { SectionList } from "../../ui/Section";
 import { useTimeZone } from "../../ui/useTimeZone";
-import { ALL_ENVIRONMENTS, readTracesSearch, type TracesSearch } from "../traces/range";
+import { readTracesSearch } from "../traces/range";
 import { ScopedPage } from "../traces/ScopedPage";
 import { useEnvironments } from "../traces/useEnvironments";
-import { reportFilter, useReport } from "../traces/useReport";
+import { useReport } from "../traces/useReport";
 import { IncidentDetails } from "./IncidentDetails";
 import { IncidentList } from "./IncidentList";
 import { IncidentRecordPage } from "./IncidentRecord";
@@ -59,7 +58,6 @@ function IncidentsInRange() {
             No {noun} in this time range began at {formatMinuteInZone(began, zone)}. This is the nearest one.
           </p>
         )}
-        {!selected.isMinor && !selected.incident.id && <RecordsHint search={search} />}
         <IncidentDetails incident={selected.incident} report={report} search={search} />
       </>
     );
@@ -68,22 +66,5 @@ function IncidentsInRange() {
     <ScopedPage title={title} search={search} environments={environments} report={data} error={failureReason}>
       {(report) => <SectionList>{content(report)}</SectionList>}
     </ScopedPage>
-  );
-}
-
-/** Leads from an incident that was computed for some of the spans to the records, which cover all of them. */
-function RecordsHint({ search }: { search: TracesSearch }) {
-  const { q, environment } = reportFilter(search);
-  if (!q && !environment) return null;
-  return (
-    <p className={page.links}>
-      <span className={page.faint}>
-        This incident covers only the selected {environment ? "environment" : "spans"}, so it has no permanent link, and
-        you cannot accept it here.
-      </span>
-      <Link to="/incidents" search={{ ...search, environment: ALL_ENVIRONMENTS, q: undefined }}>
-        Show the incidents of all spans
-      </Link>
-    </p>
   );
 }

@@ -10,6 +10,7 @@ import { useTimeZone } from "../../ui/useTimeZone";
 import type { TracesSearch } from "../traces/range";
 import { ReportMessage, useUpdateSearch } from "../traces/ScopedPage";
 import { NO_TENANT, TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
+import { reportFilter } from "../traces/useReport";
 import { IncidentDetails } from "./IncidentDetails";
 import { hasOldFigures, recordScope } from "./records";
 import { useIncidentRecord } from "./useRecord";
@@ -23,6 +24,7 @@ export function IncidentRecordPage({ id, search }: { id: string; search: TracesS
   if (error instanceof QueryApiError && error.needsTenant)
     return <TenantPicker onChoose={(tenant) => update({ tenant })} />;
   const incident = report?.incidents[0];
+  const { q, environment } = reportFilter(search);
   return (
     <div className={page.page}>
       <header className={page.head}>
@@ -38,6 +40,11 @@ export function IncidentRecordPage({ id, search }: { id: string; search: TracesS
       <ReportMessage of={report} className={page.remark} />
       {incident ? (
         <SectionList>
+          {(q || environment) && (
+            <p role="status" className={page.faint}>
+              This page covers all environments and ignores filters, so its figures can differ from those in the list.
+            </p>
+          )}
           {hasOldFigures(incident, report, Date.now() / 1000) && (
             <p role="status" className={page.faint}>
               The figures and the chart cover only the time until {formatMinuteInZone(report.end, zone)}{" "}
