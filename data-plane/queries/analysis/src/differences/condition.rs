@@ -12,6 +12,19 @@ use takt_traceql::Static;
 /// truncated string matches its prefix.
 const MAX_VALUE_BYTES: usize = 1024;
 
+/// The fields and attributes that say whether and how a span has failed.
+const OUTCOME_FIELDS: [&str; 9] = [
+    "status",
+    "statusMessage",
+    "event.exception.message",
+    "event.exception.type",
+    "span.error.type",
+    "span.http.response.status_code",
+    "span.http.status_code",
+    "span.rpc.grpc.status_code",
+    "span.rpc.response.status_code",
+];
+
 /// A value of an attribute, or the presence or absence of the attribute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct SpanProperty {
@@ -39,6 +52,15 @@ enum MatchKind {
 }
 
 impl SpanProperty {
+    /// Whether the property describes the outcome of a span or of its root, and not a circumstance.
+    pub(super) fn is_outcome(&self) -> bool {
+        let field = self.attribute.strip_prefix(ROOT_ATTRIBUTE_PREFIX);
+        match field.unwrap_or(&self.attribute) {
+            "event:name" => self.value.as_ref().is_none_or(|it| it == "exception"),
+            field => OUTCOME_FIELDS.contains(&field),
+        }
+    }
+
     pub(super) fn for_value(attribute: &str, value: Value) -> Self {
         let value = to_any_value(value);
         let mut property = Self {

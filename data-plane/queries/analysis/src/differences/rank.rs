@@ -21,6 +21,9 @@ const Z_STRICT: f64 = 3.5;
 /// than a pattern.
 const MIN_TRACES: usize = 3;
 const MAX_VALUES_PER_ATTRIBUTE: usize = 3;
+/// Failed spans always have an error's message or code, which does not say why they fail. Such a
+/// property ranks by this fraction of its difference.
+const OUTCOME_DISCOUNT: f64 = 0.5;
 /// The attributes that users recognize most easily. If several properties have the same counts, a value of one of
 /// these attributes is preferred to represent the group.
 const PREFERRED: [&str; 3] = ["resource.service.name", "name", "rootName"];
@@ -112,6 +115,7 @@ fn merge_and_rank(
         (
             property.query.is_some(),
             property.value.is_none(),
+            property.is_outcome(),
             preference,
             property.attribute.len(),
         )
@@ -126,7 +130,7 @@ fn merge_and_rank(
             None => distinct.push((finding, Vec::new())),
         }
     }
-    distinct.sort_by(|(a, _), (b, _)| b.difference().total_cmp(&a.difference()));
+    distinct.sort_by(|(a, _), (b, _)| b.relevance().total_cmp(&a.relevance()));
     distinct.truncate(limit);
     let difference =
         |(finding, equivalent): (SignificantProperty, Vec<SpanProperty>)| AttributeDifference {
@@ -141,6 +145,14 @@ fn merge_and_rank(
 impl SignificantProperty {
     fn difference(&self) -> f64 {
         self.selection.fraction - self.baseline.fraction
+    }
+
+    fn relevance(&self) -> f64 {
+        if self.property.is_outcome() {
+            OUTCOME_DISCOUNT * self.difference()
+        } else {
+            self.difference()
+        }
     }
 
     /// Whether this finding on the root span adds nothing to `own`, a finding on the span itself.

@@ -150,6 +150,25 @@ async fn the_many_spans_of_one_trace_are_not_a_pattern() {
 }
 
 #[tokio::test]
+async fn a_circumstance_ranks_above_the_message_that_all_failures_have() {
+    let fixture = Fixture::open(Settings::default());
+    let request = |trace: usize| match trace % 10 {
+        0..=3 => single(trace).failed("timeout").with("version", "new"),
+        4 => single(trace).failed("timeout").with("version", "old"),
+        _ => single(trace).with("version", "old"),
+    };
+    let spans = Vec::from_iter((0..400).map(request));
+    fixture.fill(&[spans], Where::Live).await;
+
+    let result = fixture.get(&path(ERRORS, "")).await.json();
+    assert_eq!(
+        conditions(&result),
+        [r#"span.version = "new""#, r#"statusMessage = "timeout""#]
+    );
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn the_number_of_children_is_not_a_difference() {
     let fixture = Fixture::open(Settings::default());
     let trace = |trace: usize| {
