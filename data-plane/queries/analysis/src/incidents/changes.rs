@@ -113,6 +113,9 @@ pub(super) struct Change {
     /// Ends with the timeline if the change is ongoing.
     pub(super) steps: Range<usize>,
     pub(super) is_ongoing: bool,
+    /// The step after the last one that shows the change. A series with few observations can stay
+    /// ongoing long after that.
+    pub(super) observed_end: usize,
     /// The log-likelihood ratio of the change against no change.
     pub(super) evidence: f64,
     /// The steps that `before` adds up.
@@ -154,6 +157,7 @@ impl ChangeTest<'_> {
             let has_recovered = scores.len() - end >= self.min_steps
                 && (scores[end..].iter().sum::<f64>() < -RECOVERY_EVIDENCE
                     || starts_with_long_pause(&scores[end..]));
+            let observed_end = steps[end - 1] + 1;
             let is_long_ago = total_steps - steps[end - 1] > self.baseline_steps.1;
             let is_ongoing = !has_recovered && !is_long_ago;
             if is_ongoing {
@@ -169,9 +173,10 @@ impl ChangeTest<'_> {
                     steps: steps[start]..if is_ongoing {
                         total_steps
                     } else {
-                        steps[end - 1] + 1
+                        observed_end
                     },
                     is_ongoing,
+                    observed_end,
                     evidence: candidate.evidence,
                     baseline: steps[baseline.clone()].to_vec(),
                     before: if start > 0 {

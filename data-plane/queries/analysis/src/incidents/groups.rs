@@ -18,6 +18,8 @@ const MAX_DISAGREEMENT: f64 = 4.0;
 /// A symptom that begins more than this many minutes after another, or one step, can have a cause
 /// of its own.
 const MAX_EFFECT_MINUTES: u32 = 8;
+/// A recovery must have lasted this many steps before it also ends the symptoms of callers.
+const MIN_RECOVERED_STEPS: usize = 3;
 
 /// The call graph of a timeline, with the dependencies of each service that has a symptom.
 pub(super) struct Dependencies<'a> {
@@ -102,9 +104,32 @@ pub(super) fn group_symptoms<'a>(
     }
 
     for group in &mut groups {
+        end_rare_effects(group, dependencies);
         group.sort_by(DetectedSymptom::cmp_by_priority);
     }
     groups
+}
+
+/// Ends the symptoms that have not shown since a clearer symptom in the same service or in one of
+/// its dependencies recovered. A job or a sampled endpoint can take an hour to show that by itself.
+fn end_rare_effects<'a>(group: &mut [DetectedSymptom<'a>], dependencies: &Dependencies<'a>) {
+    for at in 0..group.len() {
+        let effect = &group[at];
+        let has_ended_it = |other: &DetectedSymptom<'a>| {
+            let recovery = other.change.steps.end;
+            !other.change.is_ongoing
+                && recovery + MIN_RECOVERED_STEPS <= effect.change.steps.end
+                && effect.change.observed_end <= recovery + 1
+                && other.change.evidence > effect.change.evidence
+                && dependencies.reaches(effect.subject.service, other.subject.service)
+        };
+
+        if effect.change.is_ongoing && leading(group).any(has_ended_it) {
+            let change = &mut group[at].change;
+            change.is_ongoing = false;
+            change.steps.end = change.observed_end;
+        }
+    }
 }
 
 /// Returns the symptoms that define a group: the serious ones, or else all.

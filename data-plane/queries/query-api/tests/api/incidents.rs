@@ -534,6 +534,29 @@ async fn an_exception_without_a_message_is_told_apart_by_its_top_frame() {
 }
 
 #[tokio::test]
+async fn an_incident_ends_with_its_cause_although_a_rare_caller_has_not_run_since() {
+    let fault = 7200..ONSET;
+    let incidents = incidents_of(|second, request| {
+        let millis = if fault.contains(&second) { 900 } else { 20 };
+        let mut spans = Vec::from_iter((0..3).map(|it| request(it).at(second, millis)));
+
+        if second < fault.end && second % 180 < 16 {
+            let trace = format!("{second:x}ff");
+            let part = |id| span(&trace, id).at(second, millis);
+            spans.push(part(1).of("export").kind(SERVER).named("POST /run"));
+            spans.push(part(2).under(1).of("export").kind(CLIENT));
+            spans.push(part(3).under(2).of("cart").kind(SERVER));
+        }
+        spans
+    })
+    .await;
+
+    let symptoms = incidents[0]["symptoms"].as_array().unwrap();
+    assert!(symptoms.iter().any(|it| it["service"] == "export"));
+    assert_eq!(incidents[0]["end"], ONSET, "{incidents:#}");
+}
+
+#[tokio::test]
 async fn unrelated_faults_that_begin_together_are_two_incidents() {
     let incidents = incidents_of(|second, request| {
         let [cart, stock] = [0, 1].map(|it| request(it).named("GET /").at(second, 20));
