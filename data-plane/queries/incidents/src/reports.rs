@@ -1,7 +1,7 @@
 //! The operations of the API: reports, single records and acceptance.
 //!
 //! Records describe all spans of one tenant. Every other report is computed on request, and takes
-//! only IDs and acceptances from them. A reader with a label policy never learns that they exist.
+//! from them only what it cannot know. A reader with a label policy never learns that they exist.
 
 use takt_analysis::{
     AcceptError, Acceptance, IncidentRecords, IncidentReport, MinorChanges, TimelineRequest,
@@ -69,9 +69,9 @@ impl Incidents {
         if selects_spans {
             let computed = find_incidents(context, tenants, request, minor_changes);
             let mut response = Box::pin(computed).await?;
-            if !response.message.incidents.is_empty() {
+            if request.filter.is_none() || !response.message.incidents.is_empty() {
                 match self.0.store.load(tenant).await {
-                    Ok(records) => response.message.identify(&records),
+                    Ok(records) => add_to_selection(&mut response, &records, request),
                     Err(error) => warn_of_missing_records(&mut response, &error),
                 }
             }
@@ -171,8 +171,29 @@ fn recorded_tenant<'a>(context: &RequestContext, tenants: &'a [TenantId]) -> Opt
     }
 }
 
+/// Adds what the records know to a report on some of the spans. The console selects an environment
+/// by default, and must not call it healthy while a long incident is open.
+fn add_to_selection(
+    response: &mut QueryResponse<IncidentReport>,
+    records: &IncidentRecords,
+    request: &TimelineRequest,
+) {
+    let report = &mut response.message;
+    report.identify(records);
+    if request.filter.is_none() && report.add_long_incidents(records, &request.selection) {
+        let warning = "an incident that has lasted for hours may concern another environment";
+        warn(response, warning.to_owned());
+    }
+}
+
 fn warn_of_missing_records(response: &mut QueryResponse<IncidentReport>, error: &RecordError) {
-    let warning = format!("long or accepted incidents may be wrong: {error}");
+    warn(
+        response,
+        format!("long or accepted incidents may be wrong: {error}"),
+    );
+}
+
+fn warn(response: &mut QueryResponse<IncidentReport>, warning: String) {
     response.message.add_warning(&warning);
     response.add_warnings(vec![warning]);
 }

@@ -19,6 +19,9 @@ const MIN_HEALTHY_STEPS: usize = 3;
 const MIN_HEALTHY_REQUESTS: f64 = 5.0;
 /// It has also recovered after this many steps without harm, because its endpoint may be gone.
 const MAX_QUIET_STEPS: usize = 60;
+/// A symptom persists if the latest steps have this many stored requests too many that are harmed.
+const LATEST_STEPS: usize = 2;
+const MIN_PERSISTING_REQUESTS: f64 = 5.0;
 
 /// The healthy level of one serious symptom.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -59,12 +62,7 @@ impl FrozenBaseline {
     /// Returns the first step after the symptom, or `None` if the symptom has not recovered. The
     /// result is `start` if no step since then shows harm.
     pub(super) fn recovery_step(&self, timeline: &Timeline<'_>, start: usize) -> Option<usize> {
-        let mut counts = self.counts(timeline);
-        if self.signal == Signal::Traffic {
-            // The spans of the latest steps are still arriving.
-            counts.truncate(timeline.steps.settled);
-        }
-
+        let counts = self.comparable_counts(timeline);
         let mut end = start;
         let mut harm = 0.0;
         let mut max_harm = 0.0;
@@ -81,6 +79,27 @@ impl FrozenBaseline {
         let has_recovered = healthy.len() >= MAX_QUIET_STEPS
             || (healthy.len() >= MIN_HEALTHY_STEPS && requests >= MIN_HEALTHY_REQUESTS);
         has_recovered.then_some(end)
+    }
+
+    /// Whether the latest steps are clearly worse than the tolerated level.
+    pub(super) fn persists(&self, timeline: &Timeline<'_>) -> bool {
+        let counts = self.comparable_counts(timeline);
+        let latest = &counts[counts.len().saturating_sub(LATEST_STEPS)..];
+        let excess: f64 = latest.iter().map(|it| self.excess(it, timeline)).sum();
+
+        let total: f64 = latest.iter().map(|it| it.total).sum();
+        let stored: f64 = latest.iter().map(|it| it.stored).sum();
+        let weight = (total / stored.max(1.0)).max(1.0);
+        excess >= MIN_PERSISTING_REQUESTS * weight
+    }
+
+    fn comparable_counts(&self, timeline: &Timeline<'_>) -> Vec<StepCounts> {
+        let mut counts = self.counts(timeline);
+        if self.signal == Signal::Traffic {
+            // The spans of the latest steps are still arriving.
+            counts.truncate(timeline.steps.settled);
+        }
+        counts
     }
 
     /// Returns the number of requests by which a step is worse than the tolerated level.

@@ -33,6 +33,8 @@ pub struct Findings {
     pub(super) incidents: Vec<IncidentRecord>,
     /// The end of each open record whose symptoms are back at their frozen baselines, by its ID.
     pub(super) recoveries: BTreeMap<String, u64>,
+    /// The IDs of the open records whose symptoms are still clearly above their frozen baselines.
+    pub(super) persisting: BTreeSet<String>,
     pub minor_changes: Vec<Incident>,
     /// The names of the services that had requests.
     pub services: BTreeSet<String>,
@@ -104,6 +106,7 @@ fn detect(timeline: &Timeline<'_>, records: &IncidentRecords) -> (Findings, Vec<
         start: steps.start_of(steps.history),
         end: steps.start_of(steps.count()),
         recoveries: records.find_recoveries(timeline),
+        persisting: records.find_persisting(timeline),
         services: services.collect(),
         ..Findings::default()
     };

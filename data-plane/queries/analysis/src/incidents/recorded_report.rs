@@ -7,7 +7,7 @@ use takt_query::{QueryError, QueryResponse, RequestContext};
 
 use super::HISTORY_MINUTES;
 use super::examiner::MAX_MINOR_CHANGES;
-use super::records::IncidentRecords;
+use super::records::{IncidentRecords, MAX_REVISED_AGE};
 use super::report::{Incident, IncidentReport, SymptomChart};
 use crate::status_and_message;
 use crate::timeline::{Steps, TimelineRequest};
@@ -118,6 +118,27 @@ impl IncidentReport {
             }
         }
         self.incidents.sort_by_key(|it| it.end.is_some());
+    }
+
+    /// Adds the open records that began too long ago to be detected again, although they may
+    /// concern spans that the report leaves out. Returns whether it has added any.
+    pub fn add_long_incidents(
+        &mut self,
+        records: &IncidentRecords,
+        selection: &ServiceSelection,
+    ) -> bool {
+        let is_missing = |recorded: &&Incident| {
+            recorded.end.is_none()
+                && recorded.start + MAX_REVISED_AGE < self.end
+                && self.incidents.iter().all(|it| it.id != recorded.id)
+        };
+        let missing = records.incidents().filter(is_missing);
+        let missing = Vec::from_iter(missing.filter_map(|it| self.select(it, selection)));
+
+        let has_added = !missing.is_empty();
+        self.incidents.extend(missing);
+        self.incidents.sort_by_key(|it| it.end.is_some());
+        has_added
     }
 
     pub fn add_warning(&mut self, warning: &str) {

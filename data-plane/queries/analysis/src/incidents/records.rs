@@ -2,7 +2,7 @@
 //!
 //! Times are Unix seconds. A record is *open* until its incident has an end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash as _, Hasher as _};
 
 use chrono::DateTime;
@@ -22,7 +22,10 @@ const MAX_SHIFT: u64 = 10 * 60;
 /// A record is revised for this long after its end, while late spans arrive.
 const REVISED_AFTER_END: u64 = 10 * 60;
 /// The age beyond which detection no longer reads an incident's whole baseline.
-const MAX_REVISED_AGE: u64 = HISTORY_MINUTES as u64 * 60;
+pub(super) const MAX_REVISED_AGE: u64 = HISTORY_MINUTES as u64 * 60;
+/// A start that precedes the examined hour can move forward by this much. A later one means that
+/// the incident's first episode is no longer examined.
+const MAX_LATE_SHIFT: u64 = 3 * 60;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct IncidentRecord {
@@ -97,10 +100,14 @@ impl IncidentRecords {
         self.0.iter().any(|record| {
             let incident = &record.incident;
             let began_before = incident.accepted.as_ref().is_some_and(|it| start <= it.at);
+            let watched = symptoms.iter().filter(|it| record.watches(it)).count();
+            // The record of a wide incident watches only some of its symptoms.
+            let is_full = record.baselines.len() == MAX_BASELINES;
+
             began_before
                 && incident.start <= start + MAX_SHIFT
-                && !symptoms.is_empty()
-                && symptoms.iter().all(|it| record.watches(it))
+                && watched > 0
+                && (is_full || watched == symptoms.len())
         })
     }
 
@@ -108,6 +115,14 @@ impl IncidentRecords {
     pub(super) fn find_recoveries(&self, timeline: &Timeline<'_>) -> BTreeMap<String, u64> {
         let open = self.0.iter().filter(|it| it.incident.end.is_none());
         open.filter_map(|it| Some((it.incident.id.clone()?, it.recovery_time(timeline)?)))
+            .collect()
+    }
+
+    /// Returns the IDs of the open records with a symptom that still harms requests.
+    pub(super) fn find_persisting(&self, timeline: &Timeline<'_>) -> BTreeSet<String> {
+        let open = self.0.iter().filter(|it| it.incident.end.is_none());
+        open.filter(|record| record.baselines.iter().any(|it| it.persists(timeline)))
+            .filter_map(|it| it.incident.id.clone())
             .collect()
     }
 
@@ -120,7 +135,7 @@ impl IncidentRecords {
         for (found, at) in findings.incidents.iter().zip(matches) {
             match at.map(|at| &mut self.0[at]) {
                 Some(record) => {
-                    let is_revised = record.revise(found, findings.end);
+                    let is_revised = record.revise(found, findings);
                     if is_revised || found.incident.end.is_none() {
                         recoveries.retain(|id, _| Some(id) != record.incident.id.as_ref());
                     }
@@ -133,8 +148,12 @@ impl IncidentRecords {
         }
 
         for incident in self.0.iter_mut().map(|it| &mut it.incident) {
-            let recovery = incident.id.as_ref().and_then(|id| recoveries.get(id));
-            incident.end = incident.end.or_else(|| recovery.copied());
+            let Some(id) = incident.id.as_ref().filter(|_| incident.accepted.is_none()) else {
+                continue;
+            };
+            // Detection already ends a symptom that is nearer to its baseline than to its peak.
+            let end = incident.end.or_else(|| recoveries.get(id).copied());
+            incident.end = end.filter(|_| !findings.persisting.contains(id));
         }
         self.remove_oldest();
     }
@@ -189,7 +208,8 @@ impl IncidentRecord {
 
     /// Takes over a newer detection of the same incident. Returns whether it has replaced the
     /// description and the end. It has not if it compares the symptoms with a later baseline.
-    fn revise(&mut self, found: &Self, now: u64) -> bool {
+    fn revise(&mut self, found: &Self, findings: &Findings) -> bool {
+        let now = findings.end;
         let is_ongoing = found.incident.end.is_none();
         let has_long_ended = self
             .incident
@@ -205,7 +225,12 @@ impl IncidentRecord {
             }
         }
 
-        let has_same_baseline = found.incident.start <= self.incident.start + MAX_SHIFT
+        let max_shift = if self.incident.start < findings.start {
+            MAX_LATE_SHIFT
+        } else {
+            MAX_SHIFT
+        };
+        let has_same_baseline = found.incident.start <= self.incident.start + max_shift
             && now <= self.incident.start + MAX_REVISED_AGE;
         if has_same_baseline {
             self.incident = Incident {

@@ -197,12 +197,56 @@ async fn a_fault_stays_an_incident_after_its_baseline_has_left_the_timeline() {
             assert_eq!(incidents[0]["id"], first[0]["id"]);
         }
         assert!(frontend.list("since=1h&q=%7B%7D").await.is_empty());
+        let in_environment = frontend.list("since=1h&environment=production").await;
+        assert_eq!(periods(&in_environment), [(ONSET, None)]);
 
         let recovery = world.minute();
         let incidents = world.step(&frontend, 4, Health::Healthy).await;
         assert_eq!(periods(&incidents), [(ONSET, Some(recovery))], "{fault:?}");
         world.fixture.close().await;
     }
+}
+
+#[tokio::test]
+async fn a_fault_that_only_lessens_keeps_its_record_open() {
+    let world = World::new().await;
+    let frontend = world.start_frontend();
+    let step = async |minutes: u64, failing_percent: u64| {
+        let seconds = 60 * world.minute()..60 * (world.minute() + minutes);
+        let request = |number: u64| {
+            let request = span(&format!("{number:x}ee"), 1).of("shop").kind(SERVER);
+            let request = request.named("GET /").at(number / 5, 20);
+            if number % 100 < failing_percent {
+                request.failed("no account for wendolyn")
+            } else {
+                request
+            }
+        };
+        let spans = Vec::from_iter((5 * seconds.start..5 * seconds.end).map(request));
+        world.fixture.send(SINGLE, &spans).await;
+        periods(&world.step(&frontend, minutes, Health::Healthy).await)
+    };
+
+    assert!(step(15, 0).await.is_empty());
+    let start = world.minute();
+    assert_eq!(step(5, 60).await, [(start, None)]);
+    assert_eq!(step(4, 4).await, [(start, None)]);
+    assert!(step(5, 0).await[0].1.is_some());
+    world.fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_record_keeps_its_beginning_after_that_has_left_the_examined_hour() {
+    let world = World::new().await;
+    let (frontend, id) = world.open_incident().await;
+    world.step(&frontend, 4, Health::Healthy).await;
+    world.step(&frontend, 5, Health::Slow).await;
+    world.step(&frontend, 55, Health::Slow).await;
+
+    let record = frontend.record(&id).await;
+    assert_eq!(periods(std::slice::from_ref(&record)), [(ONSET, None)]);
+    assert_eq!(record["failedRequests"], 5 * REQUESTS_PER_MINUTE);
+    world.fixture.close().await;
 }
 
 #[tokio::test]
@@ -297,6 +341,7 @@ async fn spans_that_arrive_late_withdraw_an_incident_about_their_absence() {
 async fn history_that_is_imported_into_an_examined_range_is_computed_on_request() {
     let world = World::new().await;
     let frontend = world.start_frontend();
+    frontend.examine().await;
     for _ in 0..3 {
         assert!(world.step(&frontend, 40, Health::Healthy).await.is_empty());
     }
