@@ -65,8 +65,8 @@ pub(super) fn page_url(external_url: &Url, tenant: &TenantId, query: IncidentQue
     page
 }
 
-/// Returns a sample for each ongoing incident, with its duration in seconds. Of several incidents with the same labels,
-/// only the first and most severe one is kept, because duplicate labels would fail the whole rule.
+/// Returns a sample for each ongoing incident, with its duration in seconds. Of several incidents
+/// with the same labels and no record, only the first and most severe one is kept.
 pub(super) fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
     let ongoing = report.incidents.iter().filter(|it| it.end.is_none());
     let samples = ongoing.map(|incident| {
@@ -88,9 +88,11 @@ pub(super) fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSamp
         }
     });
     let mut seen = BTreeSet::new();
-    samples
-        .filter(|sample| seen.insert(sample.labels.clone()))
-        .collect()
+    let is_new = |sample: &InstantSample| {
+        let id = sample.annotations.get(INCIDENT_ID).cloned();
+        seen.insert((sample.labels.clone(), id))
+    };
+    samples.filter(is_new).collect()
 }
 
 /// Returns the permanent link of a record, or else a link to the incident's time range.

@@ -7,7 +7,7 @@ use takt_model::UnixNano;
 use takt_model::rules::AlertRule;
 
 use crate::group::RuleEvaluationError;
-use crate::incidents::is_same_incident;
+use crate::incidents::{INCIDENT_ID, INCIDENT_START, is_same_incident};
 use crate::labels::Labels;
 
 /// How long notifications about a resolved alert are repeated, in case an Alertmanager missed the first one.
@@ -85,9 +85,25 @@ impl Alerts {
         series: &[AlertSeries],
     ) -> Result<(), RuleEvaluationError> {
         let mut found = BTreeMap::new();
+        let mut others = Vec::new();
         for series in series {
             let alert = Alert::new(rule, at, series);
-            let labels = alert_labels(rule, &series.labels, series.value);
+            match self.labels_of_record(&alert) {
+                Some(labels) if !found.contains_key(labels) => {
+                    found.insert(labels.clone(), alert);
+                }
+                _ => others.push((alert_labels(rule, &series.labels, series.value), alert)),
+            }
+        }
+
+        for (mut labels, alert) in others {
+            // Two incidents can have the same cause, and each must page.
+            if let Some(start) = alert.annotations.get(INCIDENT_START)
+                && found.contains_key(&labels)
+            {
+                let identity = alert.annotations.get(INCIDENT_ID).unwrap_or(start);
+                labels = labels.with("incident", identity);
+            }
             if found.insert(labels.clone(), alert).is_some() {
                 return Err(RuleEvaluationError::DuplicateLabels(labels));
             }
@@ -105,8 +121,19 @@ impl Alerts {
         Ok(())
     }
 
-    /// Gives each incident in `found` the labels of its active alert. A revised cause then changes
-    /// only the annotations, and pages nobody again.
+    /// Returns the labels of the active alert that has the same incident record as `new`. A revised
+    /// cause then changes only the annotations, and pages nobody again.
+    fn labels_of_record(&self, new: &Alert) -> Option<&Labels> {
+        let id = new.annotations.get(INCIDENT_ID)?;
+        let mut alerts = self.0.iter();
+        let same = alerts.find(|(_, alert)| {
+            !matches!(alert.phase, AlertPhase::Resolved { .. })
+                && alert.annotations.get(INCIDENT_ID) == Some(id)
+        });
+        same.map(|it| it.0)
+    }
+
+    /// Gives the incidents in `found` that no record identifies the labels of their active alerts.
     fn keep_labels_of_incidents(&self, found: &mut BTreeMap<Labels, Alert>) {
         let is_active = |alert: &Alert| !matches!(alert.phase, AlertPhase::Resolved { .. });
         for (labels, alert) in &self.0 {

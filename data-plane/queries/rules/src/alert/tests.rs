@@ -229,7 +229,7 @@ fn a_rule_that_goes_resolves_what_fires() {
 fn incident(cause: &str, start: u64, services: &str) -> AlertSeries {
     let annotations = [
         ("summary", cause.to_owned()),
-        (crate::INCIDENT_START, start.to_string()),
+        (INCIDENT_START, start.to_string()),
         (crate::INCIDENT_SERVICES, services.to_owned()),
     ];
     AlertSeries {
@@ -273,4 +273,31 @@ fn another_incident_gets_its_own_alert() {
     for other in [incident("db", 600, "api"), incident("db", 900, "web")] {
         assert_eq!(firing_incidents(&[&first, &[other]]), ["db db"]);
     }
+}
+
+fn record(id: &str, cause: &str) -> AlertSeries {
+    let mut series = incident(cause, 600, "web");
+    let annotations = [("summary", id), (INCIDENT_ID, id)];
+    let annotations = annotations.map(|(key, text)| (key.to_owned(), text.to_owned()));
+    series.annotations.extend(annotations);
+    series
+}
+
+#[test]
+fn each_record_keeps_its_alert_whatever_the_causes_of_the_others() {
+    let firing = |results: &[&[AlertSeries]]| {
+        let mut firing = firing_incidents(results);
+        firing.sort();
+        firing
+    };
+    let first = [record("a", "db")];
+
+    let same_cause = [record("b", "db"), record("a", "db")];
+    assert_eq!(firing(&[&first, &same_cause]), ["db a", "db b"]);
+
+    let former_cause = [record("b", "db"), record("a", "api")];
+    assert_eq!(firing(&[&first, &former_cause]), ["db a", "db b"]);
+
+    let different_causes = [record("a", "db"), record("b", "api")];
+    assert_eq!(firing(&[&different_causes, &same_cause]), ["api b", "db a"]);
 }
