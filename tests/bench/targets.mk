@@ -7,7 +7,7 @@ INSTALL_CLICKHOUSE := $(TOOLS)/bench-python/bin/python -m pip install --quiet --
 	--disable-pip-version-check --requirement tests/bench/growth/requirements-clickhouse.txt
 
 .PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-maintenance bench-growth bench-company bench-volume bench-rules \
-	bench-availability bench-sampling bench-generator bench-incidents bench-root-cause compare-imports
+	bench-availability bench-sampling bench-generator bench-incidents bench-incident-cost bench-root-cause compare-imports
 
 bench: ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
 	$(BUILD_RELEASE) $(if $(BINARY),,--bin takt) --bin takt-bench
@@ -72,6 +72,10 @@ bench-generator: ## Measure the metrics generator per span and per series
 bench-incidents: $(BENCH_PYTHON) ## Measure how often incidents name the right cause, and count false incidents (BENCH_ARGS=--help, BINARY)
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
 	PYTHONPATH=tests/bench/growth $(TOOLS)/bench-python/bin/python tests/bench/incidents --takt $(BENCH_BINARY) $(BENCH_ARGS)
+
+bench-incident-cost: $(BENCH_PYTHON) ## Measure background detection on the company's traffic, in real time (BENCH_ARGS=--help, BINARY)
+	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
+	$(TOOLS)/bench-python/bin/python tests/bench/growth/incident_cost.py --takt $(BENCH_BINARY) $(BENCH_ARGS)
 
 bench-root-cause: ## Measure how often "Why is it slower?" names the faulty service (NEZHA=DIR, DAYS)
 	$(if $(NEZHA),,$(error set NEZHA to a checkout of https://github.com/IntelligentDDS/Nezha))
