@@ -153,7 +153,7 @@ async fn an_alerting_rule_fires_and_a_recording_rule_writes_its_series() {
     listed.await.unwrap();
 }
 
-/// Rules that define one group in two namespaces. Only the first counts spans when they end.
+/// Rules that define one group in two namespaces. Only the second counts spans when they start.
 const JOB_RULES: &str = "
 namespace: ended
 groups:
@@ -163,7 +163,7 @@ groups:
     labels: { counted: end }
     rules:
       - alert: Errors
-        expr: '{ status = error } | count_over_time() by (name) > 0 with (span_time=end)'
+        expr: '{ status = error } | count_over_time() by (name) > 0'
         for: 2s
 ---
 namespace: started
@@ -174,11 +174,11 @@ groups:
     labels: { counted: start }
     rules:
       - alert: Errors
-        expr: '{ status = error } | count_over_time() by (name) > 0'
+        expr: '{ status = error } | count_over_time() by (name) > 0 with (span_time=start)'
 ";
 
 #[tokio::test]
-async fn a_job_that_is_longer_than_the_window_fires_a_rule_that_counts_spans_at_their_end() {
+async fn a_job_that_is_longer_than_the_window_fires_a_rule_unless_it_counts_start_times() {
     let dir = directory();
     let receivers = RulerReceivers::start().await;
     let server = start(&dir, &receivers.config("")).await;

@@ -14,9 +14,14 @@ use takt_model::{TenantId, TimeRange, UnixNano, format_float};
 use takt_query::request::MetricsRequest;
 use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
 use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
+use takt_traceql::{Hint, PREFER_END_TIME_HINT, SPAN_TIME_HINT, Static};
 use takt_wire::tempopb::PartialStatus;
 
 use super::incidents;
+
+/// Windows up to this length count spans at their end by default. Longer ones miss few spans, and
+/// profit from rollups, which know only start times.
+const MAX_END_TIME_WINDOW: Duration = Duration::from_secs(15 * 60);
 
 /// The parts of a query frontend that rule queries use.
 #[derive(Debug, Clone)]
@@ -111,12 +116,29 @@ impl RuleQuery {
 /// averages over the window.
 fn instant_request(query: &str, window: TimeRange) -> MetricsRequest {
     MetricsRequest {
-        query: query.to_owned(),
+        query: with_default_span_time(query, window),
         step: window.end.0 - window.start.0 + 1,
         window,
         instant: true,
         exemplars: 0,
         max_series: 0,
+    }
+}
+
+/// Makes a short window count spans when they end, unless `text` chooses a time itself. A span
+/// arrives after its end, so a window of start times never sees one that is longer than the window.
+fn with_default_span_time(text: &str, window: TimeRange) -> String {
+    let is_short = window.start >= window.end.minus(MAX_END_TIME_WINDOW);
+    match takt_traceql::parse(text) {
+        Ok(mut query) if is_short && query.hint(SPAN_TIME_HINT).is_none() => {
+            query.hints.push(Hint {
+                name: PREFER_END_TIME_HINT.to_owned(),
+                value: Static::Bool(true),
+            });
+            query.to_string()
+        }
+        // The query frontend reports a syntax error.
+        _ => text.to_owned(),
     }
 }
 

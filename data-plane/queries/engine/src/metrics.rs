@@ -69,7 +69,10 @@ use std::collections::BTreeSet;
 
 use takt_trace::rollup::FINE_PER_POWER;
 use takt_trace::{Column, Projection};
-use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, SPAN_TIME_HINT, Static};
+use takt_traceql::{
+    Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, PREFER_END_TIME_HINT, SPAN_TIME_HINT,
+    Static,
+};
 
 use crate::search::SearchPlan;
 
@@ -158,6 +161,7 @@ impl MetricsOptions {
                 ("extrapolate", Static::Bool(flag)) => self.extrapolate = *flag,
                 ("precise", Static::Bool(flag)) => self.precise = *flag,
                 (SPAN_TIME_HINT, Static::String(time)) => self.by_end_time = time == "end",
+                (PREFER_END_TIME_HINT, Static::Bool(true)) => self.by_end_time = true,
                 ("sample", Static::Bool(flag)) => self.sample = flag.then_some(SAMPLE),
                 ("sample", Static::Float(ratio)) if *ratio > 0.0 && *ratio < 1.0 => {
                     self.sample = Some(*ratio);
