@@ -181,7 +181,8 @@ fn add_to_selection(
     let report = &mut response.message;
     report.identify(records);
     if request.filter.is_none() && report.add_long_incidents(records, &request.selection) {
-        let warning = "an incident that has lasted for hours may concern another environment";
+        let warning =
+            "a long incident is listed from its record, and may concern another environment";
         warn(response, warning.to_owned());
     }
 }

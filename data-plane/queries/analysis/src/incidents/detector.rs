@@ -119,6 +119,7 @@ impl Findings {
             self.incidents.push(IncidentRecord {
                 baselines: FrozenBaseline::of_episode(&explained.episode),
                 incident: explained.into_incident(),
+                has_lessened: false,
             });
         } else {
             self.minor_changes.push(explained.into_incident());

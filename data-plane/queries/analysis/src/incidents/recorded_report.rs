@@ -7,7 +7,7 @@ use takt_query::{QueryError, QueryResponse, RequestContext};
 
 use super::HISTORY_MINUTES;
 use super::examiner::MAX_MINOR_CHANGES;
-use super::records::{IncidentRecords, MAX_REVISED_AGE};
+use super::records::IncidentRecords;
 use super::report::{Incident, IncidentReport, SymptomChart};
 use crate::status_and_message;
 use crate::timeline::{Steps, TimelineRequest};
@@ -74,11 +74,13 @@ impl IncidentReport {
         let matches = records.match_records(&Vec::from_iter(&self.incidents));
         let mut computed = Vec::from_iter(self.incidents.drain(..).zip(matches));
         let known_incidents = computed.len();
+        let undetectable = Vec::from_iter(records.beyond_detection(self.end));
 
         for (at, recorded) in records.incidents().enumerate() {
             let same = computed.iter().position(|it| it.1 == Some(at));
+            let is_detectable = !undetectable.contains(&recorded);
             match same {
-                Some(same) if is_better(&computed[same].0, recorded) => {
+                Some(same) if is_detectable && is_better(&computed[same].0, recorded) => {
                     computed[same].0.id.clone_from(&recorded.id);
                 }
                 _ => {
@@ -120,25 +122,22 @@ impl IncidentReport {
         self.incidents.sort_by_key(|it| it.end.is_some());
     }
 
-    /// Adds the open records that began too long ago to be detected again, although they may
-    /// concern spans that the report leaves out. Returns whether it has added any.
+    /// Lists the open records that detection no longer finds ongoing, although they may concern
+    /// spans that the report leaves out. Returns whether there are any.
     pub fn add_long_incidents(
         &mut self,
         records: &IncidentRecords,
         selection: &ServiceSelection,
     ) -> bool {
-        let is_missing = |recorded: &&Incident| {
-            recorded.end.is_none()
-                && recorded.start + MAX_REVISED_AGE < self.end
-                && self.incidents.iter().all(|it| it.id != recorded.id)
-        };
-        let missing = records.incidents().filter(is_missing);
-        let missing = Vec::from_iter(missing.filter_map(|it| self.select(it, selection)));
+        let open = records.beyond_detection(self.end);
+        let open = Vec::from_iter(open.filter_map(|it| self.select(it, selection)));
+        let has_any = !open.is_empty();
 
-        let has_added = !missing.is_empty();
-        self.incidents.extend(missing);
+        self.incidents
+            .retain(|computed| open.iter().all(|it| it.id != computed.id));
+        self.incidents.extend(open);
         self.incidents.sort_by_key(|it| it.end.is_some());
-        has_added
+        has_any
     }
 
     pub fn add_warning(&mut self, warning: &str) {

@@ -22,7 +22,7 @@ const MAX_SHIFT: u64 = 10 * 60;
 /// A record is revised for this long after its end, while late spans arrive.
 const REVISED_AFTER_END: u64 = 10 * 60;
 /// The age beyond which detection no longer reads an incident's whole baseline.
-pub(super) const MAX_REVISED_AGE: u64 = HISTORY_MINUTES as u64 * 60;
+const MAX_REVISED_AGE: u64 = HISTORY_MINUTES as u64 * 60;
 /// A start that precedes the examined hour can move forward by this much. A later one means that
 /// the incident's first episode is no longer examined.
 const MAX_LATE_SHIFT: u64 = 3 * 60;
@@ -32,6 +32,10 @@ pub(super) struct IncidentRecord {
     /// Its chart has steps of a minute.
     pub(super) incident: Incident,
     pub(super) baselines: Vec<FrozenBaseline>,
+    /// Whether detection has ended the incident while it still did harm, as it does if a symptom is
+    /// nearer to its baseline than to its peak. Only a recovery then ends the record.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_lessened: bool,
 }
 
 /// The records of one tenant, in the order in which they were opened.
@@ -102,12 +106,13 @@ impl IncidentRecords {
             let began_before = incident.accepted.as_ref().is_some_and(|it| start <= it.at);
             let watched = symptoms.iter().filter(|it| record.watches(it)).count();
             // The record of a wide incident watches only some of its symptoms.
-            let is_full = record.baselines.len() == MAX_BASELINES;
+            let is_wide =
+                record.baselines.len() == MAX_BASELINES && start <= incident.start + MAX_SHIFT;
 
             began_before
                 && incident.start <= start + MAX_SHIFT
                 && watched > 0
-                && (is_full || watched == symptoms.len())
+                && (is_wide || watched == symptoms.len())
         })
     }
 
@@ -121,9 +126,16 @@ impl IncidentRecords {
     /// Returns the IDs of the open records with a symptom that still harms requests.
     pub(super) fn find_persisting(&self, timeline: &Timeline<'_>) -> BTreeSet<String> {
         let open = self.0.iter().filter(|it| it.incident.end.is_none());
-        open.filter(|record| record.baselines.iter().any(|it| it.persists(timeline)))
+        open.filter(|it| it.persists(timeline))
             .filter_map(|it| it.incident.id.clone())
             .collect()
+    }
+
+    /// Returns the open records that detection at `now` finds ended, or not at all.
+    pub(super) fn beyond_detection(&self, now: u64) -> impl Iterator<Item = &Incident> {
+        let open = self.0.iter().filter(|it| it.incident.end.is_none());
+        open.filter(move |it| it.has_lessened || it.incident.start + MAX_REVISED_AGE < now)
+            .map(|it| &it.incident)
     }
 
     /// Opens, revises and ends records.
@@ -148,12 +160,8 @@ impl IncidentRecords {
         }
 
         for incident in self.0.iter_mut().map(|it| &mut it.incident) {
-            let Some(id) = incident.id.as_ref().filter(|_| incident.accepted.is_none()) else {
-                continue;
-            };
-            // Detection already ends a symptom that is nearer to its baseline than to its peak.
-            let end = incident.end.or_else(|| recoveries.get(id).copied());
-            incident.end = end.filter(|_| !findings.persisting.contains(id));
+            let recovery = incident.id.as_ref().and_then(|id| recoveries.get(id));
+            incident.end = incident.end.or_else(|| recovery.copied());
         }
         self.remove_oldest();
     }
@@ -197,7 +205,15 @@ impl IncidentRecord {
         self.baselines.iter().any(|it| it.has_same_series(symptom))
     }
 
+    fn persists(&self, timeline: &Timeline<'_>) -> bool {
+        self.baselines.iter().any(|it| it.persists(timeline))
+    }
+
     fn recovery_time(&self, timeline: &Timeline<'_>) -> Option<u64> {
+        if self.persists(timeline) {
+            return None;
+        }
+
         let start = timeline.steps.step_at(self.incident.start);
         let mut end = start;
         for baseline in &self.baselines {
@@ -222,6 +238,14 @@ impl IncidentRecord {
         for baseline in &found.baselines {
             if self.baselines.len() < MAX_BASELINES && !self.watches(baseline) {
                 self.baselines.push(baseline.clone());
+            }
+        }
+
+        if !is_ongoing {
+            let id = self.incident.id.as_ref();
+            self.has_lessened |= id.is_some_and(|id| findings.persisting.contains(id));
+            if self.has_lessened {
+                return false;
             }
         }
 

@@ -231,7 +231,12 @@ async fn a_fault_that_only_lessens_keeps_its_record_open() {
     let start = world.minute();
     assert_eq!(step(5, 60).await, [(start, None)]);
     assert_eq!(step(4, 4).await, [(start, None)]);
-    assert!(step(5, 0).await[0].1.is_some());
+    let in_environment = frontend.list("since=1h&environment=production").await;
+    assert_eq!(periods(&in_environment), [(start, None)]);
+    let restarted = world.start_frontend().list("since=1h").await;
+    assert_eq!(periods(&restarted), [(start, None)]);
+
+    assert_eq!(step(5, 0).await, [(start, Some(start + 9))]);
     world.fixture.close().await;
 }
 
