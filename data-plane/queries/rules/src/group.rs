@@ -1,5 +1,6 @@
 //! A rule group with its state. Applies query results to the rules, and produces notifications and samples.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use takt_model::{UnixNano, format_duration};
 
 use crate::alert::{AlertNotification, AlertSeries, Alerts, ResendPolicy};
 use crate::evaluator::{InstantSample, RuleQueryError};
+use crate::incidents::INCIDENT_ID;
 use crate::labels::Labels;
 use crate::record::{RecordedSample, RecordedSeries};
 
@@ -138,7 +140,12 @@ impl RuleGroupState {
                 Vec::new()
             }
             (RuleKind::Record(rule), RuleState::Recorded(recorded)) => {
+                // Of several incidents with the same labels, the first is the most severe.
+                let mut incidents = BTreeSet::new();
                 let series: Vec<_> = samples
+                    .filter(|it| {
+                        !it.annotations.contains_key(INCIDENT_ID) || incidents.insert(&it.labels)
+                    })
                     .map(|sample| (Labels::from_attributes(&sample.labels), sample.value))
                     .collect();
                 recorded.evaluate(rule, tick.window_end, &series)?

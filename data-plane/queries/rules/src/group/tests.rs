@@ -52,6 +52,19 @@ fn alerts_are_of_the_moment_and_points_of_the_end_of_the_window() {
 }
 
 #[test]
+fn of_two_incidents_with_the_same_labels_the_first_is_recorded() {
+    let incident = |id: &str, seconds| InstantSample {
+        annotations: [(INCIDENT_ID.to_owned(), id.to_owned())].into(),
+        ..sample("a", seconds)
+    };
+    let samples = [incident("first", 60.0), incident("second", 120.0)];
+
+    let mut group = RuleGroupState::new(spec(BOTH));
+    let points = group.apply_query_result(1, tick(100), &samples).unwrap();
+    assert_eq!(Vec::from_iter(points.iter().map(|it| it.value)), [60.0]);
+}
+
+#[test]
 fn no_value_is_no_series() {
     let mut group = RuleGroupState::new(spec(BOTH));
     let points = group
