@@ -23,6 +23,7 @@ struct Tokens {
     other_tenant: String,
     operator: String,
     metrics_reader: String,
+    rule_writer: String,
     node: String,
     /// No token, an unknown one, a revoked one and an expired one.
     invalid: [String; 4],
@@ -42,6 +43,7 @@ impl Tokens {
             other_tenant: grant(server, "other", &all_scopes, "books").await,
             operator: grant(server, "operator", &["control:read"], "*").await,
             metrics_reader: grant(server, "metrics", &["metrics:read"], "shop").await,
+            rule_writer: grant(server, "rule-writer", &["rules:write"], "shop").await,
             node: grant(server, "node", &["control:node"], "*").await,
             invalid: [String::new(), "takt_nonsense".to_owned(), revoked, expired],
         }
@@ -176,6 +178,8 @@ async fn every_http_path_requires_a_token_with_the_right_scope() {
         let is_for_operators = path.starts_with("/status") || path.ends_with("metrics");
         let (allowed, denied) = if is_for_operators {
             (&tokens.operator, &tokens.reader)
+        } else if path.starts_with("/api/incidents/accept/") {
+            (&tokens.rule_writer, &tokens.reader)
         } else {
             (&tokens.reader, &tokens.operator)
         };
