@@ -98,7 +98,7 @@ mod tests {
             "=",
             "a=1 b=2",
             "{ status=error",
-            "status=eror",
+            "status=broken",
             "",
         ] {
             assert_eq!(suggest_query(input), None, "{input}");
