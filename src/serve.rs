@@ -157,6 +157,10 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
 
     let outcome = stages.wait_for_shutdown(&mut signals).await;
     ready.mark_stopping();
+    if outcome.is_ok() {
+        shutdown::wait_for_load_balancers(settings, &mut signals).await;
+    }
+    ready.leave_cluster();
     stages.drain(settings.server.drain_budget).await;
     records.query_log.flush_at_shutdown().await;
     storage.placement.close().await;

@@ -10,7 +10,7 @@ services:
     security_opt: ["no-new-privileges:true"]
     # `server.max_memory` defaults to half of this limit.
     mem_limit: ${TAKT_MEMORY:-2g}
-    # Must be longer than `server.drain_budget`.
+    # Must be longer than `server.shutdown_delay` and `server.drain_budget` together.
     stop_grace_period: 45s
     healthcheck:
       test: [CMD, takt, ready]

@@ -40,6 +40,7 @@ type FieldMapping = (&'static str, &'static str, ValueConverter, &'static str);
 const MOVES: &[FieldMapping] = &[
     ("", "", FLAG, "multitenancy_enabled>multitenancy.enabled auth_enabled>multitenancy.enabled"),
     ("", "query.", VERBATIM, "http_api_prefix"),
+    ("", "server.", TIME, "shutdown_delay"),
     ("server.", "server.", TIME, "graceful_shutdown_timeout>drain_budget"),
     ("distributor.", "overrides.defaults.ingestion.", NUMBER, "max_attribute_bytes max_span_attr_byte>max_attribute_bytes"),
     ("distributor.usage.", "overrides.defaults.", NUMBER, "cost_attribution.max_cardinality"),

@@ -15,7 +15,6 @@ const REASONS: &[SettingExplanation] = &[
     (NotNeeded, "enable_go_runtime_metrics span_profiling", "this setting applies only to the Go runtime"),
     (Differs, "memory", "Takt uses half the memory of its machine or container, unless `server.max_memory` is set"),
     (Differs, "use_otel_tracer", "Takt traces itself when `telemetry.self_tracing.endpoint` is set"),
-    (Unsupported, "shutdown_delay", "shutdown starts immediately; use a `preStop` hook to leave the load balancer first"),
     (Unsupported, "internal_server", "`/ready` and `/metrics` are served on the main HTTP port, with its TLS settings"),
     (Unsupported, "server.http_path_prefix", "only the query API can have a prefix; set `query.http_api_prefix`"),
     (Unsupported, "server.*_conn_limit", "Takt has no connection limit; limit connections in a proxy, or limit requests with `requests_per_second`"),

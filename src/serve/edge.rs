@@ -132,8 +132,12 @@ impl Readiness {
         }
     }
 
+    /// Makes `/ready` fail. The process still serves requests.
     pub(super) fn mark_stopping(&self) {
         self.stopping.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn leave_cluster(&self) {
         self.membership.iter().for_each(|it| it.leave());
     }
 

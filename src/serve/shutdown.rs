@@ -5,9 +5,35 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use futures::future::select_all;
 use takt_kit::Tasks;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
+use crate::config::{ProcessRole, Settings};
 use crate::signals::ShutdownSignals;
+
+/// The default of `server.shutdown_delay` for a process behind a load balancer.
+const LOAD_BALANCER_DELAY: Duration = Duration::from_secs(3);
+
+/// Waits while load balancers notice that the process is not ready. If it closed its connections at
+/// once, a request that was just being sent on one of them would fail.
+pub(super) async fn wait_for_load_balancers(settings: &Settings, signals: &mut ShutdownSignals) {
+    let has_clients = settings.target.has(ProcessRole::Distributor)
+        || settings.target.has(ProcessRole::QueryFrontend);
+    let is_balanced = has_clients && settings.cluster.is_some();
+    let default = is_balanced.then_some(LOAD_BALANCER_DELAY);
+    let delay = settings.server.shutdown_delay.or(default);
+    let Some(delay) = delay.filter(|it| !it.is_zero()) else {
+        return;
+    };
+
+    tracing::info!(
+        ?delay,
+        "not ready; serving until `server.shutdown_delay` is over"
+    );
+    tokio::select! {
+        () = sleep(delay) => {}
+        () = signals.recv() => {}
+    }
+}
 
 /// Groups of tasks, in shutdown order: receivers, sampler, block builder, live store, API, cluster membership and
 /// control plane.

@@ -3,6 +3,7 @@
 mod planning;
 mod pool;
 mod restore;
+mod shutdown;
 mod standby;
 
 use std::collections::BTreeMap;

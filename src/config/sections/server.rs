@@ -15,6 +15,8 @@ use crate::config::value::words;
 pub(crate) struct ServerConfig {
     pub(crate) http_listen_address: SocketAddr,
     pub(crate) grpc_listen_address: SocketAddr,
+    /// `None` if the key is not set. The default depends on the process's roles.
+    pub(crate) shutdown_delay: Option<Duration>,
     pub(crate) drain_budget: Duration,
     pub(crate) max_memory: ByteSize,
     /// TLS settings of the HTTP and gRPC ports, or `None` if they are unencrypted.
@@ -68,6 +70,11 @@ impl ServerConfig {
                     "grpc_listen_address",
                     "127.0.0.1:9095",
                     "Address for gRPC only, for proxies that cannot use one port for both gRPC and HTTP.",
+                ),
+                shutdown_delay: fields.optional_value(
+                    "shutdown_delay",
+                    "`3s` in a cluster's distributors and query frontends, and otherwise `0s`",
+                    "How long the process keeps serving after SIGTERM while `/ready` fails, so that load balancers stop using it. `drain_budget` begins afterwards. A second signal ends the delay.",
                 ),
                 drain_budget: fields.value(
                     "drain_budget",
