@@ -1,5 +1,6 @@
 //! Divides sampled traces into *measurements*: the own time of each request, the time of each call, and each queue delay.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ const NODE_KEYS: [&str; 3] = ["k8s.node.name", "host.name", "host.id"];
 const ZONE_KEYS: [&str; 1] = ["cloud.availability_zone"];
 
 /// A service, database, queue or external host. Unlike a [`ServiceMapNodeId`], it owns its texts.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Component {
     pub(crate) kind: NodeKind,
     pub(crate) name: String,
@@ -38,6 +39,18 @@ impl Component {
             namespace: &self.namespace,
             server: &self.server,
         }
+    }
+}
+
+impl Ord for Component {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.id().cmp(&other.id())
+    }
+}
+
+impl PartialOrd for Component {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -48,7 +48,7 @@ pub use metrics::referenced_fields::for_each_field;
 pub use metrics::{
     CompensatedSum, ConfidenceBound, Exemplar, ExemplarCandidate, GroupStepValues, MetricsGroup,
     MetricsOptions, MetricsPlan, PartialMetrics, SamplingStats, Series, SteppedTimeRange,
-    WeightedSum, compute_partial_metrics, evaluate,
+    WeightedSum, cmp_texts, compute_partial_metrics, evaluate,
 };
 pub use projection::{predicate_columns, tag_columns};
 pub use search::{

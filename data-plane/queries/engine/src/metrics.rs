@@ -57,7 +57,7 @@ pub use minute_counts::resource_attributes;
 pub use narrow::narrow_interval;
 pub use partial::{
     ExemplarCandidate, GroupStepValues, MetricsGroup, PartialMetrics, PartialMetricsLimits,
-    WeightedSum,
+    WeightedSum, cmp_texts,
 };
 pub use quantile::fine_quantile;
 pub use rollup::{accumulate_rollup, filter_rollup_rows};

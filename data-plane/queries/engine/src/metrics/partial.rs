@@ -315,12 +315,24 @@ pub(super) fn cmp_keys(a: &[Option<Value>], b: &[Option<Value>]) -> Ordering {
 /// order.
 pub(super) fn cmp_values(a: Option<&Value>, b: Option<&Value>) -> Ordering {
     match (a, b) {
-        (Some(Value::String(a)), Some(Value::String(b))) => a.cmp(b),
+        (Some(Value::String(a)), Some(Value::String(b))) => cmp_texts(a, b),
         (Some(Value::Int(a)), Some(Value::Int(b))) => a.cmp(b),
         (Some(Value::Float(a)), Some(Value::Float(b))) => a.total_cmp(b),
         (Some(Value::Bool(a)), Some(Value::Bool(b))) => a.cmp(b),
         (Some(Value::Other(a)), Some(Value::Other(b))) => a.cmp(b),
         _ => type_rank(a).cmp(&type_rank(b)),
+    }
+}
+
+/// Orders texts as [`str::cmp`] does, but is much faster for empty ones. Their pointers are dangling,
+/// and glibc's `memcmp` for AVX-512 stalls on an unmapped address even if it compares no bytes.
+#[inline]
+#[must_use]
+pub fn cmp_texts(a: &str, b: &str) -> Ordering {
+    if a.is_empty() || b.is_empty() {
+        a.len().cmp(&b.len())
+    } else {
+        a.cmp(b)
     }
 }
 

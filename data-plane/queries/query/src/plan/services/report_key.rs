@@ -4,7 +4,9 @@
 //! between processes. Each [`ServiceReportKey`] is a group. The index of a cell is `slot * CELLS_PER_SLOT + offset`. Slot 0 is the
 //! previous period, and the others are the steps. The offset is a duration bucket, or [`FIRST_TALLY`] plus a counter's index.
 
-use takt_engine::{MetricsGroup, Value};
+use std::cmp::Ordering;
+
+use takt_engine::{MetricsGroup, Value, cmp_texts};
 use takt_trace::rollup::{ActivityKind, MAX_FINE, TALLIES};
 use takt_trace::services::{Node, NodeKind, ServiceName};
 
@@ -15,12 +17,29 @@ pub const STORED_COUNT: u32 = CELLS_PER_SLOT - 1;
 const _: () = assert!(FIRST_TALLY as usize + TALLIES <= STORED_COUNT as usize);
 
 /// Identifies a node of the service map, regardless of environment and version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ServiceMapNodeId<'a> {
     pub kind: NodeKind,
     pub name: &'a str,
     pub namespace: &'a str,
     pub server: &'a str,
+}
+
+/// The same order as a derived one. It is faster, because most nodes have an empty text.
+impl Ord for ServiceMapNodeId<'_> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.kind
+            .cmp(&other.kind)
+            .then_with(|| cmp_texts(self.name, other.name))
+            .then_with(|| cmp_texts(self.namespace, other.namespace))
+            .then_with(|| cmp_texts(self.server, other.server))
+    }
+}
+
+impl PartialOrd for ServiceMapNodeId<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// The key of one group of a service report's counts. It says which spans or calls the group counts.
