@@ -80,12 +80,12 @@ fn render_incident(incident: &Value, screen: &TerminalScreen) -> String {
         lines.push(format!("  Symptom  {}", str_field(symptom, "summary")));
     }
     for (rank, cause) in (1..).zip(array_field(incident, "causes")) {
-        lines.push(format!(
-            "  Cause {rank}  {} {}: {}",
-            str_field(cause, "kind"),
-            service_label(cause, "name"),
-            str_field(cause, "summary")
-        ));
+        let kind = str_field(cause, "kind");
+        let name = service_label(cause, "name");
+        // The cause "telemetry pipeline" already names its kind.
+        let name = name.strip_prefix(&format!("{kind} ")).unwrap_or(&name);
+        let summary = str_field(cause, "summary");
+        lines.push(format!("  Cause {rank}  {kind} {name}: {summary}"));
         for (key, label) in [("evidence", "-"), ("examples", "Example trace:")] {
             let items = array_field(cause, key).iter().filter_map(Value::as_str);
             lines.extend(items.map(|item| format!("           {label} {item}")));

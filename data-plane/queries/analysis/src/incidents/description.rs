@@ -19,6 +19,8 @@ const MIN_DOMINANT_FRACTION: f64 = 0.85;
 /// Such a version or pod narrows a cause down if it has at most this fraction of the measurements.
 const MAX_MEASURED_FRACTION: f64 = 0.5;
 const MIN_DOMINANT_ANOMALIES: usize = 8;
+/// A cause is described by one error only if that error has this fraction of the failures.
+const MIN_MAIN_ERROR_FRACTION: f64 = 1.0 / 3.0;
 
 pub(super) struct Description<'d, 'c, 'a> {
     pub(super) finding: &'d Finding<'c, 'a>,
@@ -65,7 +67,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             name: name.to_owned(),
             namespace: namespace.to_owned(),
             summary: format!("{subject} {}.", self.predicate(&details)),
-            evidence: self.evidence(),
+            evidence: self.evidence(&details),
             examples: self.examples(),
             details,
         }
@@ -84,6 +86,22 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             }
         }
         Some(harm.into_iter().max_by(|a, b| a.1.total_cmp(&b.1))?.0)
+    }
+
+    /// Returns the description of the most harmful error, unless the failures are spread over many.
+    fn main_error(&self) -> Option<&'a str> {
+        let description = self.worst(|_, it| it.failure)?;
+        let name = error_name(description);
+
+        let mut own = 0.0;
+        let mut all = 0.0;
+        for (_, anomaly) in self.anomalies() {
+            all += anomaly.weight;
+            if anomaly.failure.is_some_and(|it| error_name(it) == name) {
+                own += anomaly.weight;
+            }
+        }
+        (own >= MIN_MAIN_ERROR_FRACTION * all).then_some(description)
     }
 
     /// Returns the cells that count all requests of the suspected service, or none if the suspect is not a service.
@@ -174,7 +192,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
                 self.requests().map(|it| &it.work.operation).collect(),
             ),
             statement: operation.filter(|it| it.1).map(|it| it.0.to_owned()),
-            exception: self.worst(|_, it| it.failure).and_then(|description| {
+            exception: self.main_error().and_then(|description| {
                 let error = ErrorDescription::parse(description);
                 [error.kind, error.message]
                     .into_iter()
@@ -304,9 +322,9 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
         format!("rejects calls{}", self.with_error())
     }
 
-    /// Returns the words that name the most harmful error, if it has a type or a message.
+    /// Returns the words that name the main error, if it has a type or a message.
     fn with_error(&self) -> String {
-        let description = self.worst(|_, it| it.failure).unwrap_or_default();
+        let description = self.main_error().unwrap_or_default();
         let error = ErrorDescription::parse(description);
         if error.kind.is_empty() && error.message.is_empty() {
             return String::new();
@@ -315,7 +333,9 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
     }
 
     fn failure_predicate(&self) -> String {
-        let description = self.worst(|_, it| it.failure).unwrap_or_default();
+        let Some(description) = self.main_error() else {
+            return "fails more often, with several different errors".to_owned();
+        };
         let mut earlier = self.requests().flat_map(|it| &it.anomalies[0]);
         let (is_new, name) = (
             !earlier.any(|it| it.failure == Some(description)),
@@ -330,7 +350,25 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
         }
     }
 
-    fn evidence(&self) -> Vec<String> {
+    /// Returns the name of `service`, with its version or pod if the finding covers only that.
+    fn covered_part(&self, service: &Component, details: &CauseDetails) -> String {
+        let scope = self.finding.suspect.scope;
+        let is_in_all = |value: &String, field: fn(&Instance) -> &String| {
+            let mut cells = self.finding.cells.iter();
+            cells.all(|it| field(scope.member(it).1) == value)
+        };
+
+        let name = &service.name;
+        match (&details.version, &details.pod) {
+            (_, Some(pod)) if is_in_all(pod, |it| &it.pod) => format!("{name} (pod {pod})"),
+            (Some(version), _) if is_in_all(version, |it| &it.version) => {
+                format!("{name} {version}")
+            }
+            _ => name.clone(),
+        }
+    }
+
+    fn evidence(&self, details: &CauseDetails) -> Vec<String> {
         let (suspect, cells) = (self.finding.suspect, &self.finding.cells);
         let sum = |value: fn(&Cell<'a>) -> f64| cells.iter().map(|it| value(it)).sum::<f64>();
         let (count, weight) = (
@@ -338,20 +376,24 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             sum(|it| it.measured[1].weight),
         );
         let fraction = percent(self.anomalies().map(|it| it.1.weight).sum::<f64>() / weight);
+        let part = |service| self.covered_part(service, details);
         let things = match (&cells[0].work.kind, suspect.scope) {
-            (WorkKind::Request, Scope::Service(it, _)) => format!("requests to {}", it.name),
+            (WorkKind::Request, Scope::Service(it, _)) => match &details.endpoint {
+                Some(endpoint) => format!("requests to {endpoint} in {}", part(it)),
+                None => format!("requests to {}", part(it)),
+            },
             (WorkKind::Request, _) => "requests".to_owned(),
             (WorkKind::Call(_), Scope::Service(it, Facet::IncomingCalls) | Scope::Backend(it)) => {
-                format!("calls to {}", it.name)
+                format!("calls to {}", part(it))
             }
-            (WorkKind::Call(_), Scope::Service(it, _)) => format!("calls of {}", it.name),
+            (WorkKind::Call(_), Scope::Service(it, _)) => format!("calls of {}", part(it)),
             (WorkKind::Call(_), _) => "calls".to_owned(),
             (WorkKind::Wait(queue), _) => format!("messages in {}", queue.name),
         };
         let [value, usual] = self.typical_values();
         let finding = match suspect.kind {
             AnomalyKind::Failure => {
-                let description = self.worst(|_, it| it.failure).unwrap_or_default();
+                let description = self.main_error().unwrap_or_default();
                 format!("failed, most often with: {}", error_details(description))
             }
             AnomalyKind::Slow => format!(
@@ -360,7 +402,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
                 duration(usual)
             ),
             AnomalyKind::MoreCalls => format!(
-                "made more calls than usual, typically {} instead of {}",
+                "made this call more often than usual, typically {} times instead of {}",
                 number(value),
                 number(usual)
             ),

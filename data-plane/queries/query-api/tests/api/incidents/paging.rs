@@ -282,3 +282,25 @@ async fn a_slowdown_at_the_same_time_of_every_day_is_a_minor_change() {
     }
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn a_cause_with_many_different_errors_singles_out_none_of_them() {
+    let incidents = incidents_of(|second, request| {
+        let request = request(0).named("POST /pay").at(second, 20);
+        let kinds = ["Timeout", "Reset", "Deadlock", "Invalid", "Limited"];
+        let turn = usize::try_from(second / 4 % 10).unwrap();
+        match kinds.get(turn).filter(|_| second > ONSET) {
+            Some(kind) => {
+                let failed = request.failed("").event("exception");
+                vec![failed.saying("exception.type", *kind)]
+            }
+            None => vec![request],
+        }
+    })
+    .await;
+
+    let cause = &incidents[0]["causes"][0];
+    let expected = "cart fails more often, with several different errors.";
+    assert_eq!(cause["summary"], expected, "{incidents:#}");
+    assert_eq!(cause["exception"], Value::Null);
+}
