@@ -96,7 +96,7 @@ impl Frontends for ClusterFrontends {
 
     async fn call_owner(&self, tenant: &TenantId, request: &OwnerRequest) -> OwnerResponse {
         let LocalOrPeer::Remote(peer, _) = self.owner_of(tenant) else {
-            return OwnerResponse::Unavailable("the tenant has just moved".to_owned());
+            return OwnerResponse::Unavailable("the tenant has just moved; try again".to_owned());
         };
         let within = match request {
             OwnerRequest::Snapshot => SNAPSHOT_TIMEOUT,
@@ -112,7 +112,7 @@ impl Frontends for ClusterFrontends {
         peer.call(call).await.unwrap_or_else(|status| {
             let reason = status.message();
             OwnerResponse::Unavailable(format!(
-                "the process that records this tenant's incidents is unavailable: {reason}"
+                "the process that records this tenant's incidents is unavailable: {reason}; try again"
             ))
         })
     }
@@ -122,8 +122,11 @@ impl Frontends for ClusterFrontends {
         let roles = [Role::QueryFrontend];
         let others = &self.others;
         let responses = others.post::<OwnerResponse>(OWNER_PATH, &document, &roles, CHANGE_TIMEOUT);
+        let responses = responses.await;
+
         // A process of an earlier release has no records.
-        responses.await.failed_nodes.is_empty()
+        let is_done = |it: &OwnerResponse| matches!(it, OwnerResponse::Done);
+        responses.failed_nodes.is_empty() && responses.documents.iter().all(is_done)
     }
 }
 

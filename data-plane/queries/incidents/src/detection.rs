@@ -19,7 +19,7 @@ use crate::Incidents;
 use crate::coverage::{Coverage, cell_start};
 use crate::owner::Snapshot;
 use crate::redaction::Removal;
-use crate::store::RecordError;
+use crate::store::{RecordError, RecordWriter};
 
 /// The time that each round examines.
 pub(crate) const WINDOW: Duration = Duration::from_hours(1);
@@ -50,7 +50,7 @@ pub enum DetectionError {
 #[derive(Debug)]
 pub(crate) struct TenantDetection {
     /// Locked during a round, and during any other change of the records.
-    detector: tokio::sync::Mutex<IncidentDetector>,
+    recorder: tokio::sync::Mutex<Recorder>,
     /// `None` until the records are loaded.
     snapshot: Mutex<Option<Arc<Snapshot>>>,
     /// The last time at which the tenant received spans, or at which this state was created.
@@ -59,10 +59,16 @@ pub(crate) struct TenantDetection {
     has_run_for_rule: AtomicBool,
 }
 
+#[derive(Debug, Default)]
+struct Recorder {
+    detector: IncidentDetector,
+    writer: RecordWriter,
+}
+
 impl TenantDetection {
     fn new() -> Self {
         Self {
-            detector: tokio::sync::Mutex::default(),
+            recorder: tokio::sync::Mutex::default(),
             snapshot: Mutex::default(),
             active_at: Mutex::new(Instant::now()),
             has_run_for_rule: AtomicBool::new(false),
@@ -79,7 +85,8 @@ impl TenantDetection {
 }
 
 impl Incidents {
-    /// Runs one round for each of this process's tenants that is `active` or has open records.
+    /// Runs one round for each of this process's tenants that is `active`, or has open records that
+    /// can end without spans.
     pub async fn examine_tenants(&self, active: &BTreeSet<TenantId>) {
         let context = RequestContext::new(&self.0.executor)
             .without_billing()
@@ -122,7 +129,10 @@ impl Incidents {
             is_in_use || (is_recent && self.is_owner(tenant) && self.may_record(tenant))
         });
         let due = tenants.iter().filter(|(tenant, state)| {
-            active.contains(tenant) || state.snapshot().is_some_and(|it| it.records.has_open())
+            active.contains(tenant)
+                || state
+                    .snapshot()
+                    .is_some_and(|it| it.records.can_end_while_idle())
         });
         due.map(|(tenant, state)| (tenant.clone(), Arc::clone(state)))
             .collect()
@@ -169,13 +179,13 @@ impl Incidents {
         state: &TenantDetection,
         needed: UnixNano,
     ) -> Result<(), DetectionError> {
-        let mut detector = state.detector.lock().await;
+        let mut recorder = state.recorder.lock().await;
         if state.snapshot().is_some_and(|it| it.examined_at >= needed) {
             return Ok(());
         }
 
         self.0.metrics.rounds.inc();
-        let result = self.examine(context, tenant, state, &mut detector).await;
+        let result = self.examine(context, tenant, state, &mut recorder).await;
         if result.is_err() {
             self.0.metrics.failures.inc();
         }
@@ -187,8 +197,9 @@ impl Incidents {
         context: &RequestContext,
         tenant: &TenantId,
         state: &TenantDetection,
-        detector: &mut IncidentDetector,
+        recorder: &mut Recorder,
     ) -> Result<(), DetectionError> {
+        let Recorder { detector, writer } = recorder;
         let mut snapshot = Arc::unwrap_or_clone(self.load_snapshot(tenant, state).await?);
         let now = self.0.executor.now();
         let window = TimeRange {
@@ -210,7 +221,7 @@ impl Incidents {
         };
 
         snapshot.since = now.minus(REMEMBERED).as_secs();
-        snapshot.records = self.record(tenant, &snapshot, &findings).await?;
+        snapshot.records = self.record(writer, tenant, &snapshot, &findings).await?;
         snapshot.examined_at = now;
         // Without counts, readers take the window's new spans for unexamined.
         if let Some(coverage) = coverage {
@@ -232,6 +243,7 @@ impl Incidents {
     /// Saves the records if the findings change them. Returns the recent ones.
     async fn record(
         &self,
+        writer: &mut RecordWriter,
         tenant: &TenantId,
         snapshot: &Snapshot,
         findings: &Findings,
@@ -242,14 +254,14 @@ impl Incidents {
             return Ok(records.since(snapshot.since));
         }
 
-        let mut stored = self.0.store.load(tenant).await?;
+        let mut stored = writer.load(&self.0.store, tenant).await?;
         stored.apply(findings);
         let recent = stored.since(snapshot.since);
-        self.0.store.save(tenant, stored).await?;
+        writer.save(&self.0.store, tenant, stored).await?;
         Ok(recent)
     }
 
-    /// The caller must have locked the tenant's detector.
+    /// The caller must have locked the tenant's recorder.
     async fn load_snapshot(
         &self,
         tenant: &TenantId,
@@ -283,9 +295,9 @@ impl Incidents {
 
         let snapshot = self.read_snapshot(tenant).await?;
         // The tenant may have stopped sending spans before this process became its owner.
-        if snapshot.records.has_open() {
+        if snapshot.records.can_end_while_idle() {
             let state = self.state_of(tenant);
-            if let Ok(_detector) = state.detector.try_lock() {
+            if let Ok(_recorder) = state.recorder.try_lock() {
                 return self.load_snapshot(tenant, &state).await;
             }
         }
@@ -299,14 +311,14 @@ impl Incidents {
         acceptance: Acceptance,
     ) -> Result<Result<Acceptance, AcceptError>, RecordError> {
         let state = self.state_of(tenant);
-        let _detector = state.detector.lock().await;
+        let writer = &mut state.recorder.lock().await.writer;
         let mut snapshot = Arc::unwrap_or_clone(self.load_snapshot(tenant, &state).await?);
 
-        let mut stored = self.0.store.load(tenant).await?;
+        let mut stored = writer.load(&self.0.store, tenant).await?;
         let accepted = stored.accept(id, acceptance);
         snapshot.records = stored.since(snapshot.since);
         if accepted.is_ok() {
-            self.0.store.save(tenant, stored).await?;
+            writer.save(&self.0.store, tenant, stored).await?;
         }
         state.publish(snapshot);
         Ok(accepted)
@@ -318,21 +330,23 @@ impl Incidents {
         removal: &Removal,
     ) -> Result<(), RecordError> {
         let state = self.state_of(tenant);
-        let _detector = state.detector.lock().await;
+        let writer = &mut state.recorder.lock().await.writer;
 
-        let mut stored = self.0.store.load(tenant).await?;
+        let mut stored = writer.load(&self.0.store, tenant).await?;
         removal.apply(&mut stored);
         *state.snapshot.lock() = None;
-        self.0.store.save(tenant, stored).await
+        writer.save(&self.0.store, tenant, stored).await
     }
 
-    /// Waits for the tenant's running round, and discards its results and explanations.
-    pub(crate) async fn forget(&self, tenant: &TenantId) {
+    /// Waits for the tenant's running round and write, and discards its results and explanations.
+    pub(crate) async fn forget(&self, tenant: &TenantId) -> Result<(), RecordError> {
         let state = self.0.tenants.lock().get(tenant).cloned();
         if let Some(state) = state {
-            let mut detector = state.detector.lock().await;
-            *detector = IncidentDetector::default();
+            let mut recorder = state.recorder.lock().await;
+            recorder.detector = IncidentDetector::default();
             *state.snapshot.lock() = None;
+            recorder.writer.finish_write().await?;
         }
+        Ok(())
     }
 }

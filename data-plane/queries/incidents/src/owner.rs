@@ -98,10 +98,7 @@ impl Incidents {
                 let removed = self.remove_here(tenant, &removal).await;
                 removed.map(|()| OwnerResponse::Done)
             }
-            OwnerRequest::Forget => {
-                self.forget(tenant).await;
-                Ok(OwnerResponse::Done)
-            }
+            OwnerRequest::Forget => self.forget(tenant).await.map(|()| OwnerResponse::Done),
         };
         response.unwrap_or_else(|error| OwnerResponse::Unavailable(error.to_string()))
     }

@@ -1,19 +1,23 @@
 //! Removes redacted data from a tenant's records.
 //!
-//! A record's sentences repeat its names and values, so a record that has one is deleted. Reports
-//! then compute its incident from the redacted spans.
+//! A record's sentences repeat its names and values. A record that has one is shortened to its first
+//! symptom and the names of its causes, so that it keeps its ID and its acceptance. If even those
+//! have the value, the record is deleted. Reports then compute its incident from the redacted spans.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use takt_analysis::{Cause, CauseKind, Incident, IncidentRecords, Symptom, SymptomKind};
+use takt_analysis::{
+    AffectedEndpoint, Cause, CauseDetails, CauseKind, Incident, IncidentRecords, Symptom,
+    SymptomKind,
+};
 use takt_attribute_rules::ValueSubject::{self, Attribute, Field, Text};
 use takt_model::{TenantId, TraceId};
 use takt_query_log::Erasure;
 
 use crate::Incidents;
 use crate::owner::{OwnerRequest, OwnerResponse};
-use crate::store::RecordError;
+use crate::store::{RecordError, RecordWriter};
 
 /// Number of times that a redaction checks the records, which a running round can still change.
 const MAX_ATTEMPTS: usize = 4;
@@ -58,7 +62,9 @@ impl Incidents {
     /// Fails if the store or a frontend is unavailable.
     pub async fn erase(&self, tenant: &TenantId, erasure: &Erasure) -> Result<(), String> {
         for _ in 0..MAX_ATTEMPTS {
-            self.forget(tenant).await;
+            self.forget(tenant)
+                .await
+                .map_err(|error| error.to_string())?;
             if let Some(frontends) = &self.0.frontends
                 && !frontends.call_all(tenant, &OwnerRequest::Forget).await
             {
@@ -78,12 +84,14 @@ impl Incidents {
             Ok(records) => Removal::new(&records, erasure),
             // An object that cannot be decoded may contain the data. The owner never writes it.
             Err(RecordError::Damaged(_)) => {
-                let saved = self.0.store.save(tenant, IncidentRecords::default()).await;
+                let mut writer = RecordWriter::default();
+                let saved = writer.save(&self.0.store, tenant, IncidentRecords::default());
+                let saved = saved.await;
                 return saved.map(|()| true).map_err(|error| error.to_string());
             }
             Err(error) => return Err(error.to_string()),
         };
-        if removal.incidents.is_empty() && removal.examples.is_empty() {
+        if removal == Removal::default() {
             return Ok(false);
         }
 
@@ -96,9 +104,10 @@ impl Incidents {
 
 /// The IDs of the records and of the example traces that a redaction removes. The owner applies
 /// it, so that it cannot overwrite a new record or an acceptance.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removal {
     incidents: BTreeSet<String>,
+    shortened: BTreeSet<String>,
     examples: BTreeSet<String>,
 }
 
@@ -115,9 +124,13 @@ impl Removal {
             removal.examples.extend(examples.filter(is_erased).cloned());
 
             let is_watched = watched.iter().any(|it| affects(&WATCHED, it));
-            let is_in_cause = incident.causes.iter().any(|it| is_in_cause(it, affects));
-            if is_watched || is_in_cause || is_in_symptoms(incident, affects) {
+            let first = incident.symptoms.first();
+            let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
+            let is_cause = incident.causes.iter().any(|it| is_in_name(it, affects));
+            if is_watched || is_first_symptom || is_cause {
                 removal.incidents.extend(incident.id.clone());
+            } else if is_in_description(incident, affects) {
+                removal.shortened.extend(incident.id.clone());
             }
         }
         removal
@@ -128,29 +141,53 @@ impl Removal {
             for cause in &mut incident.causes {
                 cause.examples.retain(|id| !self.examples.contains(id));
             }
-            let id = incident.id.as_ref();
-            !id.is_some_and(|id| self.incidents.contains(id))
+
+            let id = incident.id.clone().unwrap_or_default();
+            if self.shortened.contains(&id) {
+                shorten(incident);
+            }
+            !self.incidents.contains(&id)
         });
     }
 }
 
-fn is_in_symptoms(
+fn shorten(incident: &mut Incident) {
+    for cause in &mut incident.causes {
+        cause.summary.clone_from(&cause.name);
+        cause.details = CauseDetails::default();
+        cause.evidence.clear();
+    }
+    incident.endpoints.clear();
+    incident.symptoms.truncate(1);
+
+    let first = incident.symptoms.first();
+    incident.summary = first.map_or_else(String::new, |it| format!("{}.", it.summary));
+}
+
+fn is_in_description(
     incident: &Incident,
-    affects: impl Fn(&[ValueSubject<'_>], &str) -> bool,
+    affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
 ) -> bool {
-    let is_in_names = |service: &str, namespace: &str, endpoint: &str| {
-        affects(&SERVICE, service) || affects(&NAMESPACE, namespace) || affects(&ENDPOINT, endpoint)
-    };
-    let is_in_symptom = |it: &Symptom| {
-        let endpoint = it.endpoint.as_deref().unwrap_or_default();
-        is_in_names(&it.service, &it.namespace, endpoint)
-            || affects(&[Text], &it.summary)
-            || (it.kind == SymptomKind::Errors && affects(&EXCEPTION, &it.summary))
+    let is_in_endpoint = |it: &AffectedEndpoint| {
+        affects(&SERVICE, &it.service)
+            || affects(&NAMESPACE, &it.namespace)
+            || affects(&ENDPOINT, &it.name)
     };
 
-    let mut endpoints = incident.endpoints.iter();
-    incident.symptoms.iter().any(is_in_symptom)
-        || endpoints.any(|it| is_in_names(&it.service, &it.namespace, &it.name))
+    incident.causes.iter().any(|it| is_in_details(it, affects))
+        || incident
+            .symptoms
+            .iter()
+            .any(|it| is_in_symptom(it, affects))
+        || incident.endpoints.iter().any(is_in_endpoint)
+}
+
+fn is_in_symptom(symptom: &Symptom, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
+    affects(&SERVICE, &symptom.service)
+        || affects(&NAMESPACE, &symptom.namespace)
+        || affects(&ENDPOINT, symptom.endpoint.as_deref().unwrap_or_default())
+        || affects(&[Text], &symptom.summary)
+        || (symptom.kind == SymptomKind::Errors && affects(&EXCEPTION, &symptom.summary))
 }
 
 /// Returns the parts of a span from which the name of a cause can come.
@@ -162,7 +199,13 @@ fn sources_of_name(kind: CauseKind) -> &'static [ValueSubject<'static>] {
     }
 }
 
-fn is_in_cause(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
+fn is_in_name(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
+    affects(sources_of_name(cause.kind), &cause.name)
+        || affects(&[Text], &cause.name)
+        || affects(&NAMESPACE, &cause.namespace)
+}
+
+fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
     let details = &cause.details;
     let in_detail = |subjects: &[ValueSubject<'_>], detail: &Option<String>| {
         detail.as_ref().is_some_and(|it| affects(subjects, it))
@@ -175,9 +218,7 @@ fn is_in_cause(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> boo
     let mut sentences = cause.evidence.iter().chain([&cause.summary]);
     let mut conditions = details.conditions.iter();
 
-    affects(sources_of_name(cause.kind), &cause.name)
-        || affects(&NAMESPACE, &cause.namespace)
-        || in_detail(&[Attribute("service.version")], &details.version)
+    in_detail(&[Attribute("service.version")], &details.version)
         || in_detail(&POD, &details.pod)
         || in_detail(&ENDPOINT, &details.endpoint)
         || in_detail(&STATEMENT, &details.statement)

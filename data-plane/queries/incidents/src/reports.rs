@@ -180,9 +180,8 @@ fn add_to_selection(
 ) {
     let report = &mut response.message;
     report.identify(records);
-    if request.filter.is_none() && report.add_long_incidents(records, &request.selection) {
-        let warning =
-            "a long incident is listed from its record, and may concern another environment";
+    if request.filter.is_none() && report.add_undetected_records(records, &request.selection) {
+        let warning = "an incident is listed from its record, and may concern another environment";
         warn(response, warning.to_owned());
     }
 }
@@ -221,6 +220,9 @@ fn not_found(id: &str) -> ApiError {
 }
 
 fn unavailable(reason: impl std::fmt::Display) -> ApiError {
-    let message = format!("{reason}; try again");
-    ApiError::new(ErrorCode::Unavailable, "INCIDENTS_UNAVAILABLE", message)
+    ApiError::new(
+        ErrorCode::Unavailable,
+        "INCIDENTS_UNAVAILABLE",
+        reason.to_string(),
+    )
 }

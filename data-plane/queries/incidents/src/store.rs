@@ -1,7 +1,10 @@
 //! Reads and writes a tenant's records, which are one object: JSON, compressed with Zstandard.
 
+use std::fmt;
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use takt_analysis::IncidentRecords;
 use takt_kit::blocking;
@@ -15,11 +18,13 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
-    #[error("cannot reach the incident records: {0}")]
+    #[error("cannot reach the incident records: {0}; try again")]
     Store(#[from] takt_store::Error),
-    #[error("the object store did not respond to a request for the incident records")]
+    #[error("the object store did not respond to a request for the incident records; try again")]
     TimedOut(#[from] tokio::time::error::Elapsed),
-    #[error("the incident records are damaged: {0}")]
+    #[error(
+        "the incident records are damaged: {0}; restore or delete the tenant's object under `@incidents` in the object store"
+    )]
     Damaged(#[from] std::io::Error),
     #[error("the incident records have format {0}, which only a newer release can read")]
     TooNew(u32),
@@ -45,14 +50,63 @@ impl RecordStore {
             None => Ok(IncidentRecords::default()),
         }
     }
+}
+
+/// Changes the stored records of one tenant, one change at a time.
+///
+/// A write can still arrive after its caller has given up, and would then undo any later change.
+/// The writer therefore keeps an unfinished write, and completes it before the next change.
+#[derive(Default)]
+pub(crate) struct RecordWriter {
+    unfinished: Option<BoxFuture<'static, Result<(), takt_store::Error>>>,
+}
+
+impl RecordWriter {
+    /// Reads the records that the next [`save`](Self::save) replaces.
+    pub(crate) async fn load(
+        &mut self,
+        store: &RecordStore,
+        tenant: &TenantId,
+    ) -> Result<IncidentRecords, RecordError> {
+        self.finish_write().await?;
+        store.load(tenant).await
+    }
 
     pub(crate) async fn save(
-        &self,
+        &mut self,
+        store: &RecordStore,
         tenant: &TenantId,
         records: IncidentRecords,
     ) -> Result<(), RecordError> {
+        self.finish_write().await?;
         let bytes = blocking(move || encode(&records)).await?;
-        Ok(timeout(TIMEOUT, self.0.put_incident_records(tenant, bytes.into())).await??)
+
+        let store = store.0.clone();
+        let tenant = tenant.clone();
+        let write = async move { store.put_incident_records(&tenant, bytes.into()).await };
+        let write = self.unfinished.insert(write.boxed());
+        let result = timeout(TIMEOUT, write).await?;
+        self.unfinished = None;
+        Ok(result?)
+    }
+
+    /// Waits until no write can change the stored records.
+    pub(crate) async fn finish_write(&mut self) -> Result<(), RecordError> {
+        if let Some(write) = &mut self.unfinished {
+            if let Err(error) = timeout(TIMEOUT, write).await? {
+                tracing::debug!(%error, "an abandoned write of incident records has failed");
+            }
+            self.unfinished = None;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for RecordWriter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut writer = f.debug_struct("RecordWriter");
+        writer.field("unfinished", &self.unfinished.is_some());
+        writer.finish()
     }
 }
 
@@ -79,6 +133,11 @@ fn decode(bytes: &[u8]) -> Result<IncidentRecords, RecordError> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+
     use super::*;
 
     fn compress(json: &str) -> Vec<u8> {
@@ -93,6 +152,26 @@ mod tests {
         let rewritten = zstd::decode_all(&encode(&records).unwrap()[..]).unwrap();
         let rewritten: serde_json::Value = serde_json::from_slice(&rewritten).unwrap();
         assert_eq!(rewritten, stored.parse::<serde_json::Value>().unwrap());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_waits_for_a_write_that_has_timed_out() {
+        let slow_writes = ThrottleConfig {
+            wait_put_per_call: TIMEOUT.mul_f64(2.5),
+            ..ThrottleConfig::default()
+        };
+        let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow_writes));
+        let store = Store::from_client(objects, "".into(), 0, takt_store::Metrics::default());
+        let store = RecordStore::new(&store);
+        let tenant = TenantId::for_single_tenant_mode();
+        let records = decode(&compress(include_str!("../tests/records-1.json"))).unwrap();
+
+        let mut writer = RecordWriter::default();
+        let saved = writer.save(&store, &tenant, records.clone()).await;
+        assert!(matches!(saved, Err(RecordError::TimedOut(_))));
+        let too_early = writer.load(&store, &tenant).await;
+        assert!(matches!(too_early, Err(RecordError::TimedOut(_))));
+        assert_eq!(writer.load(&store, &tenant).await.unwrap(), records);
     }
 
     #[test]

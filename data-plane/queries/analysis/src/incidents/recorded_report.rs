@@ -75,12 +75,13 @@ impl IncidentReport {
         let mut computed = Vec::from_iter(self.incidents.drain(..).zip(matches));
         let known_incidents = computed.len();
         let undetectable = Vec::from_iter(records.beyond_detection(self.end));
+        let has_exact_steps = self.step_seconds == RECORD_STEP_SECONDS;
 
         for (at, recorded) in records.incidents().enumerate() {
             let same = computed.iter().position(|it| it.1 == Some(at));
-            let is_detectable = !undetectable.contains(&recorded);
+            let is_exact = has_exact_steps && !undetectable.contains(&recorded);
             match same {
-                Some(same) if is_detectable && is_better(&computed[same].0, recorded) => {
+                Some(same) if is_exact && is_better(&computed[same].0, recorded) => {
                     computed[same].0.id.clone_from(&recorded.id);
                 }
                 _ => {
@@ -122,14 +123,18 @@ impl IncidentReport {
         self.incidents.sort_by_key(|it| it.end.is_some());
     }
 
-    /// Lists the open records that detection no longer finds ongoing, although they may concern
-    /// spans that the report leaves out. Returns whether there are any.
-    pub fn add_long_incidents(
+    /// Lists the open records that detection no longer finds ongoing, or takes for a part of an
+    /// accepted incident. They may concern spans that the report leaves out. Returns whether there
+    /// are any.
+    pub fn add_undetected_records(
         &mut self,
         records: &IncidentRecords,
         selection: &ServiceSelection,
     ) -> bool {
-        let open = records.beyond_detection(self.end);
+        let undetectable = Vec::from_iter(records.beyond_detection(self.end));
+        let open = records.incidents().filter(|it| {
+            it.end.is_none() && (undetectable.contains(it) || self.is_hidden_by_acceptance(it))
+        });
         let open = Vec::from_iter(open.filter_map(|it| self.select(it, selection)));
         let has_any = !open.is_empty();
 
@@ -138,6 +143,15 @@ impl IncidentReport {
         self.incidents.extend(open);
         self.incidents.sort_by_key(|it| it.end.is_some());
         has_any
+    }
+
+    /// Whether the report has a record's first symptom only in an accepted incident.
+    fn is_hidden_by_acceptance(&self, recorded: &Incident) -> bool {
+        let is_listed = self.incidents.iter().any(|it| it.id == recorded.id);
+        let accepted = self.incidents.iter().filter(|it| it.accepted.is_some());
+        let mut symptoms = accepted.flat_map(|it| &it.symptoms);
+        let first = recorded.symptoms.first();
+        !is_listed && first.is_some_and(|first| symptoms.any(|it| it.is_like(first)))
     }
 
     pub fn add_warning(&mut self, warning: &str) {

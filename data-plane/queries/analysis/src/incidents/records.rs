@@ -26,6 +26,8 @@ const MAX_REVISED_AGE: u64 = HISTORY_MINUTES as u64 * 60;
 /// A start that precedes the examined hour can move forward by this much. A later one means that
 /// the incident's first episode is no longer examined.
 const MAX_LATE_SHIFT: u64 = 3 * 60;
+/// A change must have lasted this long before a user can have seen and accepted it.
+const MIN_VISIBLE_AGE: u64 = 3 * 60;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct IncidentRecord {
@@ -54,9 +56,11 @@ impl IncidentRecords {
         self.0.iter().map(|it| &it.incident)
     }
 
+    /// Whether an open record can end although no spans arrive. One about missing spans cannot.
     #[must_use]
-    pub fn has_open(&self) -> bool {
-        self.incidents().any(|it| it.end.is_none())
+    pub fn can_end_while_idle(&self) -> bool {
+        let mut open = self.incidents().filter(|it| it.end.is_none());
+        open.any(|it| !it.is_missing_telemetry())
     }
 
     /// Returns the records that had not ended before `start`.
@@ -103,13 +107,12 @@ impl IncidentRecords {
     pub(super) fn has_accepted(&self, start: u64, symptoms: &[FrozenBaseline]) -> bool {
         self.0.iter().any(|record| {
             let incident = &record.incident;
-            let began_before = incident.accepted.as_ref().is_some_and(|it| start <= it.at);
             let watched = symptoms.iter().filter(|it| record.watches(it)).count();
             // The record of a wide incident watches only some of its symptoms.
             let is_wide =
                 record.baselines.len() == MAX_BASELINES && start <= incident.start + MAX_SHIFT;
 
-            began_before
+            acceptance_covers(incident, start)
                 && incident.start <= start + MAX_SHIFT
                 && watched > 0
                 && (is_wide || watched == symptoms.len())
@@ -268,11 +271,19 @@ impl IncidentRecord {
     }
 }
 
+/// Whether the user who accepted a record can have known of a change that begins at `start`.
+fn acceptance_covers(recorded: &Incident, start: u64) -> bool {
+    recorded.accepted.as_ref().is_some_and(|acceptance| {
+        let is_recorded = start <= acceptance.at.min(recorded.start + MAX_LATE_SHIFT);
+        is_recorded || start + MIN_VISIBLE_AGE <= acceptance.at
+    })
+}
+
 /// Whether the period of a detected incident can be that of a recorded one, or its continuation.
 fn can_continue(recorded: &Incident, detected: &Incident) -> bool {
     let is_close = recorded.start.abs_diff(detected.start) <= MAX_SHIFT;
     let begins_in_time = match &recorded.accepted {
-        Some(acceptance) => detected.start <= acceptance.at,
+        Some(_) => acceptance_covers(recorded, detected.start),
         None => is_close || recorded.end.is_none_or(|end| detected.start <= end),
     };
     begins_in_time && detected.end.is_none_or(|end| recorded.start <= end)

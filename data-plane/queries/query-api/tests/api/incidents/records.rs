@@ -292,6 +292,21 @@ async fn accepted_symptoms_are_another_incident_if_they_become_much_worse() {
 }
 
 #[tokio::test]
+async fn an_acceptance_hides_no_change_that_begins_in_the_same_minute() {
+    let world = World::new().await;
+    let frontend = world.start_frontend();
+    let incidents = world.step(&frontend, 15, Health::Slow).await;
+    frontend.accept(incidents[0]["id"].as_str().unwrap()).await;
+
+    let incidents = world.step(&frontend, 5, Health::VerySlow).await;
+    let expected = [(ONSET + 15, None), (ONSET, Some(ONSET + 15))];
+    assert_eq!(periods(&incidents), expected);
+    let in_environment = frontend.list("since=1h&environment=production").await;
+    assert_eq!(periods(&in_environment), expected);
+    world.fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_service_that_has_long_been_slow_gets_another_incident_if_it_fails() {
     let world = World::new().await;
     let frontend = world.start_frontend();
@@ -385,6 +400,40 @@ async fn a_record_is_listed_by_service_and_in_the_steps_of_a_long_range() {
 }
 
 #[tokio::test]
+async fn a_computed_report_with_long_steps_has_the_exact_start_of_a_record() {
+    let world = World::new().await;
+    let frontend = world.start_frontend();
+    world.pass(3, Health::Healthy).await;
+    let recorded = world.step(&frontend, 17, Health::Failing).await;
+
+    let restarted = world.start_frontend();
+    let incidents = restarted.list("since=12h").await;
+    assert_eq!(restarted.counter("reports_computed"), 1);
+    assert_eq!(periods(&incidents), [(ONSET + 3, None)]);
+    assert_eq!(incidents[0]["summary"], recorded[0]["summary"]);
+    world.fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_tenant_that_has_stopped_sending_is_not_examined_again() {
+    let world = World::new().await;
+    let frontend = world.start_frontend();
+    world.clock.set(UnixNano::from_secs(60 * (ONSET + 8)));
+    frontend.examine().await;
+    let missing = frontend.list("since=1h").await;
+    assert_eq!(missing[0]["causes"][0]["kind"], "telemetry");
+
+    world.clock.set(UnixNano::from_secs(60 * (ONSET + 9)));
+    let rounds = frontend.counter("rounds");
+    // The first call only notes that a rule has run the previous round.
+    for _ in 0..2 {
+        frontend.incidents.examine_tenants(&[].into()).await;
+    }
+    assert_eq!(frontend.counter("rounds"), rounds);
+    world.fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_restricted_reader_learns_nothing_from_the_records() {
     let rule = VisibilityRule {
         allow: Vec::new(),
@@ -408,7 +457,7 @@ async fn a_restricted_reader_learns_nothing_from_the_records() {
 }
 
 #[tokio::test]
-async fn a_redaction_removes_its_traces_and_the_records_that_quote_its_values() {
+async fn a_redaction_removes_its_traces_and_values_but_no_acceptance() {
     let world = World::new().await;
     let (frontend, id) = world.open_incident().await;
     let tenant = TenantId::for_single_tenant_mode();
@@ -425,8 +474,15 @@ async fn a_redaction_removes_its_traces_and_the_records_that_quote_its_values() 
     );
 
     assert!(frontend.record(&id).await.to_string().contains("wendolyn"));
+    assert_eq!(frontend.accept(&id).await, 200);
     let quoted = Erasure::new(r#"{ .user = "wendolyn" }"#, [].into(), None);
     frontend.incidents.erase(&tenant, &quoted).await.unwrap();
+    let incidents = world.step(&frontend, 3, Health::Failing).await;
+    assert_eq!(periods(&incidents), [(ONSET, Some(ONSET + 5))]);
+    assert!(!frontend.record(&id).await.to_string().contains("wendolyn"));
+
+    let named = Erasure::new(r#"{ name = "GET /" }"#, [].into(), None);
+    frontend.incidents.erase(&tenant, &named).await.unwrap();
     let response = ask_of(&frontend.pages, &format!("/api/incidents/{id}")).await;
     assert_eq!(response.status, 404);
     assert_eq!(frontend.list("since=1h").await[0]["id"], Value::Null);
