@@ -155,13 +155,8 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     serve_ports(&stages, (ports, settings), &receiver, api, tls)?;
     announce_startup(settings);
 
-    let outcome = stages.wait_for_shutdown(&mut signals).await;
-    ready.mark_stopping();
-    if outcome.is_ok() {
-        shutdown::wait_for_load_balancers(settings, &mut signals).await;
-    }
-    ready.leave_cluster();
-    stages.drain(settings.server.drain_budget).await;
+    let outcome = stages.run_until_drained(&ready, settings, &mut signals);
+    let outcome = outcome.await;
     records.query_log.flush_at_shutdown().await;
     storage.placement.close().await;
     telemetry.flush().await;

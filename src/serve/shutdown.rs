@@ -7,6 +7,7 @@ use futures::future::select_all;
 use takt_kit::Tasks;
 use tokio::time::{Instant, sleep};
 
+use super::edge::Readiness;
 use crate::config::{ProcessRole, Settings};
 use crate::signals::ShutdownSignals;
 
@@ -15,7 +16,7 @@ const LOAD_BALANCER_DELAY: Duration = Duration::from_secs(3);
 
 /// Waits while load balancers notice that the process is not ready. If it closed its connections at
 /// once, a request that was just being sent on one of them would fail.
-pub(super) async fn wait_for_load_balancers(settings: &Settings, signals: &mut ShutdownSignals) {
+async fn wait_for_load_balancers(settings: &Settings, signals: &mut ShutdownSignals) {
     let has_clients = settings.target.has(ProcessRole::Distributor)
         || settings.target.has(ProcessRole::QueryFrontend);
     let is_balanced = has_clients && settings.cluster.is_some();
@@ -59,8 +60,27 @@ impl ShutdownStages {
         ]
     }
 
+    /// Waits for a signal or the failure of a stage, takes the process out of service, and stops
+    /// all stages. Returns that failure.
+    pub(super) async fn run_until_drained(
+        &self,
+        ready: &Readiness,
+        settings: &Settings,
+        signals: &mut ShutdownSignals,
+    ) -> Result<()> {
+        let outcome = self.wait_for_shutdown(signals).await;
+        ready.mark_stopping();
+        if outcome.is_ok() {
+            wait_for_load_balancers(settings, signals).await;
+        }
+
+        ready.leave_cluster();
+        self.drain(settings.server.drain_budget).await;
+        outcome
+    }
+
     /// Waits for a signal. Fails if a stage stops by itself first.
-    pub(super) async fn wait_for_shutdown(&self, signals: &mut ShutdownSignals) -> Result<()> {
+    async fn wait_for_shutdown(&self, signals: &mut ShutdownSignals) -> Result<()> {
         let stages = self.in_shutdown_order();
         let stopped = select_all(stages.map(|(_, tasks)| Box::pin(tasks.stopped())));
         tokio::select! {
