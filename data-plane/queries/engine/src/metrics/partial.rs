@@ -324,7 +324,7 @@ pub(super) fn cmp_values(a: Option<&Value>, b: Option<&Value>) -> Ordering {
     }
 }
 
-/// Orders texts as [`str::cmp`] does, but is much faster for empty ones. Their pointers are dangling,
+/// Compares strings as [`str::cmp`] does, with a fast path for empty ones. Their pointers dangle,
 /// and glibc's `memcmp` for AVX-512 stalls on an unmapped address even if it compares no bytes.
 #[inline]
 #[must_use]

@@ -25,7 +25,7 @@ pub struct ServiceMapNodeId<'a> {
     pub server: &'a str,
 }
 
-/// The same order as a derived one. It is faster, because most nodes have an empty text.
+/// Orders nodes by their fields, with a fast path for the empty strings that most nodes have.
 impl Ord for ServiceMapNodeId<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.kind
