@@ -31,7 +31,7 @@ const PRIOR_MEASUREMENTS: f64 = 20.0;
 /// One value for the baseline, and one for the incident.
 pub(super) type Sides<T> = [T; 2];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum AnomalyKind {
     Failure,
     Slow,

@@ -8,6 +8,8 @@ use super::report::SymptomKind;
 
 /// A result is computed again once its episode has become this many times as long.
 const MAX_GROWTH: f64 = 1.5;
+/// Noisy traffic always has minor changes, and nobody waits for their causes.
+const MAX_MINOR_GROWTH: f64 = 4.0;
 /// Later rounds can move the start of an episode by this many seconds.
 const MAX_START_SHIFT: u64 = 3 * 60;
 
@@ -43,8 +45,13 @@ impl EpisodeKey {
     /// Whether a result for the `earlier` episode is still valid.
     fn continues(&self, earlier: &Self) -> bool {
         let length = |it: &Self| (it.period.end - it.period.start) as f64;
+        let max_growth = if self.is_serious {
+            MAX_GROWTH
+        } else {
+            MAX_MINOR_GROWTH
+        };
         self.period.start.abs_diff(earlier.period.start) <= MAX_START_SHIFT
-            && length(self) < MAX_GROWTH * length(earlier)
+            && length(self) < max_growth * length(earlier)
             && self.is_serious == earlier.is_serious
             && self.symptoms.is_subset(&earlier.symptoms)
             && self.silences == earlier.silences

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use fnv::FnvHashMap;
 use takt_trace::services::NodeKind;
 use takt_trace_view::impact::{self, Effect};
 
@@ -21,16 +22,17 @@ const FALSE_FINDING_RATE: f64 = 0.005;
 const MIN_SUFFERING_SCORE: f64 = 3.0;
 /// The factor by which anomalies must be more frequent than usual, and on a node or zone more frequent than elsewhere.
 const MIN_CONTRAST: f64 = 1.5;
+const MIN_ANOMALIES: usize = 3;
 const MAX_FINDINGS: usize = 6;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Suspect<'a> {
     pub(super) kind: AnomalyKind,
     pub(super) scope: Scope<'a>,
     narrowing: Narrowing<'a>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Scope<'a> {
     Service(&'a Component, Facet<'a>),
     /// A database, queue or external host, for all services that use it.
@@ -44,7 +46,7 @@ pub(super) enum Scope<'a> {
 }
 
 /// A part of what one service does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Facet<'a> {
     OwnWork,
     IncomingCalls,
@@ -55,13 +57,13 @@ pub(super) enum Facet<'a> {
     WaitsIn(&'a Component),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Level {
     Node,
     Zone,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Narrowing<'a> {
     None,
     Version(&'a str),
@@ -191,22 +193,8 @@ pub(super) fn score(cells: &[Cell<'_>]) -> f64 {
 
 /// Returns the suspects that explain the anomalies in `cells`, by descending impact.
 pub(super) fn find_suspects<'c, 'a>(cells: &'c [Cell<'a>]) -> Vec<Finding<'c, 'a>> {
-    let mut suspects = BTreeMap::<Suspect<'a>, Vec<usize>>::new();
-    for (at, cell) in cells
-        .iter()
-        .enumerate()
-        .filter(|it| it.1.measured[1].count > 0.0)
-    {
-        for suspect in suspects_of(cell) {
-            let selected = suspects.entry(suspect).or_default();
-            if selected.last() != Some(&at) {
-                selected.push(at);
-            }
-        }
-    }
-    // Bonferroni's correction. A suspect with hardly any anomalies cannot become a finding, so it does not count.
-    suspects
-        .retain(|_, selected| Totals::of(selected.iter().map(|it| &cells[*it])).anomalies > 2.0);
+    let suspects = list_suspects(cells);
+    // Bonferroni's correction.
     let min_scores = [
         AnomalyKind::Failure,
         AnomalyKind::Slow,
@@ -263,6 +251,30 @@ pub(super) fn find_suspects<'c, 'a>(cells: &'c [Cell<'a>]) -> Vec<Finding<'c, 'a
     }
     impact::rank(&mut findings, |it| it.impact);
     findings
+}
+
+/// Returns the suspects that have enough anomalies to become a finding, with the positions of their
+/// cells.
+fn list_suspects<'a>(cells: &[Cell<'a>]) -> BTreeMap<Suspect<'a>, Vec<usize>> {
+    let mut suspects = FnvHashMap::<Suspect<'a>, Vec<usize>>::default();
+    let measured = cells
+        .iter()
+        .enumerate()
+        .filter(|it| it.1.measured[1].count > 0.0);
+    for (at, cell) in measured {
+        for suspect in suspects_of(cell) {
+            let selected = suspects.entry(suspect).or_default();
+            if selected.last() != Some(&at) {
+                selected.push(at);
+            }
+        }
+    }
+
+    suspects.retain(|_, selected| {
+        let anomalies = selected.iter().map(|it| cells[*it].anomalies[1].len());
+        anomalies.sum::<usize>() >= MIN_ANOMALIES
+    });
+    suspects.into_iter().collect()
 }
 
 /// Returns all suspects that select a cell.
