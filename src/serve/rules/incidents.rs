@@ -150,6 +150,7 @@ mod tests {
             service: "checkout".to_owned(),
             namespace: "shop".to_owned(),
             endpoint: None,
+            dependency: None,
             summary: String::new(),
             baseline: 0.0,
             current: 0.12,

@@ -49,7 +49,7 @@ pub use self::detector::{Findings, IncidentDetector};
 use self::episodes::find_episodes;
 use self::examiner::{Examiner, Explanations};
 use self::explained::ExplainedEpisode;
-pub use self::records::{AcceptError, IncidentRecords};
+pub use self::records::{AcceptError, IncidentRecords, WatchedNames};
 pub use self::report::{
     Acceptance, AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Incident,
     IncidentReport, Symptom, SymptomChart, SymptomKind,

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use takt_engine::cmp_texts;
 use takt_model::TraceId;
 use takt_query::scan::{ServiceMapNodeId, ServiceSelection};
 use takt_trace::services::{
@@ -66,13 +67,30 @@ impl From<ServiceMapNodeId<'_>> for Component {
 }
 
 /// The instance of a service that recorded a span. Unknown fields are empty.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Instance {
     pub(crate) environment: String,
     pub(crate) version: String,
     pub(crate) pod: String,
     pub(crate) node: String,
     pub(crate) zone: String,
+}
+
+/// Equals the derived order, but is faster for empty fields.
+impl Ord for Instance {
+    fn cmp(&self, other: &Self) -> Ordering {
+        cmp_texts(&self.environment, &other.environment)
+            .then_with(|| cmp_texts(&self.version, &other.version))
+            .then_with(|| cmp_texts(&self.pod, &other.pod))
+            .then_with(|| cmp_texts(&self.node, &other.node))
+            .then_with(|| cmp_texts(&self.zone, &other.zone))
+    }
+}
+
+impl PartialOrd for Instance {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// The work that a measurement is about. In a healthy system, measurements of the same work are alike.
@@ -103,6 +121,8 @@ pub(crate) struct Measurement {
     pub(crate) seconds: Option<f64>,
     /// The description of the error, if a failure began in this work.
     pub(crate) failure: Option<String>,
+    /// The status of a rejected request.
+    pub(crate) rejection: Option<&'static str>,
     /// The calls that a request made.
     pub(crate) calls: Vec<CallMade>,
 }
@@ -208,6 +228,7 @@ struct Measured<'a> {
     operation: String,
     nanos: Option<u64>,
     failure: Option<&'a str>,
+    rejection: Option<&'static str>,
     calls: Vec<CallMade>,
 }
 
@@ -231,6 +252,7 @@ impl<'a> GroupBuilder<'a> {
             operation,
             nanos,
             failure: None,
+            rejection: None,
             calls: Vec::new(),
         }
     }
@@ -308,6 +330,7 @@ impl<'a> GroupBuilder<'a> {
             let nanos = calls.is_some().then_some(request.own_nanos);
             self.add(Measured {
                 failure: failures.get(&request.row).copied(),
+                rejection: request.rejection,
                 calls: calls.unwrap_or_default(),
                 ..self.measure(request.row, WorkKind::Request, nanos)
             });
@@ -361,6 +384,7 @@ impl<'a> GroupBuilder<'a> {
             trace_seconds: self.trace_seconds[trace],
             seconds: measured.nanos.map(|it| it as f64 / 1e9),
             failure: measured.failure.map(str::to_owned),
+            rejection: measured.rejection,
             calls: measured.calls,
         });
     }

@@ -123,7 +123,11 @@ impl Removal {
             let examples = incident.causes.iter().flat_map(|it| &it.examples);
             removal.examples.extend(examples.filter(is_erased).cloned());
 
-            let is_watched = watched.iter().any(|it| affects(&WATCHED, it));
+            let is_watched = watched.all.iter().any(|it| affects(&WATCHED, it))
+                || watched
+                    .dependencies
+                    .iter()
+                    .any(|it| is_in_backend(it, affects));
             let first = incident.symptoms.first();
             let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
             let is_cause = incident.causes.iter().any(|it| is_in_name(it, affects));
@@ -182,27 +186,37 @@ fn is_in_description(
         || incident.endpoints.iter().any(is_in_endpoint)
 }
 
-fn is_in_symptom(symptom: &Symptom, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
+fn is_in_symptom(
+    symptom: &Symptom,
+    affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
+) -> bool {
     affects(&SERVICE, &symptom.service)
+        || symptom
+            .dependency
+            .as_ref()
+            .is_some_and(|it| is_in_backend(it, affects))
         || affects(&NAMESPACE, &symptom.namespace)
         || affects(&ENDPOINT, symptom.endpoint.as_deref().unwrap_or_default())
         || affects(&[Text], &symptom.summary)
         || (symptom.kind == SymptomKind::Errors && affects(&EXCEPTION, &symptom.summary))
 }
 
-/// Returns the parts of a span from which the name of a cause can come.
-fn sources_of_name(kind: CauseKind) -> &'static [ValueSubject<'static>] {
-    match kind {
-        CauseKind::Service | CauseKind::Consumer | CauseKind::Telemetry => &SERVICE,
-        CauseKind::Database | CauseKind::Queue | CauseKind::External => &BACKEND,
-        CauseKind::Node | CauseKind::Zone => &LOCATION,
-    }
+/// The name of a database or queue can have its system as a prefix, as in `postgresql/shop`.
+fn is_in_backend(name: &str, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
+    let (_system, own_name) = name.split_once('/').unwrap_or_default();
+    affects(&BACKEND, name) || affects(&BACKEND, own_name)
 }
 
-fn is_in_name(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
-    affects(sources_of_name(cause.kind), &cause.name)
-        || affects(&[Text], &cause.name)
-        || affects(&NAMESPACE, &cause.namespace)
+fn is_in_name(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy) -> bool {
+    let name = &cause.name;
+    let is_in_source = match cause.kind {
+        CauseKind::Service | CauseKind::Consumer | CauseKind::Telemetry => affects(&SERVICE, name),
+        CauseKind::Database | CauseKind::Queue | CauseKind::External => {
+            is_in_backend(name, affects)
+        }
+        CauseKind::Node | CauseKind::Zone => affects(&LOCATION, name),
+    };
+    is_in_source || affects(&[Text], name) || affects(&NAMESPACE, &cause.namespace)
 }
 
 fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
@@ -228,4 +242,47 @@ fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> b
             let (_scope, key) = it.key.split_once('.').unwrap_or_default();
             affects(&[Attribute(key)], &it.value)
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns the JSON of the example record after `change` and a redaction of the host `bank7`.
+    fn redact_host(change: impl FnOnce(&mut Value)) -> String {
+        let mut document: Value = include_str!("../tests/records-1.json").parse().unwrap();
+        change(&mut document["records"][0]);
+        let mut records: IncidentRecords =
+            serde_json::from_value(document["records"].take()).unwrap();
+
+        let query = r#"{ span.server.address =~ "[a-z]{4}[0-9]" }"#;
+        Removal::new(&records, &Erasure::new(query, [].into(), None)).apply(&mut records);
+        serde_json::to_string(&records).unwrap()
+    }
+
+    #[test]
+    fn a_host_is_removed_from_baselines_and_symptoms() {
+        assert!(redact_host(|_| {}).contains("IOException"));
+
+        for name in ["bank7", "redis/bank7"] {
+            let in_baseline = redact_host(|record| record["baselines"][1]["part"] = json!(name));
+            assert_eq!(in_baseline, "[]");
+        }
+
+        let in_symptom = redact_host(|record| {
+            let symptoms = record["incident"]["symptoms"].as_array_mut().unwrap();
+            symptoms.push(json!({
+                "kind": "latency",
+                "service": "web",
+                "dependency": "bank7",
+                "summary": "web waits 2 s instead of 5 ms for bank7",
+                "baseline": 0.005,
+                "current": 2.0,
+            }));
+        });
+        assert!(in_symptom.contains("20270105-0630-3fa9c1"));
+        assert!(!in_symptom.contains("bank7"));
+    }
 }

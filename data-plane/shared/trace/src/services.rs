@@ -13,6 +13,7 @@ mod messages;
 mod names;
 mod node;
 mod own_time;
+mod rejections;
 mod requests;
 mod sidecars;
 mod stack_trace;
@@ -69,6 +70,9 @@ impl<'a> ServiceModel<'a> {
         let requests = requests::find_requests(&tree, &attributes);
         let mut calls = calls::find_calls(&tree, &attributes, &requests, &mut nodes);
         failures::record_request_outcomes(&tree, &attributes, &requests, &mut calls);
+        let mut handled = own_time::measure_requests(&tree, &requests);
+        rejections::mark_rejections(&tree, &attributes, &requests, &calls, &mut handled);
+
         let unmarked_failures = (0..).take(spans.len()).filter(|&row| {
             tree.has_failed(row)
                 && spans.status[row as usize] != SpanStatusCode::ERROR.0
@@ -79,7 +83,7 @@ impl<'a> ServiceModel<'a> {
             unmarked_failures: unmarked_failures.collect(),
             failure_origins: failures::find_failure_origins(&tree, &attributes),
             model_calls: tokens::find_llm_calls(&tree, &attributes),
-            requests: own_time::measure_requests(&tree, &requests),
+            requests: handled,
             classification: requests,
             calls,
             nodes,

@@ -54,6 +54,11 @@ impl FrozenBaseline {
         [&self.service, &self.namespace, &self.part]
     }
 
+    /// Returns the name of the callee or queue, if the symptom has one.
+    pub(super) fn dependency(&self) -> Option<&str> {
+        self.signal.has_dependency().then_some(&self.part)
+    }
+
     pub(super) fn has_same_series(&self, other: &Self) -> bool {
         (self.signal, &self.service, &self.namespace, &self.part)
             == (other.signal, &other.service, &other.namespace, &other.part)
@@ -124,7 +129,7 @@ impl FrozenBaseline {
         };
         let part = (service, self.part.as_str());
         let series = match self.signal {
-            Signal::EndpointErrors | Signal::EndpointLatency => {
+            Signal::EndpointErrors | Signal::RejectedRequests | Signal::EndpointLatency => {
                 Series::sum(timeline.endpoints.get(&part))
             }
             Signal::OwnTime => Series::sum(timeline.own_times.get(&part)),

@@ -96,7 +96,7 @@ pub(super) enum Distribution {
 }
 
 /// The conditions that a change must meet.
-pub(super) struct ChangeTest<'a> {
+pub(super) struct ChangeTest<F> {
     pub(super) distribution: Distribution,
     /// The lowest [`Change::evidence`].
     pub(super) min_evidence: f64,
@@ -105,7 +105,7 @@ pub(super) struct ChangeTest<'a> {
     /// The lowest and the highest number of steps in a baseline.
     pub(super) baseline_steps: (usize, usize),
     /// Whether the difference between a baseline and a later period matters.
-    pub(super) is_worse: &'a dyn Fn(Sums, Sums) -> bool,
+    pub(super) is_worse: F,
 }
 
 #[derive(Debug, Clone)]
@@ -134,7 +134,7 @@ struct Candidate {
     during: Sums,
 }
 
-impl ChangeTest<'_> {
+impl<F: Fn(Sums, Sums) -> bool> ChangeTest<F> {
     /// Returns the changes in `series`. `total_steps` is the length of the timeline, of which `series` may lack the last steps.
     pub(super) fn find_changes(&self, series: &[Sums], total_steps: usize) -> Vec<Change> {
         let mut steps = Vec::from_iter((0..series.len()).filter(|it| series[*it].count > 0.0));
@@ -205,13 +205,16 @@ impl ChangeTest<'_> {
         for start in min_baseline..observed.len() {
             let baseline = start.saturating_sub(max_baseline)..start;
             let before = totals[start] - totals[baseline.start];
+            if before.count.max(before.values) < MIN_BASELINE_OBSERVATIONS {
+                continue;
+            }
+
             let mut drift = None;
             for length in TESTED_LENGTHS {
                 let end = observed.len().min(start + length);
                 let during = totals[end] - totals[start];
                 if end - start < self.min_steps
                     || length > max_baseline
-                    || before.count.max(before.values) < MIN_BASELINE_OBSERVATIONS
                     || !(self.is_worse)(before, during)
                 {
                     continue;

@@ -51,6 +51,14 @@ pub enum AcceptError {
     HasEnded,
 }
 
+/// The names in the baselines of a record.
+#[derive(Debug)]
+pub struct WatchedNames<'a> {
+    pub all: Vec<&'a str>,
+    /// The callees and queues.
+    pub dependencies: Vec<&'a str>,
+}
+
 impl IncidentRecords {
     pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
         self.0.iter().map(|it| &it.incident)
@@ -72,10 +80,14 @@ impl IncidentRecords {
     }
 
     /// Returns each incident with the names of the services and endpoints whose recovery ends it.
-    pub fn with_watched_names(&self) -> impl Iterator<Item = (&Incident, Vec<&str>)> {
+    pub fn with_watched_names(&self) -> impl Iterator<Item = (&Incident, WatchedNames<'_>)> {
         self.0.iter().map(|record| {
-            let names = record.baselines.iter().flat_map(FrozenBaseline::names);
-            (&record.incident, names.collect())
+            let baselines = || record.baselines.iter();
+            let names = WatchedNames {
+                all: baselines().flat_map(FrozenBaseline::names).collect(),
+                dependencies: baselines().filter_map(FrozenBaseline::dependency).collect(),
+            };
+            (&record.incident, names)
         })
     }
 

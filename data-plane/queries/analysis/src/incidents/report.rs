@@ -72,6 +72,9 @@ pub struct Symptom {
     pub namespace: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
+    /// The callee or the queue, for a symptom in calls or messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dependency: Option<String>,
     /// A clause without a full stop, such as "checkout fails 12 % of requests to POST /orders".
     pub summary: String,
     /// The measure before and during the incident, in the unit of `kind`.

@@ -8,6 +8,7 @@ use super::anomalies::Sides;
 use super::episodes::Episode;
 use super::graph::CallGraph;
 use super::report::SymptomKind;
+use super::signals::Signal;
 use crate::health_checks::is_health_check;
 use crate::measurements::{Component, MeasurementGroup, Work, WorkKind};
 use crate::services::edges::CallEdgeBuilder;
@@ -27,8 +28,23 @@ pub(super) fn prepare(samples: &mut Samples, episode: &Episode) {
         });
     }
 
+    // In any other episode, the rejections of a bot could outnumber the real failures.
+    let mut signals = episode.symptoms.iter().map(|it| it.signal);
+    if signals.any(|it| it == Signal::RejectedRequests) {
+        count_rejections_as_failures(samples);
+    }
+
     resolve_callees(samples);
     assign_sidecars(samples);
+}
+
+fn count_rejections_as_failures(samples: &mut Samples) {
+    let groups = samples.iter_mut().flatten();
+    for measurement in groups.flat_map(|it| &mut it.measurements) {
+        if measurement.failure.is_none() {
+            measurement.failure = measurement.rejection.map(str::to_owned);
+        }
+    }
 }
 
 pub(super) fn call_graph(samples: &Samples) -> CallGraph<&Component> {

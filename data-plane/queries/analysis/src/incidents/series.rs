@@ -5,14 +5,22 @@ use crate::measurements::weighted_quantile;
 use crate::timeline::{StepCounts, Steps};
 
 /// Returns the series of a function of the durations in seconds.
-pub(super) fn duration_sums(steps: &[StepCounts], value: &dyn Fn(f64) -> f64) -> Vec<Sums> {
+pub(super) fn duration_sums(steps: &[StepCounts], value: impl Fn(f64) -> f64) -> Vec<Sums> {
     Vec::from_iter(steps.iter().map(|step| {
+        let mut sums = Sums::default();
+        for &(seconds, count) in &step.durations {
+            let value = value(seconds);
+            sums.values += value * count;
+            sums.squares += value.powi(2) * count;
+            sums.measure += seconds * count;
+        }
+
         let scale = stored_fraction(step);
         Sums {
             count: scale * step.total,
-            values: scale * step.sum(value),
-            squares: scale * step.sum(|it| value(it).powi(2)),
-            measure: scale * step.sum(|it| it),
+            values: scale * sums.values,
+            squares: scale * sums.squares,
+            measure: scale * sums.measure,
         }
     }))
 }

@@ -19,6 +19,8 @@ use crate::timeline::{Series, StepCounts, Steps, Timeline};
 pub(super) const MAX_REMAINING_TRAFFIC: f64 = 0.2;
 /// Successful calls have stayed the same if at least this fraction of them remains.
 const MIN_REMAINING_SUCCESSES: f64 = 0.7;
+/// They have also stayed the same if they have fallen by at most this many standard deviations.
+const MAX_DEVIATIONS: f64 = 2.0;
 /// The load is known if this many endpoints have this many requests a minute.
 const MIN_LOAD_ENDPOINTS: usize = 3;
 const MIN_LOAD_REQUESTS: f64 = 2.0;
@@ -151,11 +153,19 @@ pub(super) fn are_extra_calls<'a>(
     let in_endpoints: f64 = endpoints.map(|it| extra(count(it.1))).sum();
     let extra_calls = in_endpoints.max(extra(count(calls)));
 
-    let failures = rates_around(timeline, calls, period, |it| it.tallies[tally::ERRORS]);
+    let count_rejections = symptom.subject.signal.failure_counter();
+    let rejections = rates_around(timeline, calls, period, count_rejections);
     let successes = rates_around(timeline, calls, period, |it| {
-        it.total - it.tallies[tally::ERRORS]
+        it.total - count_rejections(it)
     });
-    extra_calls >= failures.added() / 2.0 && successes.growth() >= MIN_REMAINING_SUCCESSES * load
+
+    // Few successes can fall short by chance.
+    let stored = rates_around(timeline, calls, period, |it| it.stored).before;
+    let minutes = period.len() as f64 * f64::from(timeline.steps.minutes);
+    let by_chance = MAX_DEVIATIONS / (load * stored * minutes).sqrt();
+    let min_remaining = MIN_REMAINING_SUCCESSES.min(1.0 - by_chance);
+
+    extra_calls >= rejections.added() / 2.0 && successes.growth() >= min_remaining * load
 }
 
 /// Returns the factor by which the users' traffic has changed: the median among the endpoints of
@@ -166,12 +176,18 @@ fn load_growth(timeline: &Timeline<'_>, period: &Range<usize>) -> f64 {
         .endpoints
         .iter()
         .filter(|((service, name), _)| !called.contains(service) && !is_health_check(name));
-    let growths = entries
-        .map(|(_, series)| rates_around(timeline, series, period, |it| it.total))
-        .filter(|it| it.before >= MIN_LOAD_REQUESTS)
-        .map(|it| (it.growth(), 1.0));
+    let growth = |(_, series)| {
+        let all = rates_around(timeline, series, period, |it| it.total);
+        let served = rates_around(timeline, series, period, |it| {
+            it.total - it.tallies[tally::REJECTED]
+        });
+        // Rejected requests can be those of users or of a bot, so assume the smaller change.
+        let lowest = all.growth().min(served.growth());
+        let highest = all.growth().max(served.growth());
+        (all.before >= MIN_LOAD_REQUESTS).then(|| (1_f64.clamp(lowest, highest), 1.0))
+    };
 
-    let growths = Vec::from_iter(growths);
+    let growths = Vec::from_iter(entries.filter_map(growth));
     if growths.len() < MIN_LOAD_ENDPOINTS {
         return 1.0;
     }

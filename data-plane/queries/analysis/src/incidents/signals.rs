@@ -18,6 +18,8 @@ use crate::timeline::StepCounts;
 pub(super) enum Signal {
     EndpointErrors,
     ServiceErrors,
+    /// Requests that an endpoint answers with a status such as 401, which no caller reports.
+    RejectedRequests,
     UnansweredCalls,
     /// Calls that the callee answers with an error, such as 401, without failing itself.
     RejectedCalls,
@@ -35,6 +37,7 @@ impl Signal {
         match self {
             Self::EndpointErrors
             | Self::ServiceErrors
+            | Self::RejectedRequests
             | Self::UnansweredCalls
             | Self::RejectedCalls
             | Self::ErrorGroup => SymptomKind::Errors,
@@ -48,6 +51,7 @@ impl Signal {
     /// Returns the function that counts the failures which this signal measures.
     pub(super) fn failure_counter(self) -> fn(&StepCounts) -> f64 {
         match self {
+            Self::RejectedRequests => |step| step.tallies[tally::REJECTED],
             Self::UnansweredCalls => |step| step.tallies[tally::UNANSWERED],
             Self::RejectedCalls => {
                 |step| step.tallies[tally::ERRORS] - step.tallies[tally::UNANSWERED]
@@ -59,7 +63,7 @@ impl Signal {
     pub(super) fn has_endpoint(self) -> bool {
         matches!(
             self,
-            Self::EndpointErrors | Self::EndpointLatency | Self::OwnTime
+            Self::EndpointErrors | Self::RejectedRequests | Self::EndpointLatency | Self::OwnTime
         )
     }
 
@@ -71,11 +75,20 @@ impl Signal {
         )
     }
 
+    /// Whether the signal measures the calls to one callee, or the messages from one queue.
+    pub(super) fn has_dependency(self) -> bool {
+        self.has_callee() || self == Self::QueueDelay
+    }
+
     /// Whether the signal counts a service's own requests or messages, and not its calls.
     pub(super) fn counts_requests(self) -> bool {
         matches!(
             self,
-            Self::EndpointErrors | Self::ServiceErrors | Self::QueueDelay | Self::EndpointLatency
+            Self::EndpointErrors
+                | Self::ServiceErrors
+                | Self::RejectedRequests
+                | Self::QueueDelay
+                | Self::EndpointLatency
         )
     }
 
@@ -135,6 +148,9 @@ impl DetectedSymptom<'_> {
                 format!("{name} fails {} of requests to {part}", percent(current))
             }
             Signal::ServiceErrors => format!("{name} fails {} of its requests", percent(current)),
+            Signal::RejectedRequests => {
+                format!("{name} rejects {} of requests to {part}", percent(current))
+            }
             Signal::UnansweredCalls | Signal::RejectedCalls => format!(
                 "{name} sees {} of its calls to {part} fail",
                 percent(current)
@@ -164,6 +180,7 @@ impl DetectedSymptom<'_> {
             service: name.to_owned(),
             namespace: service.namespace.to_owned(),
             endpoint: signal.has_endpoint().then(|| part.to_owned()),
+            dependency: signal.has_dependency().then(|| part.to_owned()),
             summary,
             baseline,
             current,

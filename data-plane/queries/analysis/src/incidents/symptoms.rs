@@ -86,6 +86,8 @@ impl<'a> Detector<'_, 'a> {
             let requests = series.by_step(self.steps);
             let errors = subject(Signal::EndpointErrors);
             found.extend(self.test_failures(errors, &requests, FAILURES));
+            let rejections = subject(Signal::RejectedRequests);
+            found.extend(self.test_rejections(rejections, series, &requests, service));
             found.extend(self.test_durations(subject(Signal::EndpointLatency), &requests, 0.0));
 
             if let Some(own) = self.timeline.own_times.get(&(service, part)) {
@@ -93,7 +95,7 @@ impl<'a> Detector<'_, 'a> {
                 let own = own.by_step(self.steps);
                 let mut slower = self.test_durations(subject(Signal::OwnTime), &own, min_added);
                 // If the spans of calls are lost, their time counts as own time, but requests take no longer.
-                let total = duration_sums(&requests, &|seconds| seconds);
+                let total = duration_sums(&requests, |seconds| seconds);
                 slower.retain(|it| self.shows_in_total(it, &total));
                 found.extend(slower);
             }
@@ -199,12 +201,8 @@ impl<'a> Detector<'_, 'a> {
                 found.extend(self.test_durations(subject(Signal::CallLatency), &calls, 0.0));
 
                 let errors = subject(Signal::RejectedCalls);
-                let mut rejections = self.test_failures(errors, &calls, REJECTIONS);
-                rejections.retain(|it| {
-                    it.harm.is_serious
-                        && !has_failed_meanwhile(callee, it, known)
-                        && !seriousness::are_extra_calls(self.timeline, series, callee, it)
-                });
+                let mut rejections = self.test_rejections(errors, series, &calls, callee);
+                rejections.retain(|it| !has_failed_meanwhile(callee, it, known));
                 found.extend(rejections);
 
                 // In the latest steps, calls have arrived whose requests are still running.
@@ -215,6 +213,22 @@ impl<'a> Detector<'_, 'a> {
                 found.extend(self.test_rate(more, Distribution::Poisson, &per_request, min_added));
             }
         }
+        found
+    }
+
+    /// Tests whether `server` rejects calls or requests that used to succeed. `steps` are the
+    /// counts of `series`.
+    fn test_rejections(
+        &mut self,
+        subject: Subject<'a>,
+        series: &Series<'a>,
+        steps: &[StepCounts],
+        server: ServiceMapNodeId<'a>,
+    ) -> Symptoms<'a> {
+        let mut found = self.test_failures(subject, steps, REJECTIONS);
+        found.retain(|it| {
+            it.harm.is_serious && !seriousness::are_extra_calls(self.timeline, series, server, it)
+        });
         found
     }
 
@@ -242,7 +256,7 @@ impl<'a> Detector<'_, 'a> {
         min_added: f64,
     ) -> Symptoms<'a> {
         let is_worse = |before, during| has_grown(before, during, min_added);
-        self.test(subject, distribution, series, &is_worse)
+        self.test(subject, distribution, series, is_worse)
     }
 
     /// Tests whether typical durations grew, and whether very long ones became more frequent.
@@ -265,14 +279,14 @@ impl<'a> Detector<'_, 'a> {
         };
 
         // The offset keeps changes of a few microseconds, and durations of zero, from dominating.
-        let logarithms = duration_sums(steps, &|seconds| (seconds + MIN_ADDED_SECONDS / 10.0).ln());
-        let mut all = self.test(subject, Distribution::Normal, &logarithms, &is_slower);
+        let logarithms = duration_sums(steps, |seconds| (seconds + MIN_ADDED_SECONDS / 10.0).ln());
+        let mut all = self.test(subject, Distribution::Normal, &logarithms, is_slower);
         let median = median_seconds(steps);
         let mut thresholds = vec![TAIL_FACTOR * median, SEVERE_DELAY.threshold(median)];
         thresholds.dedup();
         for threshold in thresholds {
-            let tail = duration_sums(steps, &|seconds| f64::from(seconds > threshold));
-            all.extend(self.test(subject, Distribution::Poisson, &tail, &has_longer_tail));
+            let tail = duration_sums(steps, |seconds| f64::from(seconds > threshold));
+            all.extend(self.test(subject, Distribution::Poisson, &tail, has_longer_tail));
         }
 
         let delays: &[Delay] = match subject.signal {
@@ -299,7 +313,7 @@ impl<'a> Detector<'_, 'a> {
 
     fn test_traffic(&mut self, subject: Subject<'a>, requests: &[StepCounts]) -> Symptoms<'a> {
         let series = request_rates(&requests[..self.steps.settled], self.steps);
-        let mut found = self.test(subject, Distribution::Poisson, &series, &has_fallen);
+        let mut found = self.test(subject, Distribution::Poisson, &series, has_fallen);
         found.retain(|it| self.is_abrupt_loss(it, &series) && self.was_busy(it, &series));
 
         for symptom in &mut found {
@@ -341,7 +355,7 @@ impl<'a> Detector<'_, 'a> {
         subject: Subject<'a>,
         distribution: Distribution,
         series: &[Sums],
-        is_worse: &dyn Fn(Sums, Sums) -> bool,
+        is_worse: impl Fn(Sums, Sums) -> bool,
     ) -> Symptoms<'a> {
         let events = match distribution {
             Distribution::Normal => sum(series).count,

@@ -21,6 +21,8 @@ pub mod tally {
     pub const FAILED_REQUESTS: usize = 2;
     /// The index of the counter of the caller's requests that succeeded although a call to the callee had failed.
     pub const TOLERATING_REQUESTS: usize = 3;
+    /// The index of the counter of [rejected](crate::services::HandledRequest::rejection) requests.
+    pub const REJECTED: usize = 1;
     pub const INPUT_TOKENS: usize = 0;
     pub const OUTPUT_TOKENS: usize = 1;
 }
@@ -72,8 +74,8 @@ pub enum ActivityKind {
     Model { service: u32, model: u32 },
     /// The requests to one operation of a service. The recorded duration is their
     /// [own time](crate::services::HandledRequest), in [coarse
-    /// buckets](super::coarse_bucket_index). The tally counts the failed requests whose status is
-    /// not `error`.
+    /// buckets](super::coarse_bucket_index). The tallies count the failed requests whose status is
+    /// not `error`, and the rejected ones.
     OwnTime { service: u32, operation: u32 },
     /// The spans of a service that have one role. Only a
     /// [service summary](super::Rollup::summarize_services) has these entries, instead of cells.

@@ -54,6 +54,7 @@ impl<'a, F: Fn(u32) -> Option<(SpanGroupKey, f64)>> ActivityBuilder<'a, F> {
             let bucket = coarse_bucket_index(fine_bucket_index(request.own_nanos));
             let mut amounts = [0; TALLIES];
             amounts[tally::ERRORS] = u64::from(model.is_unmarked_failure(request.row));
+            amounts[tally::REJECTED] = u64::from(request.rejection.is_some());
             self.count(request.row, subject, bucket, &amounts);
         }
     }

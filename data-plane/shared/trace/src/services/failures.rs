@@ -3,14 +3,12 @@
 use hashbrown::{HashMap, HashSet};
 
 use super::attributes::SpanAttributes;
+use super::rejections::HTTP_DENIALS;
 use super::requests::RequestClassification;
 use super::tree::CallTree;
 use super::{CallFailureEffect, CallOutcome, ServiceCall, url_parts};
 use crate::SpanKind;
 
-/// The HTTP 4xx statuses that count as failed calls, because they mean that the callee did not serve the caller. Other
-/// 4xx statuses mean that the request was wrong.
-const HTTP_DENIALS: [u64; 5] = [401, 403, 407, 408, 429];
 /// gRPC's codes for a request that was wrong, or that its caller cancelled.
 const GRPC_DECLINED: [(u64, &str); 6] = [
     (1, "CANCELLED"),
@@ -59,7 +57,7 @@ impl SpanAttributes<'_> {
     /// that the callee is not at fault.
     pub(super) fn has_caller_error_status(&self, row: u32) -> bool {
         let is_client_error =
-            |status| (400..500).contains(&status) && !HTTP_DENIALS.contains(&status);
+            |status| (400..500).contains(&status) && HTTP_DENIALS.iter().all(|it| it.0 != status);
         self.http_status.number(row).is_some_and(is_client_error)
             || self.has_grpc_code(row, &GRPC_DECLINED) == Some(true)
     }

@@ -10,6 +10,9 @@ pub struct HandledRequest {
     pub row: u32,
     /// The nanoseconds of the request during which none of its calls to a service, database or queue runs.
     pub own_nanos: u64,
+    /// The status with which the server refused the request, such as `HTTP 401`. It is `None` if a
+    /// failed call already counts the refusal, or if the request only passes on that of a callee.
+    pub rejection: Option<&'static str>,
 }
 
 /// Returns all requests in the order of their rows.
@@ -39,7 +42,11 @@ pub(super) fn measure_requests(
             covered_until = covered_until.max(call_end.min(end));
         }
         own_nanos += end - covered_until;
-        HandledRequest { row, own_nanos }
+        HandledRequest {
+            row,
+            own_nanos,
+            rejection: None,
+        }
     };
     let is_request = |row: &u32| requests.roles[*row as usize] == SpanWorkKind::Request;
     rows().filter(is_request).map(measure).collect()

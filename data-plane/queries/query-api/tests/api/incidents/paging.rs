@@ -118,6 +118,85 @@ async fn rejections_are_an_incident_only_if_they_replace_successes() {
 }
 
 #[tokio::test]
+async fn rejections_that_no_caller_reports_are_an_incident_too() {
+    for (key, status, is_bot, error) in [
+        ("http.response.status_code", 401, false, Some("HTTP 401")),
+        ("rpc.grpc.status_code", 16, false, Some("UNAUTHENTICATED")),
+        ("http.response.status_code", 401, true, None),
+        ("http.response.status_code", 404, false, None),
+    ] {
+        let incidents = incidents_of(|second, request| {
+            let login = |number| request(number).named("POST /login").at(second, 20);
+            let other = match (second > ONSET, is_bot) {
+                (true, _) => Some(login(1).with(key, status)),
+                (false, false) => Some(login(1)),
+                (false, true) => None,
+            };
+            other.into_iter().chain([login(0)]).collect()
+        })
+        .await;
+
+        let Some(error) = error else {
+            assert_eq!(incidents, json!([]));
+            continue;
+        };
+        assert_eq!(first_causes(&incidents), ["service cart"], "{incidents:#}");
+        assert_eq!(incidents[0]["causes"][0]["exception"], error);
+        assert_eq!(incidents[0]["failedRequests"], 150);
+        let symptom = &incidents[0]["symptoms"][0]["summary"];
+        assert_eq!(symptom, "cart rejects 50 % of requests to POST /login");
+    }
+}
+
+#[tokio::test]
+async fn a_bot_on_most_endpoints_neither_pages_nor_hides_the_real_error() {
+    for (is_broken, expected) in [(false, json!([])), (true, json!(["no cart"]))] {
+        let incidents = incidents_of(|second, request| {
+            let get = |number, path| {
+                request(number)
+                    .named(&format!("GET /{path}"))
+                    .at(second, 20)
+            };
+            let mut spans = vec![get(0, 'a'), get(1, 'b'), get(2, 'c')];
+            if second > ONSET {
+                let bot = [get(3, 'a'), get(4, 'a'), get(5, 'b'), get(6, 'b')];
+                spans.extend(bot.map(|it| it.with("http.response.status_code", 401)));
+                if is_broken {
+                    spans[0] = get(0, 'a').failed("no cart");
+                }
+            }
+            spans
+        })
+        .await;
+
+        let errors = incidents.as_array().unwrap().iter();
+        let errors = Vec::from_iter(errors.map(|it| &it["causes"][0]["exception"]));
+        assert_eq!(json!(errors), expected, "{incidents:#}");
+    }
+}
+
+#[tokio::test]
+async fn a_rejection_that_a_caller_passes_on_belongs_to_the_callee() {
+    for does_client_fail in [false, true] {
+        let incidents = incidents_of(|second, _| {
+            let mut spans = Call::to_api(second, 0).succeed();
+            if second > ONSET {
+                let reject = |it: Span| it.with("http.response.status_code", 401);
+                spans = spans.into_iter().map(reject).collect();
+                if does_client_fail {
+                    spans[1] = spans[1].clone().failed("401");
+                }
+            }
+            spans
+        })
+        .await;
+        assert_eq!(first_causes(&incidents), ["service api"], "{incidents:#}");
+        assert_eq!(incidents[0]["causes"].as_array().unwrap().len(), 1);
+        assert_eq!(incidents[0]["failedRequests"], 150);
+    }
+}
+
+#[tokio::test]
 async fn health_checks_do_not_hide_a_stuck_consumer() {
     let incidents = incidents_of(|second, request| {
         let message = |id, service, kind| {

@@ -64,7 +64,7 @@ impl<'a> CountsByReportKey<'a> {
                 }
                 ActivityKind::OwnTime { service, operation } => {
                     let (service, name) = (id(service), &*operations[operation as usize]);
-                    // The tally has the failed requests that the cells do not count as errors.
+                    // The cells do not count these failed and rejected requests as errors.
                     for requests in [
                         ServiceReportKey::Requests(service),
                         ServiceReportKey::Endpoint { service, name },

@@ -52,6 +52,7 @@ impl<'a> CountsByReportKey<'a> {
         if tallies[tally::ERRORS].count == 0 {
             return;
         }
+        let tallies = &tallies[..=tally::ERRORS];
         let no_durations = DurationHistogram::default();
         self.add_service_spans(node, SpanWorkKind::Request, slot, &no_durations, tallies);
         if let Some(name) = name.filter(|_| self.counts_operations_of(node)) {
