@@ -43,7 +43,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             is_enabled: true,
-            interval: Duration::from_mins(1),
+            interval: Duration::from_secs(90),
         }
     }
 }
