@@ -15,7 +15,7 @@ pub(super) fn read_section(fields: &mut SectionReader<'_>, storage: &StorageConf
         ) && !storage.read_only,
         interval: fields.positive_value(
             "interval",
-            "1m",
+            "1m30s",
             "How often a tenant that receives spans is examined. An `incidents()` rule examines its tenant at its own interval.",
         ),
     })
