@@ -1,4 +1,4 @@
-//! The differential test at any length: `differential CASES [FIRST_SEED]`, on all cores.
+//! Runs any number of differential test cases on all cores: `differential CASES [FIRST_SEED]`.
 #![expect(clippy::print_stdout, reason = "it reports to whoever runs it")]
 
 #[path = "../tests/it/differential/check.rs"]
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use random::Tally;
 
-/// How many cases pass between two lines.
+/// Number of cases between progress messages.
 const REPORTED: usize = 100_000;
 
 fn main() -> ExitCode {

@@ -1,4 +1,5 @@
-//! How many spans a second metrics queries read, on one core, with the columns in memory.
+//! Measures the throughput of metrics queries in spans per second, on one core, with the columns in
+//! memory.
 //!
 //! `cargo run --release -p takt-engine --example metrics`
 
@@ -47,7 +48,7 @@ fn main() {
     }
 }
 
-/// Millions of spans a second.
+/// Returns the throughput of the fastest round, in millions of spans per second.
 #[expect(clippy::cast_precision_loss, reason = "a few digits will do")]
 fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
     let QueryBody::Metrics(expr) = parse(query).unwrap().body else {
@@ -85,7 +86,7 @@ fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
     columns.len() as f64 / seconds.fold(f64::MAX, f64::min) / 1e6
 }
 
-/// Traces of a shop that does not exist, through the decoder as if received.
+/// Generates synthetic traces of a shop and decodes them like ingested requests.
 fn corpus() -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
@@ -106,7 +107,7 @@ fn corpus() -> SpanColumns {
     columns
 }
 
-/// Returns the span with the number `n` of a trace.
+/// Returns span number `n` of a trace.
 fn shop_span(trace: u64, n: u64) -> Span {
     let id = |n: u64| trace * SPANS_OF_TRACE + n + 1;
     let random = mixed(trace * SPANS_OF_TRACE + n);

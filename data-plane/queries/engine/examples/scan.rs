@@ -1,4 +1,4 @@
-//! How many spans a second searches read, on one core, with the columns in memory.
+//! Measures search throughput in spans per second, on one core, with the columns in memory.
 //!
 //! `cargo run --release -p takt-engine --example scan`
 
@@ -51,7 +51,8 @@ fn main() {
     }
 }
 
-/// Millions of spans a second, and how many traces were found.
+/// Returns the throughput of the fastest round, in millions of spans per second, and the number of
+/// traces found.
 #[expect(clippy::cast_precision_loss, reason = "one decimal is shown")]
 fn speed(columns: &SpanColumns, plan: &SearchPlan) -> (f64, usize) {
     let options = SearchOptions {
@@ -70,7 +71,8 @@ fn speed(columns: &SpanColumns, plan: &SearchPlan) -> (f64, usize) {
     (columns.len() as f64 / best.0.as_secs_f64() / 1e6, best.1)
 }
 
-/// Traces of one shape: the children of span `n` are `3n + 1`, `3n + 2` and `3n + 3`.
+/// Generates traces with the same structure: the children of span `n` are `3n + 1`, `3n + 2` and
+/// `3n + 3`.
 fn corpus() -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();

@@ -1,4 +1,4 @@
-//! What a search shows, on traces small enough to see through.
+//! Tests the contents of search results, on traces small enough to check by hand.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -15,7 +15,7 @@ use takt_test_spans::prelude::*;
 use takt_trace::SpanColumns;
 use takt_traceql::parse_search;
 
-/// Returns a span of 1.5 ms that starts at the second `id`.
+/// Returns a server span that starts `id` seconds after the epoch and lasts 1.5 ms.
 fn server_span(trace: u8, id: u8, name: &str) -> Span {
     span([trace; 16], [id; 8])
         .named(name)
@@ -70,7 +70,7 @@ fn hits(columns: &SpanColumns, query: &str, window: TimeRange) -> Vec<TraceHit> 
     hits
 }
 
-/// Name and attributes of each span, as one text each.
+/// Runs a query and formats the name and attributes of each returned span as one string.
 fn shown(query: &str) -> Vec<String> {
     let value = |value: &Value| match value {
         Value::String(text) => text.clone(),

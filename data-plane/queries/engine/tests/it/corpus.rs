@@ -1,4 +1,4 @@
-//! The recorded corpus in `tests/golden`, and what Tempo answered about it.
+//! Loads the corpus in `tests/golden` and Tempo's recorded responses for it.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -11,7 +11,7 @@ fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/shop-3k")
 }
 
-/// The spans, request by request.
+/// Returns the corpus as encoded OTLP requests.
 pub(crate) fn requests() -> Vec<Vec<u8>> {
     let packed = std::fs::read(folder().join("shop-3k.otlp.zst")).unwrap();
     let bytes = zstd::decode_all(packed.as_slice()).unwrap();
@@ -25,7 +25,7 @@ pub(crate) fn requests() -> Vec<Vec<u8>> {
     requests
 }
 
-/// (query, answers that are right) of every row of one kind.
+/// Returns the query and the accepted responses of each recorded row of the given kind.
 pub(crate) fn answers(kind: &str) -> Vec<(String, Vec<Json>)> {
     let packed = std::fs::read(folder().join("golden.json.gz")).unwrap();
     let mut text = String::new();

@@ -1,5 +1,5 @@
-//! The engine against the slow evaluator: random queries about random traces, and every query that ever
-//! made a difference.
+//! Differential tests that compare the engine with the reference evaluator, using random queries on
+//! random traces and regression cases for past mismatches.
 
 mod any_attribute;
 mod beyond;
@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use random::{Tally, run};
 
-/// The seeds of one long test, which give 25,000 cases. The long tests run side by side.
+/// Number of seeds per long test, enough for 25,000 cases. The long tests run in parallel.
 const SEEDS: u64 = 530;
 
 fn check_seeds(seeds: Range<u64>) -> Tally {

@@ -1,4 +1,4 @@
-//! The recorded answers of Tempo about the corpus in `tests/golden`.
+//! Compares the engine's results with Tempo's recorded responses for the corpus in `tests/golden`.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -27,7 +27,7 @@ fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/shop-3k")
 }
 
-/// The corpus, request by request.
+/// The corpus as encoded OTLP requests.
 static REQUESTS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     let packed = std::fs::read(folder().join("shop-3k.otlp.zst")).unwrap();
     let bytes = zstd::decode_all(packed.as_slice()).unwrap();
@@ -48,7 +48,7 @@ const WINDOW: TimeRange = TimeRange {
     end: UnixNano(1_790_000_660_000_000_000),
 };
 
-/// (argument, status, answer, error) of every row of one kind.
+/// Returns the argument, status, response and error of each recorded row of the given kind.
 fn rows(kind: &str) -> Vec<(String, u64, Json, Json)> {
     let packed = std::fs::read(folder().join("golden.json.gz")).unwrap();
     let mut text = String::new();
@@ -86,7 +86,7 @@ fn found(columns: &SpanColumns, pipeline: &Pipeline, options: &SearchOptions) ->
     search(columns, &SearchPlan::new(pipeline), &scope, options).unwrap()
 }
 
-/// An answer in the normal form of `oracle.py`.
+/// Converts search hits to the normalised form that `oracle.py` uses.
 fn normal(columns: &SpanColumns, hits: &[TraceHit]) -> Json {
     let mut traces = Map::new();
     for hit in hits {
@@ -296,15 +296,15 @@ fn a_search_stops_when_it_is_told_to() {
     assert_eq!(asked.get(), 4);
 }
 
-/// The parameters of an argument such as `name?q=…`.
+/// Returns the value of the parameter `name` in a URL query string.
 fn parameter(text: &str, name: &str) -> Option<String> {
     text.split('&')
         .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
         .map(str::to_owned)
 }
 
-/// Span attributes that the corpus has and Tempo does not list, as it gives them columns of their own
-/// (its dedicated columns). That is a defect of Tempo; Takt lists what is there.
+/// Span attributes in the corpus that Tempo does not list, because it stores them in dedicated
+/// columns. This is a bug in Tempo; Takt lists them.
 const NOT_LISTED_BY_TEMPO: [&str; 4] = [
     "http.request.method",
     "http.route",

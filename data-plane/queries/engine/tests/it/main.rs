@@ -1,4 +1,4 @@
-//! What the engine answers.
+//! Integration tests for the query engine.
 
 mod answers;
 mod common;

@@ -1,4 +1,5 @@
-//! Random metrics queries over random traces: the slow evaluator agrees, and so does every split.
+//! Checks that random metrics queries on random traces match the reference evaluator, and that
+//! splitting the traces does not change the result.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -36,7 +37,7 @@ struct Case {
     rng: Rng,
 }
 
-/// Calls `check` with a few thousand cases.
+/// Calls `check` with up to 12 random cases per seed.
 fn each_case(seeds: std::ops::Range<u64>, mut check: impl FnMut(&mut Case)) {
     let mut cases = 0;
     for seed in seeds.clone() {
@@ -80,15 +81,15 @@ fn each_case(seeds: std::ops::Range<u64>, mut check: impl FnMut(&mut Case)) {
     assert!(cases * 4 > seeds.count(), "only {cases} cases");
 }
 
-/// Whether a query asks for the shape of traces: nested-set numbers count in the order of rows, and
-/// who the parent is in odd traces is for the tests of searches.
+/// Whether a query depends on the trace structure. Such queries are skipped: nested set numbers
+/// depend on row order, and the search tests cover parent resolution in malformed traces.
 fn shape(query: &str) -> bool {
     ["nestedSet", "parent.", "childCount"]
         .iter()
         .any(|word| query.contains(word))
 }
 
-/// Sometimes one step, which is another rule.
+/// Returns a random interval. Some have a single step, because instant queries follow other rules.
 fn interval(rng: &mut Rng) -> SteppedTimeRange {
     const SECOND: u64 = 1_000_000_000;
     let step = [SECOND / 4, SECOND, 3 * SECOND][rng.below(3)];
@@ -123,10 +124,10 @@ fn whole(case: &Case, options: MetricsOptions) -> Vec<(MetricsPlan, PartialMetri
         .collect()
 }
 
-/// Series by labels, samples by time.
+/// Maps the labels of each series to its samples, keyed by timestamp.
 type Normal = BTreeMap<String, BTreeMap<u64, f64>>;
 
-/// Series as the slow evaluator tells them.
+/// Normalises the engine's series for comparison with the reference evaluator's.
 fn normal(series: &[Series], interval: SteppedTimeRange) -> Normal {
     let mut answer = BTreeMap::new();
     for series in series {
@@ -148,7 +149,7 @@ fn normal(series: &[Series], interval: SteppedTimeRange) -> Normal {
     answer
 }
 
-/// Type and value, as the slow evaluator tells them.
+/// Formats the type and value as the reference evaluator does.
 fn key(value: &Value) -> String {
     match value {
         Value::String(text) => format!("text {text}"),
@@ -188,7 +189,7 @@ fn slow(case: &Case) -> Normal {
         .collect()
 }
 
-/// Equal, but for the last digits of samples.
+/// Asserts that two results are equal, apart from rounding errors in the samples.
 fn assert_same(left: &Normal, right: &Normal, what: &str) {
     let keys = |answer: &Normal| answer.keys().cloned().collect::<Vec<_>>();
     assert_eq!(keys(left), keys(right), "series of {what}");
@@ -219,7 +220,8 @@ fn series_are_those_of_the_slow_evaluator() {
     });
 }
 
-/// The traces in some parts: live or clustered, and now and then an empty one.
+/// Splits the traces into random parts. Each part is in arrival order or clustered, and may be
+/// empty.
 fn split(case: &mut Case) -> Vec<SpanColumns> {
     let mut parts = vec![Vec::new(); 1 + case.rng.below(4)];
     for trace in 0..u32::try_from(case.columns.traces.len()).unwrap() {
@@ -239,7 +241,8 @@ fn split(case: &mut Case) -> Vec<SpanColumns> {
         .collect()
 }
 
-/// What a plan's query comes to where only series are told, as by another cell.
+/// Rebuilds a plan's partial result from finished series, as for a remote cell that returns only
+/// series.
 fn told(
     columns: &SpanColumns,
     plan: &MetricsPlan,
@@ -249,7 +252,7 @@ fn told(
     let mut series = takt_engine::metrics::to_mergeable_queries(query)
         .into_iter()
         .map(|part| {
-            // It goes there as a text.
+            // A remote cell receives the query as text.
             let asked = takt_traceql::Query {
                 body: QueryBody::Metrics(MetricsExpr::Query(part)),
                 order: None,
@@ -289,14 +292,14 @@ fn finished_series_of_some_traces_do_as_well_as_their_spans() {
             let series = evaluate(&case.expr, &plans, &partials, &scope).unwrap();
             normal(&series, case.interval)
         });
-        // Then values are missing that were not shown.
+        // With `__meta_error`, the series omit some values, so the results can differ.
         if !whole.keys().any(|labels| labels.contains("__meta_error")) {
             assert_same(&joined, &whole, &case.text);
         }
     });
 }
 
-/// Merged in any order and shape.
+/// Merges the partial results in a random order and grouping.
 fn merged(mut partials: Vec<PartialMetrics>, rng: &mut Rng) -> PartialMetrics {
     while partials.len() > 1 {
         let one = partials.swap_remove(rng.below(partials.len()));
@@ -312,7 +315,7 @@ fn merged(mut partials: Vec<PartialMetrics>, rng: &mut Rng) -> PartialMetrics {
 
 #[test]
 fn any_split_gives_the_same_partial() {
-    // Groups and examples are cut in some of the cases.
+    // Some cases exceed the limits on groups and exemplars.
     for (seeds, max_groups) in [(1000..1150, 10_000), (1150..1300, 3)] {
         let options = MetricsOptions {
             max_groups,
@@ -325,7 +328,7 @@ fn any_split_gives_the_same_partial() {
                     parts.iter().map(|p| partial(p, &plan)).collect(),
                     &mut case.rng,
                 );
-                // Sums keep 106 bits, of which the last may depend on the order.
+                // Sums have 106 bits of precision, and the lowest bits can depend on merge order.
                 for partial in [&mut whole, &mut split] {
                     round_sums(partial);
                 }
@@ -338,7 +341,7 @@ fn any_split_gives_the_same_partial() {
                     continue;
                 }
                 let (whole, split) = (whole.into_wire_form(), split.into_wire_form());
-                // Not a number is not equal to itself, but prints the same.
+                // Compare as text, because NaN is not equal to itself.
                 assert_eq!(format!("{whole:?}"), format!("{split:?}"), "{what}");
             }
         });
@@ -350,7 +353,8 @@ fn has_dropped_values(partial: &PartialMetrics) -> bool {
     attributes.any(|it| it.max_relative_undercount() > 0.0)
 }
 
-/// Checks that the totals of `compare()` are exact, and that no value lacks more than is stated.
+/// Checks that the totals of `compare()` are exact, and that no value's undercount exceeds the
+/// reported maximum.
 fn assert_within_undercount(limited: &PartialMetrics, exact: &PartialMetrics, what: &str) {
     assert!(!has_dropped_values(exact), "{what}");
     let weight = |counts: &[ValueCount], side: usize| -> f64 {

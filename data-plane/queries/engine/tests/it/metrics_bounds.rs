@@ -1,4 +1,4 @@
-//! Estimates from a sample of the traces, held against what all of them say.
+//! Checks confidence intervals from sampled traces against the true values from all traces.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -20,7 +20,8 @@ const WINDOW: SteppedTimeRange = SteppedTimeRange {
     end: 1_790_000_700 * SECOND,
     step: 780 * SECOND,
 };
-/// With how many times its lower bound the upper one may be, in the median: bounds that say nothing always hold.
+/// Queries, each with the maximum median ratio of its upper bound to its lower bound. Without this
+/// limit, uselessly wide intervals would always pass.
 const QUERIES: [(&str, f64); 5] = [
     ("{ } | rate()", 2.0),
     ("{ status = error } | rate()", 12.0),
@@ -44,7 +45,7 @@ fn shop(state: &str) -> SpanColumns {
     crate::common::columns(&requests.collect::<Vec<_>>())
 }
 
-/// The samples of the only series, in so many steps.
+/// Evaluates a query in `steps` steps and returns the samples of its only series.
 fn series(
     columns: &SpanColumns,
     query: &str,
@@ -80,7 +81,8 @@ fn series(
         .collect()
 }
 
-/// Not a number, and so within no bounds, where there is no sample.
+/// Returns the value of an instant query. Without a sample it returns NaN, which fails every bounds
+/// check.
 fn ask(columns: &SpanColumns, query: &str, bound: Option<ConfidenceBound>) -> f64 {
     series(columns, query, bound, 1).pop().unwrap_or(f64::NAN)
 }
@@ -145,8 +147,8 @@ fn the_truth_is_within_the_bounds_in_95_percent_of_1000_windows() {
     check_windows(1000);
 }
 
-/// Each window has different traces, and so its own true value. It has at least a fifth of the
-/// successful traces and at least half of the failed ones.
+/// Checks coverage over `count` windows. Each has different traces, and so its own true value. It
+/// has at least a fifth of the successful traces and at least half of the failed ones.
 fn check_windows(count: usize) {
     let (whole, weighed) = (shop("ot=th:0"), shop("ot=th:f3333333333333"));
     let mut random = StdRng::seed_from_u64(2);
@@ -161,7 +163,7 @@ fn check_windows(count: usize) {
         for ((query, _), (held, stated)) in QUERIES.into_iter().zip(&mut counts) {
             let truth = ask(&came, query, None);
             let [lower, upper] = bounds(&kept, query);
-            // Too few traces bound no quantile, and the answer says so.
+            // With too few traces, a quantile has no bounds and the engine reports none.
             *stated += usize::from(!upper.is_nan() || !query.contains("quantile"));
             *held += usize::from((lower..=upper).contains(&truth));
         }
@@ -179,7 +181,8 @@ fn has_error(columns: &SpanColumns, trace: u32) -> bool {
     rows.any(|row| columns.status[row as usize] == 2)
 }
 
-/// In most of them nothing is kept by chance, and in many an error, which says nothing of the rest.
+/// Most steps have no randomly sampled trace. Many have a failed trace, which is always kept and so
+/// gives no information about the other traces.
 #[test]
 fn bounds_hold_in_1000_short_steps_where_errors_are_kept_and_5_percent_of_the_rest() {
     const STEPS: u64 = 1300;

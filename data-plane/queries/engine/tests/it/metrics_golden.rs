@@ -1,4 +1,4 @@
-//! The recorded answers of Tempo to metrics queries about the corpus in `tests/golden`.
+//! Compares metrics results with Tempo's recorded responses for the corpus in `tests/golden`.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -18,7 +18,7 @@ static LIVE: LazyLock<SpanColumns> =
 
 const SECOND: u64 = 1_000_000_000;
 
-/// What the recording asked for, 1790000000 to 1790000660 by a minute, as the frontend aligns it.
+/// The recorded range (1790000000 to 1790000660 in one-minute steps), as the frontend aligns it.
 const RANGE: SteppedTimeRange = SteppedTimeRange {
     start: 1_789_999_920 * SECOND,
     end: 1_790_000_700 * SECOND,
@@ -41,7 +41,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     by_end_time: false,
 };
 
-/// The answer over all of the sources, each with the whole of its traces.
+/// Evaluates an expression over all sources. No trace may be split across sources.
 fn ask(sources: &[&SpanColumns], expr: &MetricsExpr, interval: SteppedTimeRange) -> Vec<Series> {
     let (mut plans, mut partials) = (Vec::new(), Vec::new());
     let scope = EvalContext::new(TimeRange::ALL, &|| true);
@@ -57,7 +57,7 @@ fn ask(sources: &[&SpanColumns], expr: &MetricsExpr, interval: SteppedTimeRange)
     evaluate(expr, &plans, &partials, &scope).unwrap()
 }
 
-/// Series in the normal form of the recording: by labels, the samples that are not zero, by time.
+/// Series in the recording's normalised form: maps labels to non-zero samples, keyed by timestamp.
 type Normal = BTreeMap<String, BTreeMap<String, f64>>;
 
 fn normal(series: &[Series], interval: SteppedTimeRange) -> Normal {
@@ -120,7 +120,7 @@ fn recorded(answer: &Json) -> Normal {
     series
 }
 
-/// What differs, as `oracle.py` sees it.
+/// Describes the first difference between two results, using the comparison rules of `oracle.py`.
 fn difference(expected: &Normal, found: &Normal) -> Option<String> {
     let keys = |answer: &Normal| answer.keys().cloned().collect::<Vec<_>>();
     if keys(expected) != keys(found) {

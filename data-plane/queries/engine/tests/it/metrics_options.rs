@@ -1,4 +1,4 @@
-//! Metrics beyond their plain answer: bounds, examples, sampling, weights, columns.
+//! Tests limits, exemplars, sampling, extrapolation and column projection in metrics queries.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -94,7 +94,7 @@ fn of_too_many_groups_those_with_the_smallest_keys_are_kept_whole() {
     assert!(partial.groups_truncated && partial.groups.len() == 5);
     let mut kept = series(&query, plan, partial);
     let mut all: Vec<Series> = all.into_iter().take(5).collect();
-    // Examples are chosen before groups are known.
+    // Ignore exemplars, because they are selected before the retained groups are known.
     for series in kept.iter_mut().chain(&mut all) {
         series.exemplars.clear();
     }
@@ -242,7 +242,7 @@ fn extremes_do_not_change_with_sampling_or_weights() {
         "{ } | max_over_time(duration) with (extrapolate = true)",
         OPTIONS,
     );
-    // Not a number is not equal to itself, but prints the same.
+    // Compare as text, because NaN is not equal to itself.
     assert_eq!(format!("{plain:?}"), format!("{weighed:?}"));
     let sampled = ask(
         &SHOP,
@@ -257,7 +257,7 @@ fn extremes_do_not_change_with_sampling_or_weights() {
     );
 }
 
-/// The corpus with every span one of four.
+/// Returns the corpus with a sample rate of 25% in each trace state, so each span has weight 4.
 fn thinned() -> SpanColumns {
     let requests = crate::corpus::requests();
     let requests: Vec<Vec<u8>> = requests
@@ -293,13 +293,13 @@ fn extrapolated_spans_count_for_those_that_were_dropped() {
         let plain = total(&ask(&thinned, text, OPTIONS));
         let weighed = format!("{text} with (extrapolate = true)");
         let weighed = total(&ask(&thinned, &weighed, OPTIONS));
-        // A quantile of few spans is rounded up by less when there are more.
+        // A quantile's rank is rounded up, and weighted counts make that rounding error smaller.
         let close = (weighed - plain * factor).abs() <= plain * factor * 2e-3;
         assert!(close, "{text}: {weighed}, not {}", plain * factor);
     }
 }
 
-/// What a query over a span attribute counts where that has as many values.
+/// Returns the partial result of a count grouped by an attribute with `values` distinct values.
 fn crowded(plan: &MetricsPlan, values: i64) -> PartialMetrics {
     let group = |value| MetricsGroup {
         key: vec![Some(Value::Int(value))],
@@ -406,7 +406,7 @@ fn a_plan_reads_no_more_than_the_columns_it_names() {
     }
 }
 
-/// The columns a block reader would have filled.
+/// Returns only the columns that a block reader would load for the projection.
 fn restrict(columns: &SpanColumns, asked: &Projection) -> SpanColumns {
     let mut left = columns.clone();
     let keep = |column: Column| asked.has(&column);

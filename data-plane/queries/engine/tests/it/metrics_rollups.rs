@@ -1,4 +1,5 @@
-//! Rollups give the same series and exemplars as a scan of their spans, for every plan that fits them.
+//! Checks that rollups give the same series and exemplars as a scan of their spans, for every plan
+//! that can use them.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -18,13 +19,13 @@ use takt_trace::span_groups::{MINUTE, SERVICE, SpanGroupKey, mix_bits};
 use takt_trace::{SpanColumns, SpanKind, SpanStatusCode, SparseColumn, ValueRef};
 use takt_traceql::{QueryBody, parse};
 
-/// Some minutes into the corpus.
+/// A time a few minutes after the start of the corpus.
 const WITHIN: u64 = 29_833_336 * MINUTE;
 const HOUR: u64 = 60 * MINUTE;
 /// Start, end and step of an interval that contains the whole corpus.
 const WHOLE: (u64, u64, u64) = (WITHIN - HOUR, WITHIN + HOUR, MINUTE);
 
-/// Queries that fit rollups.
+/// Queries that can use rollups.
 const QUERIES: [&str; 11] = [
     "{ } | rate()",
     "{ } | count_over_time() by (resource.service.name, name, kind, status)",
@@ -38,7 +39,7 @@ const QUERIES: [&str; 11] = [
     "{ resource.deployment.environment.name = nil } | rate() by (resource.deployment.environment.name, resource.cloud.region)",
     "{ kind = server } | quantile_over_time(duration, .5, .99) by (resource.service.name)",
 ];
-/// Intervals that fit rollups, each with a limit on groups.
+/// Intervals that can use rollups, each with a limit on groups.
 const INTERVALS: [((u64, u64, u64), usize); 4] = [
     ((WITHIN - HOUR, WITHIN + HOUR, MINUTE), 10_000),
     ((WITHIN, WITHIN + 3 * HOUR + 1, 3 * MINUTE), 3),
@@ -55,7 +56,8 @@ const STATES: [&str; 5] = [
     "takt=at:1;back:1",
 ];
 
-/// The corpus with what it lacks: spans on the edges of minutes and of buckets, an id twice, and resources without a service.
+/// Returns the corpus with added edge cases: spans on minute and bucket boundaries, duplicate span
+/// IDs, and resources without a service name.
 fn spans() -> SpanColumns {
     let mut columns = crate::common::columns(&crate::corpus::requests());
     for row in (0..columns.len()).step_by(7) {
@@ -160,7 +162,7 @@ fn sampled(all: &SpanColumns, seed: u64) -> SpanColumns {
     let codes = STATES.map(|state| spans.trace_states.intern(state.as_bytes()));
     for row in (0_u32..).take(spans.len()) {
         let at = row as usize;
-        // Most spans have the state of their trace. One choice is no state at all.
+        // Most spans use their trace's state. An out-of-range index means no trace state.
         let is_own = random(seed + 100, row, 10) == 0;
         let owner = if is_own { row } else { spans.trace[at] };
         if let Some(code) = codes.get(random(seed + 200, owner, STATES.len() + 1)) {
@@ -181,7 +183,8 @@ fn count(spans: &SpanColumns, max_cells: usize) -> Option<Rollup> {
     Rollup::from_spans(spans, &attributes(), max_cells)
 }
 
-/// Splits the traces into parts, stores the rollup of each part, merges the decoded rollups, and stores the result.
+/// Splits the traces into parts and merges the rollups of the parts. Each rollup, including the
+/// merged one, is encoded and decoded as if it were stored.
 fn merged(spans: &SpanColumns, seed: u64) -> Rollup {
     const PARTS: usize = 4;
     let stored = |rollup: &Rollup| {
@@ -208,8 +211,8 @@ fn merged(spans: &SpanColumns, seed: u64) -> Rollup {
     stored(sum.sum())
 }
 
-/// Asserts that the rollup gives the scan's result, apart from a higher variance and all but the best exemplar of each slot.
-/// Returns the rollup's and the scan's result.
+/// Asserts that the rollup and a scan give the same result, and returns both in that order. The
+/// rollup's variance may be higher, and only the best exemplar of each slot is compared.
 fn compare(spans: &SpanColumns, rollup: &Rollup, plan: &MetricsPlan) -> [PartialMetrics; 2] {
     let scope = EvalContext::new(TimeRange::ALL, &|| true);
     assert!(
@@ -373,7 +376,7 @@ fn the_variance_is_exact_for_filters_that_select_one_peer_group() {
         let query = format!("{{ {filter} }} | rate() by (name) with (extrapolate=true)");
         let results = compare(&spans, &rollup, &plan(&query, WHOLE, 10_000));
         let [bound, exact] = results.map(|partial| partial.sampling.variance);
-        // Each of the two rounds of encoding can add a millionth, and the total is rounded up.
+        // Each of the two encodings can add one part per million, and the total is rounded up.
         assert!(
             exact > 0.0 && bound <= exact * 1.000_002 + 1.0,
             "{query}: {bound} for {exact}"
@@ -381,7 +384,7 @@ fn the_variance_is_exact_for_filters_that_select_one_peer_group() {
     }
 }
 
-/// The number and the total weight of spans, by their minute, their labels and their fine bucket.
+/// Span count and total weight, keyed by minute, labels and fine bucket.
 type Totals = BTreeMap<(u64, String, u16), (u32, f64)>;
 
 fn add(totals: &mut Totals, key: (u64, String, u16), count: u32, weight: f64) {
@@ -390,7 +393,7 @@ fn add(totals: &mut Totals, key: (u64, String, u16), count: u32, weight: f64) {
     total.1 += weight;
 }
 
-/// Counts the spans one by one.
+/// Computes the expected totals directly from the spans.
 fn detail_of_spans(spans: &SpanColumns) -> Totals {
     let spans = cluster_by_trace(spans);
     let service = |row: usize| match spans.resources.attrs.get(spans.resource[row], SERVICE) {
@@ -429,7 +432,7 @@ fn detail_of_rollup(rollup: &Rollup) -> Totals {
     totals
 }
 
-/// Returns the activity with texts in place of codes.
+/// Returns the rollup's activity entries with dictionary codes resolved to strings.
 fn activity(rollup: &Rollup) -> BTreeMap<String, &ActivityMeasures> {
     let activity = &rollup.activity;
     let entries = activity.entries.iter().map(|(key, measures)| {

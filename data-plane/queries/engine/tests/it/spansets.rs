@@ -1,4 +1,4 @@
-//! Spanset operators, groups and aggregates, on traces small enough to see through.
+//! Tests spanset operators, grouping and aggregates, on traces small enough to check by hand.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
@@ -25,7 +25,8 @@ const RELATIONS: [SpanRelation; 5] = [
     SpanRelation::Sibling,
 ];
 
-/// Traces as `1: a(b c(d))`: spans by name, each with its children in parentheses.
+/// Parses traces written as `1: a(b c(d))`: a trace number, then one-letter span names, each with
+/// its children in parentheses.
 fn forest(traces: &[&str]) -> Vec<Span> {
     let mut spans = Vec::new();
     for trace in traces {
@@ -51,7 +52,7 @@ fn forest(traces: &[&str]) -> Vec<Span> {
     spans
 }
 
-/// A span of a name and as many milliseconds as its id, which is also its attribute `n`.
+/// Returns a span that lasts `id` milliseconds and has `id` as its attribute `n`.
 fn letter_span(trace: u8, id: u8, parent: Option<u8>, name: char) -> Span {
     let n = u64::from(id);
     span([trace; 16], [id; 8])
@@ -61,7 +62,8 @@ fn letter_span(trace: u8, id: u8, parent: Option<u8>, name: char) -> Span {
         .with_attribute("n", n)
 }
 
-/// The spans as a live store has them, children before their parents, and as a block has them.
+/// Returns the spans in two layouts: as in the live store, with children before their parents, and
+/// clustered as in a block.
 fn both_ways(mut spans: Vec<Span>) -> [SpanColumns; 2] {
     spans.reverse();
     let live = crate::common::columns(&[encode([resource(spans)])]);
@@ -134,7 +136,7 @@ const ALL: SearchOptions = SearchOptions {
     after: None,
 };
 
-/// The found spansets as `trace: spans [attributes]`, spans by name, by trace and first span.
+/// Runs a search and returns its spansets as sorted lines of the form `trace: names [attributes]`.
 fn answer(columns: &SpanColumns, pipeline: &Pipeline) -> Vec<String> {
     let plan = SearchPlan::new(pipeline);
     let scope = EvalContext::new(TimeRange::ALL, &|| true);
@@ -191,13 +193,13 @@ fn without_keeps_traces_in_which_no_span_matches() {
     let traces = ["1: a(b c)", "2: a(c)", "3: b(c)", "4: c"];
     check_operator(&traces, without("b"), &["2: ac", "4: c"]);
     let and = |left, right| binary(left, SpansetOp::And, right);
-    // Under `&&` it adds no spans, on whichever side it stands, unless nothing else is there.
+    // On either side of `&&`, `without` adds no spans, unless both operands are `without`.
     check_operator(&traces, and(named("c"), without("b")), &["2: c", "4: c"]);
     check_operator(&traces, and(without("b"), named("a")), &["2: a"]);
     check_operator(&traces, and(without("a"), without("b")), &["4: c"]);
     let nested = and(named("c"), and(without("a"), without("b")));
     check_operator(&traces, nested, &["4: c"]);
-    // Elsewhere it stands for all spans of the trace.
+    // With other operators, `without` yields all spans of the trace.
     let or = binary(named("b"), SpansetOp::Or, without("b"));
     check_operator(&traces, or, &["1: b", "2: ac", "3: b", "4: c"]);
     let below = SpansetOp::Structural {
@@ -228,7 +230,7 @@ fn structural_operators_give_the_right_side() {
         holds("b", SpanRelation::Ancestor, "acd"),
         &["1: a", "2: dc"],
     );
-    // No span is its own relative.
+    // A span is not its own descendant or ancestor.
     check_operator(
         &traces,
         holds("", SpanRelation::Descendant, ""),
@@ -269,7 +271,7 @@ fn a_negated_operator_gives_those_of_the_right_side_that_are_related_to_none() {
     check_operator(&traces, none(SpanRelation::Ancestor), &["1: cc", "2: c"]);
     let parent = structural("c", SpanRelation::Parent, StructuralOpMode::Unrelated, "ab");
     check_operator(&traces, parent, &["3: a"]);
-    // Without a left side everything is related to none.
+    // If the left side matches nothing, every span on the right side is unrelated.
     let nothing = structural("z", SpanRelation::Child, StructuralOpMode::Unrelated, "a");
     check_operator(&traces, nothing, &["1: a", "3: a"]);
 }
@@ -288,7 +290,7 @@ fn a_union_operator_gives_those_of_both_sides_that_take_part() {
 
 #[test]
 fn orphans_are_related_below_but_not_above() {
-    // `b` names a parent that never came, and so do its would-be siblings.
+    // `b` and `c` refer to the same missing parent, so they do not count as siblings.
     let spans = || {
         vec![
             letter_span(1, 2, Some(9), 'b'),
@@ -312,7 +314,7 @@ fn orphans_are_related_below_but_not_above() {
 
 #[test]
 fn a_circle_of_parents_is_cut_above_its_first_span() {
-    // `a` is the parent of `b`, `b` of `c`, `c` of `a`; `d` hangs below.
+    // `a` is the parent of `b`, `b` of `c`, and `c` of `a`. `d` is a child of `b`.
     let spans = vec![
         letter_span(1, 1, Some(3), 'a'),
         letter_span(1, 2, Some(1), 'b'),
@@ -345,7 +347,7 @@ fn a_stage_after_a_pipe_sees_only_the_spans_before_it() {
         StructuralOpMode::Related,
         "c",
     );
-    // The parent in between need not be among them.
+    // The intermediate span `b` does not have to pass the previous stage.
     check(&traces, narrowed("ac", below.clone()), &["1: c"]);
     check(&traces, narrowed("bc", below), &[]);
 }
@@ -404,7 +406,7 @@ fn groups_of_groups_keep_what_they_were_split_by() {
 
 #[test]
 fn operators_relate_only_spans_of_one_group() {
-    // Odd and even: `a`, `c` and `e` are 1, 3 and 5.
+    // Groups by the parity of `n`. `a`, `c` and `e` are odd (1, 3 and 5).
     let traces = ["1: a(b(c(d)) e)"];
     let odd_or_even = |spansets| {
         [
@@ -535,7 +537,7 @@ fn a_pipeline_in_parentheses_is_an_operand() {
         mode: StructuralOpMode::Related,
     };
     check_operator(&traces, binary(twice_b(), sibling, named("c")), &["1: c"]);
-    // Alone it is what stands in the parentheses.
+    // On its own, a pipeline in parentheses gives the same result as without them.
     check_operator(&traces, twice_b(), &["1: bb count()=2"]);
 }
 

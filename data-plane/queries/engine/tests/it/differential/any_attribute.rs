@@ -7,7 +7,7 @@ use super::check::{Outcome, Sources};
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Steps of a power of two seconds, so that rates are exact.
+/// The step is a power of two in seconds, so that rates are exact.
 const INTERVAL: SteppedTimeRange = SteppedTimeRange {
     start: TIME - 2 * SECOND,
     end: TIME + 12 * SECOND,

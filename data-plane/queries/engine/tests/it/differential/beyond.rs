@@ -1,4 +1,4 @@
-//! Questions that Tempo refuses or answers wrongly, about the corpus that its other answers are about.
+//! Runs queries that Tempo rejects or evaluates incorrectly, on the corpus of the golden tests.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Every query that once made a difference, about as few spans as showed it.
+//! Regression tests for past mismatches, each reduced to the fewest spans that reproduce it.
 
 use opentelemetry_proto::tonic::trace::v1::span::Event;
 use takt_engine::SteppedTimeRange;
@@ -10,7 +10,7 @@ use super::check::{Outcome, Sources};
 
 const SECOND: u64 = 1_000_000_000;
 
-/// A span of trace 1 that starts `at` seconds after [`TIME`], takes one second and is called `s`.
+/// Returns a span named `s` in trace 1 that starts `at` seconds after [`TIME`] and lasts a second.
 fn span_at(id: u8, parent: u8, at: u64) -> Span {
     span([1; 16], [id; 8])
         .child_of([parent; 8])
@@ -18,7 +18,7 @@ fn span_at(id: u8, parent: u8, at: u64) -> Span {
         .between(TIME + at * SECOND, TIME + (at + 1) * SECOND)
 }
 
-/// An event that has the attribute `x`.
+/// Returns an event with the attribute `x`.
 fn event_with(x: impl IntoValue) -> Event {
     event("e", TIME).with_attribute("x", x)
 }
@@ -27,7 +27,7 @@ fn request_of(span: Span) -> ExportTraceServiceRequest {
     request([resource([span])])
 }
 
-/// Eight seconds in steps of two.
+/// Eight seconds in two-second steps.
 const INTERVAL: SteppedTimeRange = SteppedTimeRange {
     start: TIME - SECOND,
     end: TIME + 7 * SECOND,

@@ -1,5 +1,5 @@
-//! One query about some traces: the engine must answer it as the slow evaluator does, whichever way the
-//! traces are kept and however they are split.
+//! Checks that the engine and the reference evaluator return the same result for a query,
+//! regardless of how the traces are stored or split.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -15,25 +15,25 @@ use takt_traceql::{QueryBody, parse};
 
 use super::{metrics, search};
 
-/// What came of a query.
+/// Outcome of a query that caused no mismatch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It is no TraceQL, or nothing that is run.
+    /// The query is not valid TraceQL, or the engine rejects it.
     Refused,
     Nothing,
     Something,
 }
 
-/// The same traces in every way in which the engine meets them.
+/// One set of traces in every layout that the engine reads.
 pub(crate) struct Sources<'a> {
     pub(crate) corpus: Corpus<'a>,
-    /// As they arrive.
+    /// The spans in arrival order.
     pub(crate) live: SpanColumns,
-    /// As blocks keep them.
+    /// The spans clustered by trace, as in a block.
     pub(crate) clustered: SpanColumns,
-    /// Every second trace, as blocks keep them; and all others as they arrive.
+    /// The even-numbered traces clustered as in a block, and the odd-numbered in arrival order.
     pub(crate) halves: [SpanColumns; 2],
-    /// The traces of the second half, by their ordinals in `live`.
+    /// The traces of `halves[1]`, by their ordinals in `live`.
     pub(crate) second_half: Bitmap,
 }
 
@@ -56,10 +56,10 @@ impl<'a> Sources<'a> {
         }
     }
 
-    /// Asks one query.
+    /// Runs a query on the engine and on the reference evaluator, and compares the results.
     ///
     /// # Errors
-    /// Where the engine differs, panics included.
+    /// Returns a description of the mismatch if the results differ or the evaluation panics.
     pub(crate) fn ask(&self, text: &str, interval: SteppedTimeRange) -> Result<Outcome, String> {
         let Ok(query) = parse(text) else {
             return Ok(Outcome::Refused);
@@ -73,8 +73,8 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// Numbers of the nested set follow the order of siblings, which clustering changes; whether a span is a
-/// root does not.
+/// Whether the result of a query depends on row order. Nested set numbers follow the order of
+/// siblings, which clustering changes. Checks for a root span are not affected.
 fn depends_on_order(query: &str) -> bool {
     let roots = [
         "nestedSetParent < 0",
@@ -101,7 +101,7 @@ pub(crate) fn columns(requests: &[ExportTraceServiceRequest]) -> SpanColumns {
     columns
 }
 
-/// The columns without everything that was not asked for.
+/// Returns a copy of the columns without those that the projection omits.
 pub(crate) fn restrict(columns: &SpanColumns, asked: &Projection) -> SpanColumns {
     let mut left = columns.clone();
     let keep = |column: Column| asked.has(&column);
@@ -137,7 +137,7 @@ fn table(table: &AttrTable, keep: impl Fn(String) -> bool) -> AttrTable {
     left
 }
 
-/// A value of the engine in the evaluator's words.
+/// Converts an engine value to the reference evaluator's value type.
 pub(crate) fn said(value: &takt_engine::Value) -> Value {
     match value {
         takt_engine::Value::String(text) => Value::Text(text.clone()),

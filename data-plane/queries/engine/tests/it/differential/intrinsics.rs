@@ -1,4 +1,4 @@
-//! Every intrinsic in every place of every metrics function.
+//! Tests every intrinsic as the argument and as the `by` field of every metrics function.
 
 use takt_engine::SteppedTimeRange;
 use takt_reference::random::{Rng, TIME, TraceSize, random_requests};
@@ -18,7 +18,7 @@ const FUNCTIONS: [&str; 9] = [
     "compare({ FIELD != nil })",
 ];
 
-/// Eight seconds in steps of two.
+/// Four steps of about two seconds each.
 const INTERVAL: SteppedTimeRange = SteppedTimeRange {
     start: TIME - (1 << 30),
     end: TIME + (7 << 30),
@@ -34,7 +34,7 @@ fn every_metrics_function_reads_what_it_needs_of_every_intrinsic() {
             .map(|one| [(one, false), (one, true)])
             .concat()
         {
-            // It is valid only in span filters.
+            // `anyAttribute` is valid only in span filters.
             if intrinsic == Intrinsic::AnyAttribute {
                 continue;
             }

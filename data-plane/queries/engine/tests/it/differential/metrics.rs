@@ -1,4 +1,4 @@
-//! Queries for series.
+//! Differential checks for metrics queries.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use takt_traceql::MetricsExpr;
 
 use super::check::{Outcome, Sources, restrict, said};
 
-/// Asks a query for series.
+/// Runs a metrics query on each layout and compares the series with the reference evaluator's.
 pub(crate) fn ask(
     sources: &Sources<'_>,
     expr: &MetricsExpr,
@@ -20,7 +20,7 @@ pub(crate) fn ask(
     ordered: bool,
 ) -> Result<Outcome, String> {
     let options = MetricsOptions {
-        // They touch more fields than the samples do.
+        // Exemplars are enabled because they read more fields than the samples do.
         exemplars: 4,
         max_groups: usize::MAX,
         extrapolate: false,
@@ -84,7 +84,7 @@ pub(crate) fn ask(
     )
 }
 
-/// By labels, samples by stamp.
+/// Maps the labels of each series to its samples, keyed by timestamp.
 type AllSeries = BTreeMap<String, BTreeMap<u64, f64>>;
 
 fn expected_series(all: &[takt_reference::Series]) -> AllSeries {
@@ -106,7 +106,7 @@ fn found_series(all: &[Series], interval: SteppedTimeRange) -> AllSeries {
         let stamps = (0..interval.steps()).map(|step| interval.step_timestamp(step));
         let samples = stamps.zip(series.samples.iter().copied());
         let samples: BTreeMap<u64, f64> = samples.filter(|(_, sample)| !sample.is_nan()).collect();
-        // Without a sample a series says nothing, but for that which tells of too many values.
+        // Ignore series without samples, except the one that reports too many values.
         if !samples.is_empty() || key.contains("__meta_error") {
             assert!(
                 found.insert(key, samples).is_none(),

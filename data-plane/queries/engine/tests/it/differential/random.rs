@@ -1,4 +1,4 @@
-//! Random traces, random queries about them.
+//! Runs random queries on random traces, and minimises the input of each mismatch.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use takt_engine::SteppedTimeRange;
@@ -6,15 +6,15 @@ use takt_reference::random::{QueryGenerator, Rng, TICK, TIME, TraceSize, random_
 
 use super::check::{Outcome, Sources};
 
-/// How many queries are asked about the traces of one seed.
+/// Number of queries per seed. Seeds with larger traces run fewer.
 const QUERIES: usize = 50;
 
-/// What came of many queries.
+/// Accumulated results of many queries.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
-    /// Queries that were run.
+    /// Number of queries that were not rejected.
     pub(crate) cases: usize,
-    /// Those of them that found something.
+    /// Number of queries that returned a non-empty result.
     pub(crate) telling: usize,
     pub(crate) mismatches: Vec<String>,
 }
@@ -27,7 +27,7 @@ impl Tally {
     }
 }
 
-/// The traces of one seed, and queries about them.
+/// Generates traces and queries from a seed, and checks each query.
 pub(crate) fn run(seed: u64) -> Tally {
     let mut rng = Rng::new(seed);
     let (size, count) = match seed % 2_000 {
@@ -60,7 +60,7 @@ pub(crate) fn run(seed: u64) -> Tally {
     tally
 }
 
-/// Steps of a power of two seconds, so that rates are exact.
+/// Returns a random interval whose step is a power of two in seconds, so that rates are exact.
 fn interval(rng: &mut Rng) -> SteppedTimeRange {
     let second = TICK * 512;
     let mut below = |bound| u64::try_from(rng.below(bound)).expect("a usize is no wider");
@@ -73,7 +73,7 @@ fn interval(rng: &mut Rng) -> SteppedTimeRange {
     }
 }
 
-/// The query with as few spans, and as little of each, as still make a difference.
+/// Describes a mismatch, after removing the spans and fields that are not needed to reproduce it.
 fn report(
     seed: u64,
     requests: &[ExportTraceServiceRequest],
@@ -116,7 +116,7 @@ fn report(
     )
 }
 
-/// What a span may do without.
+/// Shrinking steps, each of which removes one optional part of a span.
 const STRIPS: [fn(&mut ExportTraceServiceRequest); 6] = [
     |request| request.resource_spans[0].resource = None,
     |request| request.resource_spans[0].scope_spans[0].scope = None,

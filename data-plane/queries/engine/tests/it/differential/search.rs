@@ -1,4 +1,4 @@
-//! Queries for traces.
+//! Differential checks for searches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use takt_traceql::{Pipeline, Query};
 
 use super::check::{Outcome, Sources, restrict, said};
 
-/// Asks a query for traces.
+/// Runs a search on each layout and compares the hits with the reference evaluator's.
 pub(crate) fn ask(
     sources: &Sources<'_>,
     query: &Query,
@@ -57,7 +57,7 @@ pub(crate) fn ask(
         spans_per_set: 0,
         ..options
     };
-    // As texts: a value that is not a number differs from itself.
+    // Compare as text, because NaN is not equal to itself.
     let text = |hits: &[TraceHit]| format!("{hits:?}");
     if text(&run(&sources.live, &few)?) != text(&live[..best]) {
         return Err("the best are not the first of all".to_owned());
@@ -79,10 +79,11 @@ pub(crate) fn ask(
     })
 }
 
-/// By trace, its spansets: their attributes, and spans as (id, start, duration).
+/// Maps each trace ID to its spansets. A spanset has attributes and spans as (ID, start, duration).
 type Hits = BTreeMap<Vec<u8>, Vec<(Vec<String>, Vec<(Vec<u8>, u64, u64)>)>>;
 
-/// The evaluator's answer as it is shown: a span that came twice stands in it once.
+/// Converts the reference evaluator's result to [`Hits`]. A duplicate span appears only once, as in
+/// search results.
 fn expected_hits(trace_match: &[TraceMatch<'_, '_>]) -> Hits {
     let sets = |trace_match: &TraceMatch<'_, '_>| {
         let sets = trace_match.sets.iter().map(|set| {
@@ -133,7 +134,8 @@ fn found_hits(hits: &[TraceHit]) -> Hits {
         .collect()
 }
 
-/// An attribute of a spanset. The evaluator adds floats up plainly, so their last digits do not count.
+/// Formats a spanset attribute. Floats are rounded, because the reference evaluator uses naive
+/// summation and its last digits can differ.
 fn told(key: &str, value: &Value) -> String {
     match value {
         Value::Float(number) => format!("{key} = float {number:.12e}"),
