@@ -302,7 +302,10 @@ async fn an_anonymous_admin_reads_the_log_only_if_traces_need_no_credentials() {
         let dir = directory();
         let control = "control: { auth: { anonymous: admin } }";
         let server = start(&dir, &format!("{MULTITENANT}auth: {auth}\n{control}\n")).await;
-        let client = takt_admin::Client::builder().endpoint(server.client().base_url());
+        // By default, the client would send the admin token that `make run` leaves in the checkout.
+        let client = takt_admin::Client::builder()
+            .endpoint(server.client().base_url())
+            .credential(takt_admin::Credential::none());
         let request = v1::ListQueriesRequest {
             tenant: "shop".to_owned(),
             ..Default::default()
