@@ -10,7 +10,6 @@ NEED_TEMPO := test(/^(tempo|generator::beside_tempo)::/)
 PROGRAM_TESTS := --bin sim --bin sim-journal --bin takt-bench --bin takt-chaos --bin takt-week --test simulation
 
 WITH_SERVERS := tests/services/run $(TOOLS)
-CASES ?= 1000000
 DAY ?= $(shell date +%Y%m%d)
 
 .PHONY: build-tests build-programs test-rust test-servers test-random test-programs test-runner \
@@ -65,7 +64,7 @@ model-test: test-tools ## Compare every read route with a model, on random traff
 
 differential: ## Compare the query engine with a reference evaluator, on random queries (CASES, SEED)
 	$(BUILD_RELEASE) --example differential
-	$(RELEASE_DIR)/examples/differential $(CASES) $(SEED)
+	$(RELEASE_DIR)/examples/differential $(or $(CASES),1000000) $(SEED)
 
 tempo-test: tools $(CONSOLE) ## Compare Kafka records, blocks and span metrics with a Tempo 3 binary (TEMPO=FILE)
 	@test -x "$(TEMPO)" || { echo 'make tempo-test needs TEMPO=FILE, the binary of Tempo 3' >&2; exit 1; }
