@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tower::Service;
 
 use crate::idle::IdleTimeoutStream;
+use crate::keep_alive::HeaderTimer;
 use crate::linger::SharedSocketReader;
 use crate::max_age::ConnectionAge;
 use crate::{Peer, Settings, certificate_names};
@@ -125,7 +126,7 @@ async fn serve_http<S, B>(
     B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
 {
     let stream = IdleTimeoutStream::new(stream, settings.read_timeout, settings.idle_timeout);
-    let builder = connection_builder(settings, &tasks);
+    let builder = connection_builder(settings, &reader, &tasks);
     let age = ConnectionAge::start(settings.max_connection_age);
     let service = {
         let age = age.clone();
@@ -167,11 +168,15 @@ async fn serve_http<S, B>(
     }
 }
 
-fn connection_builder(settings: &Settings, tasks: &Tasks) -> auto::Builder<TaskGroupExecutor> {
+fn connection_builder(
+    settings: &Settings,
+    reader: &SharedSocketReader,
+    tasks: &Tasks,
+) -> auto::Builder<TaskGroupExecutor> {
     let mut builder = auto::Builder::new(TaskGroupExecutor(tasks.clone()));
     builder
         .http1()
-        .timer(TokioTimer::new())
+        .timer(HeaderTimer::new(reader.clone()))
         .header_read_timeout(settings.read_timeout)
         .max_buf_size(HTTP1_BUFFER);
     let ping = settings.idle_timeout.map(|idle| idle / 2);

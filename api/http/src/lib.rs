@@ -11,6 +11,7 @@ mod browser;
 mod certificate;
 mod connection;
 mod idle;
+mod keep_alive;
 mod linger;
 mod long_url;
 mod max_age;

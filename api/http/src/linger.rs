@@ -28,20 +28,26 @@ pub(crate) struct SharedSocketReader(Arc<Mutex<SocketReaderState>>);
 struct SocketReaderState {
     socket: OwnedReadHalf,
     first_byte: Option<u8>,
+    bytes_read: u64,
 }
 
 impl SharedSocketReader {
     pub(crate) fn new(socket: OwnedReadHalf) -> Self {
-        let first_byte = None;
         Self(Arc::new(Mutex::new(SocketReaderState {
             socket,
-            first_byte,
+            first_byte: None,
+            bytes_read: 0,
         })))
     }
 
     /// Returns the first byte that any clone has read.
     pub(crate) fn first_byte(&self) -> Option<u8> {
         self.0.lock().first_byte
+    }
+
+    /// Returns the number of bytes that all clones have read.
+    pub(crate) fn bytes_read(&self) -> u64 {
+        self.0.lock().bytes_read
     }
 
     /// Discards input until the client closes the connection or a limit is reached.
@@ -64,6 +70,7 @@ impl AsyncRead for SharedSocketReader {
         if reader.first_byte.is_none() {
             reader.first_byte = buffer.filled().get(before).copied();
         }
+        reader.bytes_read += (buffer.filled().len() - before) as u64;
         polled
     }
 }

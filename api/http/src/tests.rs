@@ -95,6 +95,66 @@ async fn nobody_holds_a_place_without_a_word() {
     assert_eq!(silent.read(&mut [0]).await.unwrap(), 0);
 }
 
+/// Lets the server read what it was sent, and then advances the clock.
+async fn skip(time: Duration) {
+    tokio::time::pause();
+    // A paused clock advances only once the runtime has no other work.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    tokio::time::advance(time).await;
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    tokio::time::resume();
+}
+
+/// Sends a request that leaves the connection open, and reads its response.
+async fn send_on(stream: &mut TcpStream) {
+    let request = b"GET /204 HTTP/1.1\r\nhost: x\r\n\r\n";
+    stream.write_all(request).await.unwrap();
+
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
+        response.push(stream.read_u8().await.expect("the connection is open"));
+    }
+    assert!(response.starts_with(b"HTTP/1.1 204 "));
+}
+
+async fn assert_is_closed(mut stream: TcpStream) {
+    let mut rest = Vec::new();
+    let closed = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut rest));
+    assert!(closed.await.is_ok(), "the connection is still open");
+}
+
+#[tokio::test]
+async fn an_idle_connection_stays_open_for_longer_than_clients_keep_it() {
+    let (address, port, _) = port(Settings::default()).await;
+    let mut stream = TcpStream::connect((address, port)).await.unwrap();
+    send_on(&mut stream).await;
+
+    for _ in 0..2 {
+        skip(Duration::from_secs(90)).await;
+        send_on(&mut stream).await;
+    }
+
+    skip(keep_alive::KEEP_ALIVE).await;
+    assert_is_closed(stream).await;
+}
+
+#[tokio::test]
+async fn the_headers_of_every_request_must_arrive_within_the_read_timeout() {
+    let (address, port, _) = port(Settings::default()).await;
+    for earlier_requests in 0..2 {
+        let mut stream = TcpStream::connect((address, port)).await.unwrap();
+        for _ in 0..earlier_requests {
+            send_on(&mut stream).await;
+        }
+
+        for part in ["GET /204 HTTP/1.1\r\nhost: x\r\n", "slow: x\r\n"] {
+            stream.write_all(part.as_bytes()).await.unwrap();
+            skip(Settings::default().read_timeout.mul_f64(0.6)).await;
+        }
+        assert_is_closed(stream).await;
+    }
+}
+
 /// Sends `mebibytes` MiB of body to a handler that responds without reading it.
 async fn post_unread(mebibytes: u64) -> std::io::Result<String> {
     let (address, port, _) = port(Settings::default()).await;
