@@ -3,6 +3,7 @@
 //! A request fails if the server closes its connection just as the client reuses it. hyper's timeout
 //! for headers also counts the idle time before a request, and is shorter than the time for which
 //! clients keep a connection. This timer therefore starts that timeout at a request's first byte.
+//! A pipelined request that has partly arrived with its predecessor counts as not yet begun.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -147,9 +147,10 @@ async fn the_headers_of_every_request_must_arrive_within_the_read_timeout() {
             send_on(&mut stream).await;
         }
 
-        for part in ["GET /204 HTTP/1.1\r\nhost: x\r\n", "slow: x\r\n"] {
+        // The second part must not restart the timeout of 30 seconds.
+        for (part, seconds) in [("GET /204 HTTP/1.1\r\nhost: x\r\n", 25), ("slow: x\r\n", 6)] {
             stream.write_all(part.as_bytes()).await.unwrap();
-            skip(Settings::default().read_timeout.mul_f64(0.6)).await;
+            skip(Duration::from_secs(seconds)).await;
         }
         assert_is_closed(stream).await;
     }
