@@ -127,7 +127,8 @@ class CompanyStore:
         }
         record: Json = {}
 
-        with self.serving(limits) as takt:
+        # A round of detection on hours of imported spans would count as ingestion.
+        with self.serving(limits | self.binary.settings_without_detection) as takt:
             self.ingest(takt)
             record["ingest"] = {"cpu_seconds": wait_until_idle(takt, 40), "peak_memory": takt.peak_memory()}
         with self.serving(limits | compaction) as takt:

@@ -56,10 +56,18 @@ class Binary:
             return hashlib.file_digest(file, "sha256").hexdigest()
 
     @functools.cached_property
+    def default_config(self) -> str:
+        return subprocess.run([self.path, "print-config"], capture_output=True, text=True, check=True).stdout
+
+    @property
+    def settings_without_detection(self) -> Settings:
+        """Settings that turn off the background detection of incidents, if the binary has it."""
+        return {"incidents.enabled": False} if "\nincidents:" in self.default_config else {}
+
+    @property
     def read_only_settings(self) -> Settings:
         """Settings that keep the binary from changing its store. Release e206c8d0 has no `storage.read_only`."""
-        defaults = subprocess.run([self.path, "print-config"], capture_output=True, text=True, check=True).stdout
-        return {"storage.read_only": True} if "read_only:" in defaults else {"compaction.enabled": False}
+        return {"storage.read_only": True} if "read_only:" in self.default_config else {"compaction.enabled": False}
 
 
 @dataclass(frozen=True)
