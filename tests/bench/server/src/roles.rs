@@ -119,12 +119,15 @@ impl RoleBench<'_> {
 
     /// Measures the CPU time of the scheduler and the worker, from their start until all jobs are done.
     async fn measure_compaction(&mut self) -> anyhow::Result<()> {
+        // These few blocks are merged only once their time window has ended.
+        self.run_ctl("overrides change --defaults --set=compaction.compaction_window=1m")?;
+
         let roles = ["backend-scheduler", "backend-worker"];
         let mut both = [
             self.start_role(roles[0]).await?,
             self.start_role(roles[1]).await?,
         ];
-        eventually(SETTLE_BUDGET, || async {
+        let merged = eventually(SETTLE_BUDGET, || async {
             sleep(Duration::from_secs(3)).await;
             let jobs = self.all[0]
                 .ctl()
@@ -136,11 +139,14 @@ impl RoleBench<'_> {
                 done > 0 && done == jobs.matches("JOB_STATE_").count(),
                 "{jobs}"
             );
-            Ok(())
+
+            let merged = both[1].metric("takt_compact_spans_total").await?;
+            ensure!(merged > 0, "no blocks were merged");
+            Ok(usize::try_from(merged)?)
         })
         .await?;
+
         // Not every block is due for compaction, so only the merged spans count.
-        let merged = usize::try_from(both[1].metric("takt_compact_spans_total").await?)?;
         let bytes = self.bytes / self.spans * merged;
         for (role, server) in roles.into_iter().zip(&mut both) {
             self.add_cost_row(role, ", to merge it", server.usage()?.cpu_seconds, bytes)?;
