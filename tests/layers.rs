@@ -1,8 +1,4 @@
 //! Checks the import rules between the layers of `ARCHITECTURE.md` against `cargo metadata` and the source files.
-#![expect(
-    clippy::expect_used,
-    reason = "a test that cannot read the workspace has failed"
-)]
 
 #[path = "layers/portability.rs"]
 mod portability;

@@ -158,7 +158,12 @@ fn parse_rule_file(text: &str) -> Result<RuleGroups> {
         bail!("line {line}: `evaluation_delay` is not supported; rename it to `query_offset`");
     }
     let text = rewrite_limits_as_digits(text, &roots);
-    let documents: Vec<RuleFile> = serde_saphyr::from_multiple(&text)?;
+    // Templates often put numbers in quotes.
+    let options = serde_saphyr::options! {
+        coerce_quoted_scalars: true,
+        reject_tagged_field_names: false,
+    };
+    let documents: Vec<RuleFile> = serde_saphyr::from_multiple_with_options(&text, options)?;
     if documents.is_empty() {
         bail!("the file is empty; to remove all rules, write `groups: []`");
     }
@@ -497,5 +502,8 @@ groups:
         assert_eq!(limits, [Some(1000), Some(1000), Some(2000)]);
         assert_eq!(groups[0].name, "1e+03é");
         validate_rules(&file.replace("2_000", "2.000")).unwrap_err();
+
+        let (groups, _) = validate_rules(&file.replace("2_000", "'2000'")).unwrap();
+        assert_eq!(groups[2].limit, Some(2000));
     }
 }

@@ -30,7 +30,7 @@ const OPT_OUT: &str = "TAKT_NO_CONSOLE";
 fn main() -> ExitCode {
     if let Err(error) = write_embed_declaration() {
         println!(
-            "cargo::error=cannot build the console: {error}. It needs Node 20.19 or newer. To build Takt without it, set {OPT_OUT}=1."
+            "cargo::error=cannot build the console: {error}. It needs Node 26 or newer. To build Takt without it, set {OPT_OUT}=1."
         );
         return ExitCode::FAILURE;
     }

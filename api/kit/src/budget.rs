@@ -76,7 +76,7 @@ impl MemoryReservation {
         let inner = &self.budget.0;
         inner
             .used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
                 used.checked_add(more).filter(|sum| *sum <= inner.limit)
             })
             .map_err(|used| BudgetExhausted {

@@ -48,12 +48,12 @@ impl Hedger {
             return first.await;
         }
         let earn = |credits: u32| Some(MAX_CREDITS.min(credits + 1));
-        let _ = self.credits.fetch_update(Relaxed, Relaxed, earn);
+        let _ = self.credits.try_update(Relaxed, Relaxed, earn);
         if let Ok(result) = timeout(self.delay, first.as_mut()).await {
             return result;
         }
         let spend = |credits: u32| credits.checked_sub(HEDGE_COST);
-        if self.credits.fetch_update(Relaxed, Relaxed, spend).is_err() {
+        if self.credits.try_update(Relaxed, Relaxed, spend).is_err() {
             return first.await;
         }
         self.hedges.inc();

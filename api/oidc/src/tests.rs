@@ -58,8 +58,8 @@ async fn whatever_is_wrong_with_a_token_it_is_not_taken() {
         kid: Some("one".into()),
         ..Header::default()
     };
-    let shared =
-        jsonwebtoken::encode(&none, &claims(), &EncodingKey::from_secret(b"public")).unwrap();
+    let public = EncodingKey::from_secret(b"public").unwrap();
+    let shared = jsonwebtoken::encode(&none, &claims(), &public).unwrap();
     let mut nameless = Header::new(Jose::ES256);
     nameless.kid = None;
     let nameless = jsonwebtoken::encode(&nameless, &claims(), &corp.key).unwrap();

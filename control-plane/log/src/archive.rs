@@ -12,7 +12,7 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message as _;
-use redb::{Durability, ReadTransaction};
+use redb::{Durability, ReadTransaction, ReadableTable as _};
 use takt_domain::cluster::ClusterId;
 use takt_kit::{Backoff, Tasks};
 use takt_model::{Revision, UnixNano};

@@ -56,7 +56,8 @@ pub(crate) fn visible_trail_revisions(
 pub(crate) fn read_trail_metadata(
     txn: &ReadTransaction,
 ) -> Result<Option<AuditTrail>, redb::Error> {
-    let trail = txn.open_table(VALUES)?.get(EXTENT_KEY)?;
+    let values = txn.open_table(VALUES)?;
+    let trail = values.get(EXTENT_KEY)?;
     Ok(trail
         .map(|trail| decode_trail_metadata(trail.value()))
         .transpose()?)

@@ -33,7 +33,7 @@ pub(crate) use raft::{
 };
 #[cfg(test)]
 pub(crate) use snapshot::{decode_snapshot, encode_snapshot};
-pub(crate) use snapshot::{read_snapshot, state_digest, write_snapshot};
+pub(crate) use snapshot::{hash_to_end, read_snapshot, state_digest, write_snapshot};
 
 /// Newest version (*level*) of the event format that this build can decode. A release that adds event types must
 /// increment it.
@@ -64,7 +64,7 @@ pub enum DecodeError {
     #[error("a command id is not 16 bytes long")]
     CommandId,
     #[error("the Raft membership is invalid")]
-    Membership(#[from] openraft::errors::MembershipError<u64>),
+    Membership(#[from] openraft::errors::NodeNotFound<u64>),
     #[error("snapshot format version {0} is not supported")]
     SnapshotVersion(u32),
     #[error(

@@ -205,7 +205,12 @@ impl MembershipManager {
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
                 return Err(MembershipChangeError::AlreadyBootstrapped(id));
             }
-            Err(RaftError::APIError(InitializeError::NotInMembers(_)) | RaftError::Fatal(_)) => {
+            Err(
+                RaftError::APIError(
+                    InitializeError::NotInMembers(_) | InitializeError::InvalidMembership(_),
+                )
+                | RaftError::Fatal(_),
+            ) => {
                 return Err(MembershipChangeError::Stopped);
             }
         }

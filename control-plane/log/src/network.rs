@@ -11,7 +11,7 @@ use futures::{StreamExt as _, stream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
@@ -22,7 +22,7 @@ use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use tonic::transport::Channel;
 
 use crate::calls::{ClusterPeerClient, MESSAGE_MAX, PeerCallError, call_with_timeout};
-use crate::codec::DecodeError;
+use crate::codec::{DecodeError, hash_to_end};
 use crate::dial::Dialer;
 use crate::metrics::{self, Metrics};
 use crate::store::{Snapshot, StoredSnapshot};
@@ -116,7 +116,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let deadline = if rpc.entries.is_empty() {
             option.soft_ttl()
         } else {
@@ -127,15 +127,10 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             let mut client = self.client()?;
             let call = |request| async move { client.append_entries(request).await };
             let response = call_with_timeout(deadline, request, call).await?;
-            append_response_from_wire(response).map_err(invalid_response_error)
+            append_response_from_wire(response, rpc.prev_log_id, last_sent)
+                .map_err(invalid_response_error)
         };
-        match (exchange.await, last_sent) {
-            (Ok(AppendEntriesResponse::Success), Some(last)) => {
-                Ok(AppendEntriesResponse::PartialSuccess(Some(last)))
-            }
-            (Ok(response), _) => Ok(response),
-            (Err(error), _) => Err(self.to_rpc_error(&error)),
-        }
+        exchange.await.map_err(|error| self.to_rpc_error(&error))
     }
 
     async fn vote(
@@ -255,6 +250,6 @@ async fn snapshot_stream(
 
 fn snapshot_checksum(sealed: &StoredSnapshot) -> io::Result<Vec<u8>> {
     let mut checksum = Sha256::new();
-    io::copy(&mut sealed.reader(), &mut checksum)?;
+    hash_to_end(&mut sealed.reader(), &mut checksum)?;
     Ok(checksum.finalize().to_vec())
 }

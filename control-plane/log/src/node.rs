@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::errors::Fatal;
+use openraft::errors::{Fatal, RaftError};
 use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use prometheus_client::registry::Registry;
 use redb::Durability;
@@ -567,7 +567,12 @@ async fn start_raft(
     let config = Arc::new(config.validate().map_err(OpenError::Settings)?);
     // All openraft tasks descend from this call, so the seed determines all their random choices.
     let raft = Raft::new(node, config, network, store, machine);
-    Runtime::scope(seed, raft).await.map_err(consensus_error)
+    Runtime::scope(seed, raft)
+        .await
+        .map_err(|error| match error {
+            RaftError::APIError(error) => OpenError::Settings(error),
+            RaftError::Fatal(error) => consensus_error(error),
+        })
 }
 
 fn consensus_error(error: Fatal<TypeConfig>) -> OpenError {

@@ -3,7 +3,8 @@
 use std::io;
 
 use openraft::errors::{Fatal, RaftError};
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::AppendError;
+use openraft::rt::WatchReceiver as _;
 use sha2::{Digest as _, Sha256};
 use takt_domain::cluster::ClusterId;
 use takt_kit::Tasks;
@@ -114,7 +115,7 @@ impl PeerService for PeerHandler {
             .append_entries(request)
             .await
             .map_err(raft_error_status)?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(answer, Err(AppendError::HigherVote(_))) {
             *self.members.last_leader_contact.lock() = Some(tokio::time::Instant::now());
         }
         Ok(Response::new(append_response_to_wire(answer)))
@@ -126,7 +127,9 @@ impl PeerService for PeerHandler {
     ) -> Result<Response<wire::VoteResponse>, Status> {
         let request = request.into_inner();
         let raft = self.raft_for_route(request.route)?;
-        let ballot = vote_request_from_wire(request.ballot).map_err(decode_error_status)?;
+        let own_vote = raft.metrics().borrow_watched().vote;
+        let ballot =
+            vote_request_from_wire(request.ballot, own_vote).map_err(decode_error_status)?;
         let verdict = raft.vote(ballot).await.map_err(raft_error_status)?;
         let verdict = Some(vote_response_to_wire(&verdict));
         Ok(Response::new(wire::VoteResponse { verdict }))
@@ -138,7 +141,9 @@ impl PeerService for PeerHandler {
     ) -> Result<Response<wire::PreVoteResponse>, Status> {
         let request = request.into_inner();
         let raft = self.raft_for_route(request.route)?;
-        let ballot = vote_request_from_wire(request.ballot).map_err(decode_error_status)?;
+        let own_vote = raft.metrics().borrow_watched().vote;
+        let ballot =
+            vote_request_from_wire(request.ballot, own_vote).map_err(decode_error_status)?;
         let verdict = raft.pre_vote(ballot).await.map_err(raft_error_status)?;
         let verdict = Some(vote_response_to_wire(&verdict));
         Ok(Response::new(wire::PreVoteResponse { verdict }))

@@ -13,6 +13,7 @@ use openraft::ReadPolicy;
 use openraft::errors::{
     ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError,
 };
+use openraft::raft::WriteOption;
 use takt_domain::{
     ApplyOutcome, Command, CommandContext, CommandError, CommandFingerprint, CommandId, Event,
     EventBatch, State, decide,
@@ -334,7 +335,7 @@ impl Proposer {
         }
         let written = self
             .raft
-            .client_write_many(batches)
+            .client_write_many(batches, WriteOption::default())
             .await
             .map_err(RaftAttemptError::Fatal)?;
         let results: Vec<_> = written

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 use redb::{
-    Database, Durability, ReadTransaction, ReadableDatabase as _, TableDefinition, WriteTransaction,
+    Database, Durability, ReadTransaction, ReadableDatabase as _, ReadableTable as _,
+    TableDefinition, WriteTransaction,
 };
 use takt_domain::EventBatch;
 use takt_wire::takt::control::log::v1 as stored;

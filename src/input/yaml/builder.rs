@@ -45,8 +45,10 @@ impl<'a> YamlTreeBuilder<'a> {
         let mut documents = Vec::new();
         loop {
             match self.next_event()? {
-                Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
-                Event::StreamEnd => break,
+                Event::StreamStart { .. }
+                | Event::DocumentStart { .. }
+                | Event::DocumentEnd { .. } => {}
+                Event::StreamEnd { .. } => break,
                 event => documents.push(self.build_node(event)?),
             }
         }
@@ -57,13 +59,17 @@ impl<'a> YamlTreeBuilder<'a> {
     fn next_event(&mut self) -> Result<Event<'a>, Error> {
         loop {
             match self.parser.next() {
-                Some(Ok((Event::Comment(..), _))) => {}
+                Some(Ok((Event::Comment { .. }, _))) => {}
                 Some(Ok((event, span))) => {
                     self.latest = position_of(&span);
                     return Ok(event);
                 }
                 Some(Err(error)) => return Err(self.syntax_error(&error)),
-                None => return Ok(Event::StreamEnd),
+                None => {
+                    return Err(self
+                        .latest
+                        .error("invalid YAML: unexpected end of the file"));
+                }
             }
         }
     }
@@ -73,15 +79,22 @@ impl<'a> YamlTreeBuilder<'a> {
         let position = self.latest;
         let is_string = self.has_string_tag(&event)?;
         let (kind, anchor, is_quoted) = match event {
-            Event::Scalar(text, style, anchor, _) => {
-                let is_quoted = is_string || style != ScalarStyle::Plain;
-                (self.build_scalar(&text, is_quoted)?, anchor, is_quoted)
+            Event::Scalar {
+                value,
+                style,
+                anchor_id,
+                ..
+            } => {
+                let is_quoted = is_string || !matches!(style, ScalarStyle::Plain { .. });
+                (self.build_scalar(&value, is_quoted)?, anchor_id, is_quoted)
             }
-            Event::SequenceStart(_, anchor, _) => {
-                (YamlValue::List(self.build_list()?), anchor, false)
+            Event::SequenceStart { anchor_id, .. } => {
+                (YamlValue::List(self.build_list()?), anchor_id, false)
             }
-            Event::MappingStart(_, anchor, _) => (YamlValue::Map(self.build_map()?), anchor, false),
-            Event::Alias(anchor) => return self.resolve_alias(anchor),
+            Event::MappingStart { anchor_id, .. } => {
+                (YamlValue::Map(self.build_map()?), anchor_id, false)
+            }
+            Event::Alias { anchor_id, .. } => return self.resolve_alias(anchor_id),
             _ => return Err(position.error("invalid YAML: expected a value")),
         };
         let node = YamlNode {
@@ -98,9 +111,9 @@ impl<'a> YamlTreeBuilder<'a> {
     /// Returns whether a value has the tag `!!str`. Ignores custom tags in other programs' files, but rejects them in
     /// the server's configuration.
     fn has_string_tag(&self, event: &Event<'a>) -> Result<bool, Error> {
-        let (Event::Scalar(.., Some(tag))
-        | Event::SequenceStart(.., Some(tag))
-        | Event::MappingStart(.., Some(tag))) = event
+        let (Event::Scalar { tag: Some(tag), .. }
+        | Event::SequenceStart { tag: Some(tag), .. }
+        | Event::MappingStart { tag: Some(tag), .. }) = event
         else {
             return Ok(false);
         };
@@ -133,7 +146,7 @@ impl<'a> YamlTreeBuilder<'a> {
         let mut items = Vec::new();
         loop {
             match self.next_event()? {
-                Event::SequenceEnd => return Ok(items),
+                Event::SequenceEnd { .. } => return Ok(items),
                 event => items.push(self.build_node(event)?),
             }
         }
@@ -145,11 +158,13 @@ impl<'a> YamlTreeBuilder<'a> {
         let mut lines: HashMap<String, usize> = HashMap::new();
         loop {
             let event = self.next_event()?;
-            if matches!(event, Event::MappingEnd) {
+            if matches!(event, Event::MappingEnd { .. }) {
                 break;
             }
-            let is_merge =
-                matches!(&event, Event::Scalar(key, ScalarStyle::Plain, ..) if &**key == "<<");
+            let is_merge = matches!(
+                &event,
+                Event::Scalar { value, style: ScalarStyle::Plain { .. }, .. } if value == "<<"
+            );
             let pair = self.build_entry(event)?;
             if is_merge {
                 collect_merged_entries(pair.value, &mut merged)?;
@@ -181,7 +196,7 @@ impl<'a> YamlTreeBuilder<'a> {
         let key_position = self.latest;
         // As a key, `null` is a name like any other.
         let written = match &event {
-            Event::Scalar(text, ..) => Some(text.to_string()),
+            Event::Scalar { value, .. } => Some(value.to_string()),
             _ => None,
         };
         let ((Some(key), _) | (None, YamlValue::Text(key))) =

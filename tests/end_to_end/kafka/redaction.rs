@@ -108,7 +108,7 @@ async fn a_redaction_removes_a_growing_trace_from_a_live_store_or_reports_its_fa
 
     let keep_growing = async {
         let mut pace = tokio::time::interval(Duration::from_millis(20));
-        for id in 2.. {
+        for id in 2..u64::MAX {
             pace.tick().await;
             send_spans(&gateway, [TRACE.child(id)]).await;
         }

@@ -20,7 +20,6 @@ pub fn attribute(key: impl Into<String>, value: impl IntoValue) -> KeyValue {
 ///
 /// # Panics
 /// If `object` is not an object.
-#[expect(clippy::panic, reason = "the calling test is wrong")]
 #[must_use]
 pub fn json_attributes(object: Json) -> Vec<KeyValue> {
     let Json::Object(members) = object else {

@@ -23,7 +23,7 @@ include!(concat!(env!("OUT_DIR"), "/files.rs"));
 /// The console's Content Security Policy. It stops the browser from running scripts that are injected through data
 /// such as span names, and blocks requests to other origins.
 const CSP: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; object-src 'none'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
-const NO_CONSOLE_PAGE: &str = "<!doctype html><title>Takt</title><p>This program was built without its console. Install Node 20.19 or newer, then run <code>make run</code> or <code>cargo install</code> again.\n";
+const NO_CONSOLE_PAGE: &str = "<!doctype html><title>Takt</title><p>This program was built without its console. Install Node 26 or newer, then run <code>make run</code> or <code>cargo install</code> again.\n";
 
 /// The receivers' ports and TLS setting, which the console shows in its instructions for sending spans.
 #[derive(Debug, Clone, Copy)]

@@ -6,7 +6,9 @@ use crate::name::name;
 name!(
     /// Immutable name of a policy, token or issuer: 3 to 64 characters from `a-z`, `0-9`, `-` and `_`, starting with
     /// a letter or digit.
-    Name, AccessError, Name::check
+    Name,
+    AccessError,
+    Name::check
 );
 
 impl Name {

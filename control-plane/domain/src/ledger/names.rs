@@ -51,19 +51,27 @@ fn check_usage_source_name(text: &str) -> Result<(), NameError> {
 
 name!(
     /// A measured kind of usage, such as `received_bytes` or `stored_byte_hours`.
-    Dimension, NameError, |text| check_lowercase_name("dimension", text)
+    Dimension,
+    NameError,
+    |text| check_lowercase_name("dimension", text)
 );
 name!(
     /// The name of a billable item in a price list.
-    Sku, NameError, |text| check_lowercase_name("SKU", text)
+    Sku,
+    NameError,
+    |text| check_lowercase_name("SKU", text)
 );
 name!(
     /// The name of a rate card.
-    CardName, NameError, |text| check_lowercase_name("rate card", text)
+    CardName,
+    NameError,
+    |text| check_lowercase_name("rate card", text)
 );
 name!(
     /// The reporter of usage: a node, or a shard of its log.
-    Source, NameError, check_usage_source_name
+    Source,
+    NameError,
+    check_usage_source_name
 );
 
 #[cfg(test)]

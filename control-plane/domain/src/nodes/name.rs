@@ -41,13 +41,19 @@ fn check(kind: &'static str, text: &str, max: usize) -> Result<(), NameError> {
 
 name!(
     /// Name of a node, such as `ingester-zone-a-3`. Successive processes on the same disk share it.
-    NodeName, NameError, |text| check("node", text, 128)
+    NodeName,
+    NameError,
+    |text| check("node", text, 128)
 );
 name!(
     /// Name of a failure domain. Nodes in different zones are assumed to fail independently.
-    Zone, NameError, |text| check("zone", text, 64)
+    Zone,
+    NameError,
+    |text| check("zone", text, 64)
 );
 name!(
     /// Name of a piece of work that only one node may do at a time, such as `index/team-1`.
-    LeaseName, NameError, |text| check("lease", text, 256)
+    LeaseName,
+    NameError,
+    |text| check("lease", text, 256)
 );

@@ -161,10 +161,23 @@ fn read_state(
         }
     };
     let folded = fold().or_else(|error| {
-        io::copy(source, &mut checksum)?;
+        hash_to_end(source, &mut checksum)?;
         Err(error)
     });
     (checksum, folded)
+}
+
+/// Adds the remaining bytes of `source` to `checksum`.
+pub(crate) fn hash_to_end(source: &mut impl Read, checksum: &mut Sha256) -> io::Result<()> {
+    let mut buffer = [0; 8192];
+    loop {
+        match source.read(&mut buffer) {
+            Ok(0) => return Ok(()),
+            Ok(length) => checksum.update(&buffer[..length]),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
 }
 
 /// One encoded protobuf field, including its key.

@@ -305,6 +305,13 @@ fn to_membership_error(
             | ChangeMembershipError::UncommittedLeaderLog(_)
             | ChangeMembershipError::UnsupportedMembershipTransition(_)
             | ChangeMembershipError::NodeMetadataChanged(_) => MembershipChangeError::Busy,
+            // Only custom quorum rules raise these, and Takt uses majorities.
+            ChangeMembershipError::UnprovenReadWriteIntersection(_)
+            | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+            | ChangeMembershipError::UserDefined(_) => {
+                tracing::error!(%error, "Raft rejected a change of the members");
+                MembershipChangeError::Stopped
+            }
         },
         ClientWriteError::PreconditionFailed(_) => MembershipChangeError::Busy,
     }

@@ -1,7 +1,7 @@
 //! Converts Raft messages between openraft's types and Takt's protobuf messages.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message as _;
@@ -15,8 +15,8 @@ use crate::codec::{
 use crate::store::StoredSnapshot;
 use crate::types::{AppliedRaftPosition, RaftLogId, TypeConfig, Vote};
 
-/// Converts an append request to protobuf, with at most `max` bytes of entries but at least the first entry. If
-/// entries were left out, also returns the ID of the last entry that was included.
+/// Converts an append request to protobuf, with at most `max` bytes of entries but at least the
+/// first entry. Also returns the log ID up to which the follower matches if it accepts the message.
 pub(crate) fn append_request_to_wire(
     route: wire::Route,
     rpc: &AppendEntriesRequest<TypeConfig>,
@@ -32,8 +32,9 @@ pub(crate) fn append_request_to_wire(
         }
         entries.push(entry);
     }
-    let last_sent =
-        (entries.len() < rpc.entries.len()).then(|| rpc.entries[entries.len() - 1].log_id);
+
+    let last_entry = rpc.entries[..entries.len()].last();
+    let last_sent = last_entry.map(|entry| entry.log_id).or(rpc.prev_log_id);
     let request = wire::AppendEntriesRequest {
         route: Some(route),
         vote: Some(vote_to_stored(&rpc.vote)),
@@ -60,34 +61,35 @@ pub(crate) fn append_request_from_wire(
 }
 
 pub(crate) fn append_response_to_wire(
-    response: AppendEntriesResponse<TypeConfig>,
+    response: AppendResult<TypeConfig>,
 ) -> wire::AppendEntriesResponse {
     use wire::append_entries_response::Outcome;
     let outcome = match response {
-        AppendEntriesResponse::Success => Outcome::Appended(wire::Appended {}),
-        AppendEntriesResponse::PartialSuccess(last) => {
-            let last = last.as_ref().map(log_id_to_stored);
-            Outcome::AppendedUpTo(wire::AppendedUpTo { last })
-        }
-        AppendEntriesResponse::Conflict => Outcome::Conflict(wire::Conflict {}),
-        AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(vote_to_stored(&vote)),
+        // A follower accepts a message as a whole, so the leader already knows the last log ID.
+        Ok(_) => Outcome::Appended(wire::Appended {}),
+        Err(AppendError::Conflict { log_id: _, hint: _ }) => Outcome::Conflict(wire::Conflict {}),
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_stored(&vote)),
     };
     wire::AppendEntriesResponse {
         outcome: Some(outcome),
     }
 }
 
+/// Converts the response to a message whose entries follow `previous` and end with `last_sent`.
 pub(crate) fn append_response_from_wire(
     response: wire::AppendEntriesResponse,
-) -> Result<AppendEntriesResponse<TypeConfig>, DecodeError> {
+    previous: Option<RaftLogId>,
+    last_sent: Option<RaftLogId>,
+) -> Result<AppendResult<TypeConfig>, DecodeError> {
     use wire::append_entries_response::Outcome;
     Ok(match response.outcome.ok_or(DecodeError::UnknownKind)? {
-        Outcome::Appended(wire::Appended {}) => AppendEntriesResponse::Success,
-        Outcome::AppendedUpTo(up_to) => {
-            AppendEntriesResponse::PartialSuccess(up_to.last.map(log_id_from_stored))
-        }
-        Outcome::Conflict(wire::Conflict {}) => AppendEntriesResponse::Conflict,
-        Outcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_from_stored(vote)),
+        Outcome::Appended(wire::Appended {}) => Ok(last_sent),
+        Outcome::AppendedUpTo(up_to) => Ok(up_to.last.map(log_id_from_stored)),
+        Outcome::Conflict(wire::Conflict {}) => Err(AppendError::Conflict {
+            log_id: previous.ok_or(DecodeError::Missing("previous"))?,
+            hint: None,
+        }),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_stored(vote))),
     })
 }
 
@@ -95,20 +97,31 @@ pub(crate) fn vote_request_to_wire(rpc: &VoteRequest<TypeConfig>) -> wire::Ballo
     wire::Ballot {
         vote: Some(vote_to_stored(&rpc.vote)),
         last: rpc.last_log_id.as_ref().map(log_id_to_stored),
-        transfer: rpc.leadership_transfer,
+        transfer: rpc.leadership_transfer_from.is_some(),
     }
 }
 
+/// Converts a ballot that a voter with `own_vote` has received.
+///
+/// A ballot says that a leader asked for the election, but not which leader. It is the leader of
+/// the term before the candidate's, and a term has at most one. A voter that follows another leader
+/// sees an ordinary election, so a delayed ballot cannot depose that leader.
 pub(crate) fn vote_request_from_wire(
     ballot: Option<wire::Ballot>,
+    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, DecodeError> {
     let ballot = ballot.ok_or(DecodeError::Missing("ballot"))?;
-    let mut request = VoteRequest::new(
-        decode_required_vote(ballot.vote)?,
-        ballot.last.map(log_id_from_stored),
-    );
-    request.leadership_transfer = ballot.transfer;
-    Ok(request)
+    let vote = decode_required_vote(ballot.vote)?;
+
+    let previous_term = vote.leader_id.term.checked_sub(1);
+    let follows_previous_leader =
+        own_vote.committed && Some(own_vote.leader_id.term) == previous_term;
+
+    Ok(VoteRequest {
+        vote,
+        last_log_id: ballot.last.map(log_id_from_stored),
+        leadership_transfer_from: (ballot.transfer && follows_previous_leader).then_some(own_vote),
+    })
 }
 
 pub(crate) fn vote_response_to_wire(response: &VoteResponse<TypeConfig>) -> wire::Verdict {

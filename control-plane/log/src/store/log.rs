@@ -105,7 +105,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .truncate_cache_after(last.map(|last| last.index));
         self.write(Durability::Immediate, move |txn| {
             txn.open_table(LOG)?
-                .retain_in::<u64, _>((from, Bound::Unbounded), |_, _| false)?;
+                .retain_in((from, Bound::Unbounded), |_, _| false)?;
             Ok(())
         })
         .await
@@ -117,7 +117,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.write_queue.purge_cache_up_to(last.index);
         self.write(Durability::Immediate, move |txn| {
             txn.open_table(LOG)?
-                .retain_in::<u64, _>(..=last.index, |_, _| false)?;
+                .retain_in(..=last.index, |_, _| false)?;
             put_value(txn, PURGED, &bytes)
         })
         .await

@@ -23,35 +23,36 @@ impl FileWithDiskReserve {
     pub(super) fn open(path: &Path, reserve: Arc<DiskReserve>) -> Result<Self, DatabaseError> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = FileBackend::new(options.open(path)?)?;
+        let file = FileBackend::new(options.open(path)?);
         Ok(Self { file, reserve })
     }
 }
 
 impl StorageBackend for FileWithDiskReserve {
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let write = || self.file.write(offset, data);
-        self.reserve.write_with_retry(data.len() as u64, write)
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        let write = || self.file.write(offset, data).map_err(io::Error::from);
+        Ok(self.reserve.write_with_retry(data.len() as u64, write)?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.reserve.write_with_retry(0, || self.file.set_len(len))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        let resize = || self.file.set_len(len).map_err(io::Error::from);
+        Ok(self.reserve.write_with_retry(0, resize)?)
     }
 
     /// Syncs the file. It never retries, because the kernel may have dropped the data after a failed sync.
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.file.sync_data()
     }
 
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(offset, out)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 

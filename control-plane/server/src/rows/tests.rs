@@ -1,7 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use prost::Message as _;
 use takt_domain::{CommandId, Event, EventBatch, overrides, tenants};
 use takt_model::{Revision, UnixNano};
 use takt_views::{LogPosition, WatchUpdate};

@@ -380,7 +380,7 @@ impl Generator {
             || self.is_used != self.was_used
             || self.checkpoint_failed_at.is_some();
         let (phase, queue) = (
-            Some(self.phase).filter(|_| !is_of_all),
+            (!is_of_all).then_some(self.phase),
             self.shared.deps.samples.clone(),
         );
         let (has_queue, offsets) = (queue.is_some(), head.offsets.clone());

@@ -124,7 +124,7 @@ impl SeriesLayout {
     pub(crate) fn bucket_layout(&self, metric: Metric) -> Option<&BucketLayout> {
         match metric {
             Metric::Latency => Some(&self.span_buckets),
-            other => Some(&self.edge_buckets).filter(|_| other.kind() == MetricType::Histogram),
+            other => (other.kind() == MetricType::Histogram).then_some(&self.edge_buckets),
         }
     }
 

@@ -114,10 +114,6 @@ async fn list_alerts(Shared(pages): Shared<RulesApiState>, headers: HeaderMap) -
 }
 
 impl RulesApiState {
-    #[expect(
-        clippy::result_large_err,
-        reason = "the error is the response that is sent"
-    )]
     fn groups_for_request(
         &self,
         headers: &HeaderMap,

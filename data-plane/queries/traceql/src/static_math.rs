@@ -12,7 +12,7 @@ pub(crate) fn apply_operator(op: BinaryOp, left: &Static, right: &Static) -> Opt
         (Some(left), Some(right)) => {
             let result = op.apply_to_ints(left, right)?;
             if duration {
-                Some(Static::Duration(result)).filter(|_| result != i64::MIN)
+                (result != i64::MIN).then_some(Static::Duration(result))
             } else {
                 Some(Static::Int(result))
             }

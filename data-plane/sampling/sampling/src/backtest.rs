@@ -131,7 +131,7 @@ impl Backtest {
     pub fn decide(&mut self, before: UnixNano) -> impl Iterator<Item = (TraceId, BacktestOutcome)> {
         let mut seconds = BTreeMap::<u64, (Vec<TraceFeatures>, Vec<Option<TraceFeatures>>)>::new();
         // `UnixNano::MAX` selects all traces.
-        let before = Some(before.as_secs()).filter(|_| before < UnixNano::MAX);
+        let before = (before < UnixNano::MAX).then(|| before.as_secs());
         let is_due =
             |_: &TraceId, it: &mut (u64, TraceFeatures)| before.is_none_or(|end| it.0 < end);
         for (id, (second, trace)) in self.traces.extract_if(.., is_due) {

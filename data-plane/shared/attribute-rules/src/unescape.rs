@@ -117,7 +117,8 @@ fn next_escape(text: &[u8], from: usize) -> Option<(Range<usize>, char)> {
 /// Decodes the escapes of one UTF-8 character. Returns their length and the character.
 fn percent_escape(text: &[u8]) -> Option<(usize, char)> {
     let mut bytes = [0; 4];
-    for (at, escape) in text.chunks_exact(3).take(bytes.len()).enumerate() {
+    let (escapes, _) = text.as_chunks::<3>();
+    for (at, escape) in escapes.iter().take(bytes.len()).enumerate() {
         let byte = parse_number(escape.strip_prefix(b"%")?, 16)?;
         bytes[at] = u8::try_from(byte).ok()?;
         if let Ok(character) = str::from_utf8(&bytes[..=at]) {

@@ -35,7 +35,7 @@ pub(crate) struct Caller<'a> {
 pub(crate) struct AuthenticationError {
     pub(crate) reject: ApiError,
     /// The caller's identity, if the rejected credentials still reveal it, as an expired token does.
-    pub(crate) identity: Option<CallerIdentity>,
+    pub(crate) identity: Option<Box<CallerIdentity>>,
 }
 
 #[derive(Debug, Clone)]
@@ -109,7 +109,7 @@ impl Gateway {
                     }),
                     Err(refused) => Err(AuthenticationError {
                         reject: authentication_error(refused.reason()),
-                        identity: access.token_name(&hash).map(|_| identity),
+                        identity: access.token_name(&hash).map(|_| Box::new(identity)),
                     }),
                 };
             }

@@ -293,7 +293,7 @@ impl Gateway {
         let asked = (headers, peer, scope);
         let caller = self.authenticate(access, headers, peer, now).await;
         let caller = caller.inspect_err(|AuthenticationError { reject, identity }| {
-            self.record_rejection(access, reject, identity.as_ref(), asked);
+            self.record_rejection(access, reject, identity.as_deref(), asked);
         })?;
         let Caller {
             policies,
@@ -312,7 +312,7 @@ impl Gateway {
             }
             Err(reject) => {
                 self.record_rejection(access, &reject, Some(&identity), asked);
-                let identity = Some(identity);
+                let identity = Some(Box::new(identity));
                 Err(AuthenticationError { reject, identity })
             }
         }

@@ -38,7 +38,7 @@ impl Gateway {
     }
 
     fn rejected_read(&self, error: &AuthenticationError, request: &Parts) -> Option<RejectedRead> {
-        let identity = error.identity.as_ref()?;
+        let identity = error.identity.as_deref()?;
         let tenants = match self.0.settings.multitenancy {
             true => requested_tenants(&self.0.view.load().access, Some(identity), &request.headers),
             false => TenantId::SINGLE.to_owned(),

@@ -3,7 +3,6 @@
 //! The read path runs in this process without a block cache. The in-memory object store counts requests and delays each
 //! by 20 ms by default. The results therefore reflect only store requests and CPU time.
 
-#![expect(clippy::print_stdout, reason = "a program for measuring, run by hand")]
 #![expect(
     clippy::cast_precision_loss,
     reason = "measured numbers are far below 2^52"

@@ -1,6 +1,5 @@
 //! Measures the control plane: replaying a long history, opening a large log, and a cluster of three
 //! voters with real syncs. Prints a Markdown table.
-#![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
 mod cluster;
 mod history;

@@ -192,7 +192,6 @@ fn megabytes(bytes: u64) -> f64 {
     ratio(bytes, 1_000_000)
 }
 
-#[expect(clippy::print_stderr, reason = "standard output has only the results")]
 fn print_progress(step: &str) {
     eprintln!("Measuring: {step}");
 }

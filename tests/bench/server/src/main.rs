@@ -2,7 +2,6 @@
 //!
 //! Measures ingestion of the shop corpus over gRPC up to the written block, queries of the stored spans, and
 //! single-threaded TraceQL scans with warm and cold caches.
-#![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
 mod compare;
 mod figures;

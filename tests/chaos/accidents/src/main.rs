@@ -8,8 +8,6 @@
 //!
 //! Start reading at `accidents`, then `world`.
 
-#![expect(clippy::print_stdout, reason = "a program for people")]
-
 mod accidents;
 mod process;
 mod world;

@@ -8,7 +8,6 @@
 //! - `kafka`: separate roles and their Kafka brokers.
 //! - `sampling`: several samplers and the traces that they keep.
 //! - `soak`: an hour of production traffic on SeaweedFS, with TLS and authentication.
-#![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
 mod cluster;
 mod kafka;

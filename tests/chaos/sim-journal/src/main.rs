@@ -6,7 +6,6 @@
 //!
 //! `process.rs` replaces the control plane, `broker.rs` replaces Kafka, `query.rs` replaces the query frontend, and
 //! `run.rs` replaces compaction. `oracle.rs` sees every change to the bucket, and lists the invariants. Start reading at `run.rs`.
-#![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
 #[cfg(all(debug_assertions, tokio_unstable))]
 mod broker;

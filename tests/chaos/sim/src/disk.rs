@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use takt_log::DiskSimulator;
 
 const SECTOR_BYTES: usize = 512;
@@ -240,48 +240,48 @@ struct AttachedDisk {
 }
 
 impl StorageBackend for AttachedDisk {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let inner = self.disk.0.lock();
         inner.check_attached(self.powered)?;
         Ok(inner.visible.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let inner = self.disk.0.lock();
         inner.check_attached(self.powered)?;
         let range = range(offset, out.len())?;
         let bytes = inner
             .visible
             .get(range)
-            .ok_or(io::ErrorKind::UnexpectedEof)?;
+            .ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(bytes);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let length = range(len, 0)?.end;
         let mut inner = self.disk.0.lock();
         inner.check_operation(self.powered)?;
         if length > inner.capacity {
-            return Err(disk_full_error());
+            return Err(disk_full_error().into());
         }
         inner.buffer_write(PendingWrite::Length(length));
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut inner = self.disk.0.lock();
         inner.check_operation(self.powered)?;
         inner.sync();
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let range = range(offset, data.len())?;
         let mut inner = self.disk.0.lock();
         inner.check_operation(self.powered)?;
         if range.end > inner.visible.len() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         inner.buffer_write(PendingWrite::Bytes {
             at: range.start,

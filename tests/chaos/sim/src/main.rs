@@ -33,7 +33,6 @@
 //!
 //! Simulated TCP never retransmits, so every call has a deadline and every connection a keep-alive. Like real TCP, it
 //! never delivers a segment twice. Clients create duplicates instead, by sending a command twice with one ID.
-#![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
 mod client;
 mod clock;

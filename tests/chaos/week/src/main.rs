@@ -4,8 +4,6 @@
 //! At the end, every span within its tenant's retention must be stored once, expired spans must be gone, and the store
 //! must not have accumulated unused objects.
 
-#![expect(clippy::print_stdout, reason = "a program for people")]
-
 mod spans;
 mod world;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use prost::Message as _;
-use redb::{Database, ReadableDatabase as _, TableDefinition};
+use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 use takt_log::{OpenError, ProposeError};
 use takt_model::Revision;
 use takt_wire::takt::control::log::v1 as stored;
@@ -60,7 +60,7 @@ fn tamper(file: &Path) {
     let (revision, mut batch) = {
         let txn = database.begin_read().unwrap();
         let history = txn.open_table(HISTORY).unwrap();
-        let found = history.range::<u64>(..).unwrap().find_map(|row| {
+        let found = history.range(..).unwrap().find_map(|row| {
             let (revision, batch) = row.unwrap();
             let batch = stored::Batch::decode(batch.value()).unwrap();
             let created = matches!(

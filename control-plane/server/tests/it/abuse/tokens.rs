@@ -76,7 +76,7 @@ async fn a_token_of_an_issuer_is_taken_only_as_it_was_issued() {
         kid: Some("one".into()),
         ..Header::default()
     };
-    let public = EncodingKey::from_secret(&corp.body);
+    let public = EncodingKey::from_secret(&corp.body).unwrap();
     let shared = jsonwebtoken::encode(&shared, &claims(), &public).unwrap();
     for (token, reason) in [
         (with("exp", json!(now - 60)), "JWT_EXPIRED"),

@@ -190,7 +190,9 @@ impl<'a> CallFinder<'_, 'a> {
             let operation = attributes.message_operation(row);
             let is_receive = operation == Some(MessageOperation::Receive);
             let Some(backend) = database.or_else(|| attributes.queue(row, is_receive)) else {
-                peers.extend(Some(row).filter(|_| outer.is_none() && kind == SpanKind::CLIENT));
+                if outer.is_none() && kind == SpanKind::CLIENT {
+                    peers.push(row);
+                }
                 continue;
             };
             (enclosing_backend[at], makes_call[at]) = (Some(backend.kind), true);

@@ -96,7 +96,9 @@ impl Disk {
 pub(super) fn build_slow_sync_library(dir: &Path) -> anyhow::Result<PathBuf> {
     let library = dir.join("slow_sync.so");
     let to = library.to_string_lossy();
-    let arguments = ["-shared", "-fPIC", "-O1", "-o", &to, "-x", "c", "-", "-ldl"];
+    let arguments = [
+        "-std=c23", "-shared", "-fPIC", "-O1", "-o", &to, "-x", "c", "-", "-ldl",
+    ];
     run_with_stdin("cc", &arguments, SLOW_SYNC)?;
     Ok(library)
 }

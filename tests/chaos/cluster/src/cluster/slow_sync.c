@@ -7,15 +7,15 @@
 
 static void wait_as_told(void) {
 	const char *path = getenv("SLOW_SYNC");
-	FILE *file = path ? fopen(path, "r") : NULL;
+	FILE *file = path ? fopen(path, "r") : nullptr;
 	long milliseconds = 0;
-	if (file == NULL)
+	if (file == nullptr)
 		return;
 	if (fscanf(file, "%ld", &milliseconds) != 1)
 		milliseconds = 0;
 	fclose(file);
 	struct timespec wait = {milliseconds / 1000, milliseconds % 1000 * 1000000};
-	nanosleep(&wait, NULL);
+	nanosleep(&wait, nullptr);
 }
 
 int fsync(int file) {

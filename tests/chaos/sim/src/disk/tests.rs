@@ -74,7 +74,7 @@ fn a_full_disk_has_room_for_what_is_on_it() {
     let disk = SimDisk::new(0, DiskBehavior::default());
     let medium = written(&disk, &[1]);
     disk.limit_free_space(0);
-    let refused = medium.set_len(8192).unwrap_err();
+    let refused = io::Error::from(medium.set_len(8192).unwrap_err());
     assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
     medium.write(0, &[2]).unwrap();
     disk.remove_space_limit();

@@ -149,7 +149,7 @@ impl Traffic {
         }
         if !is_skewed && random.below(3) == 0 {
             let delay = seconds + [1, 400, 2 * HOUR][random.below(3)];
-            let parent = Some(1).filter(|_| !self.has_second_roots || random.below(4) > 0);
+            let parent = (!self.has_second_roots || random.below(4) > 0).then_some(1);
             let kind = if trace.is_multiple_of(3) {
                 CONSUMER
             } else {
