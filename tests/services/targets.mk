@@ -5,7 +5,7 @@
 installed = .installed-$(firstword $(shell cd tests/services && cat $1 | cksum))
 
 # One environment has Python and most programs. `make test` installs only the part that it needs.
-TEST_PYTHON := $(TOOLS)/python/$(call installed,python.py conda.txt requirements.txt)
+TEST_PYTHON := $(TOOLS)/python/$(call installed,python.py conda.txt requirements.txt overrides.txt)
 PYTHON := $(TOOLS)/python/$(call installed,conda-all.txt requirements-all.txt)
 BENCH_PYTHON := $(TOOLS)/bench-python/$(call installed,python.py ../bench/growth/requirements.txt)
 NODE := $(TOOLS)/node_modules/$(call installed,package.json package-lock.json)
@@ -67,7 +67,7 @@ $(CHROMIUM) $(HAPROXY) $(SHELLCHECK) $(FAKETIME):
 
 # Python comes from conda-forge, because Debian's may be too old for the packages. The date pins the
 # versions of indirect dependencies.
-AS_OF := 2026-12-01
+AS_OF := 2027-01-08
 CONDA_CREATE := $(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF)
 CONDA_INSTALL := $(CONDA_CREATE) $(TOOLS)/python tests/services/conda.txt
 PIP_INSTALL := $(TOOLS)/installer/bin/uv pip install --quiet --exclude-newer $(AS_OF)
@@ -75,14 +75,14 @@ PIP_INSTALL := $(TOOLS)/installer/bin/uv pip install --quiet --exclude-newer $(A
 $(TEST_PYTHON): | native
 	rm -rf $(TOOLS)/python
 	python3 -m venv --clear $(TOOLS)/installer
-	$(TOOLS)/installer/bin/pip install --quiet --disable-pip-version-check py-rattler==0.28.0 uv==0.13.15
+	$(TOOLS)/installer/bin/pip install --quiet --disable-pip-version-check py-rattler==0.30.2 uv==0.14.1
 	$(CONDA_INSTALL)
-	$(PIP_INSTALL) --python $(@D) --requirement tests/services/requirements.txt
+	$(PIP_INSTALL) --python $(@D) --requirement tests/services/requirements.txt --override tests/services/overrides.txt
 	touch $@
 
 $(PYTHON): $(TEST_PYTHON)
 	$(CONDA_INSTALL) tests/services/conda-all.txt
-	$(PIP_INSTALL) --python $(@D) --requirement tests/services/requirements-all.txt
+	$(PIP_INSTALL) --python $(@D) --requirement tests/services/requirements-all.txt --override tests/services/overrides.txt
 	touch $@
 
 $(SEAWEEDFS): | $(TEST_PYTHON)
@@ -90,7 +90,7 @@ $(SEAWEEDFS): | $(TEST_PYTHON)
 	$(CONDA_CREATE) $(@D) tests/services/conda-soak.txt
 	touch $@
 
-# A separate environment, because the test tools need older versions of NumPy and DuckDB.
+# A separate environment, so that a benchmark can install ClickHouse without changing the test tools.
 $(BENCH_PYTHON): | $(PYTHON)
 	$(TOOLS)/python/bin/python -m venv --clear $(@D)
 	$(@D)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --requirement tests/bench/growth/requirements.txt
@@ -136,7 +136,7 @@ UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w'
 
 # An S3 server that stores its objects in a directory.
 $(VERSITYGW): | $(PYTHON)
-	GOBIN=$(@D) $(GO) install $(UNOPTIMIZED) github.com/versity/versitygw/cmd/versitygw@v1.8.0
+	GOBIN=$(@D) $(GO) install $(UNOPTIMIZED) github.com/versity/versitygw/cmd/versitygw@v1.12.0
 	touch $@
 
 $(COLLECTOR): | $(PYTHON)

@@ -2,7 +2,7 @@ import type { Refusal } from "./refusal.js";
 
 /**
  * A signal that follows others until `end`, and can run out of time.
- * `AbortSignal.any` cannot be told to let go, and in Node 20 leaks with each use of a signal that lasts.
+ * Unlike a signal from `AbortSignal.any`, it can stop following a long-lived parent.
  */
 export class Scope {
   readonly #controller = new AbortController();

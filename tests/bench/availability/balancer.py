@@ -32,7 +32,7 @@ class Result:
     detail: str = ""
     spans: int = 0
 
-    def expecting(self, what: str, min_spans: int, max_spans: int) -> "Result":
+    def expecting(self, what: str, min_spans: int, max_spans: int) -> Result:
         """Turns a complete result into a wrong one if its number of spans is outside the range."""
         if self.outcome != Outcome.OK or min_spans <= self.spans <= max_spans:
             return self

@@ -63,7 +63,7 @@ class Attempts(list[Attempt]):
         self.append(Attempt(started, time.time(), result))
         return result
 
-    def ended_since(self, moment: float) -> "Attempts":
+    def ended_since(self, moment: float) -> Attempts:
         return Attempts(attempt for attempt in self if attempt.ended >= moment)
 
     def count_of(self, *outcomes: Outcome) -> int:

@@ -59,7 +59,7 @@ class Backlog:
 
 
 async def start_tenants(cluster: Cluster, tenants: list[str], writes: Attempts) -> None:
-    for batch in itertools.batched(tenants, 50):
+    for batch in itertools.batched(tenants, 50, strict=False):
         await asyncio.gather(*map(cluster.create_tenant, batch))
     groups = itertools.cycle(tenants[first::GROUPS] for first in range(GROUPS))
 

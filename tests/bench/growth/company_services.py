@@ -55,8 +55,8 @@ class Service:
     pods: dict[tuple[str, bool], list[int]] = field(default_factory=dict)
     """Positions in `Company.pods`, by the cluster's name and by whether the version is new."""
     stack_frames: list[str] = field(default_factory=list)
-    operations: list["Operation"] = field(default_factory=list)
-    weighted_operations: list["Operation"] = field(default_factory=list)
+    operations: list[Operation] = field(default_factory=list)
+    weighted_operations: list[Operation] = field(default_factory=list)
 
     @property
     def tier(self) -> int:
@@ -78,7 +78,7 @@ class Operation:
     attributes: Attributes
     milliseconds: float
     """Typical time before the first step."""
-    steps: list["Step"] = field(default_factory=list)
+    steps: list[Step] = field(default_factory=list)
 
 
 @dataclass(frozen=True)

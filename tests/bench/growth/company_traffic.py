@@ -72,7 +72,7 @@ class Span:
     events: tuple[Event, ...] = ()
     links: tuple[Link, ...] = ()
 
-    def child(self, scope: str, name: str, kind: int, start: int) -> "Span":
+    def child(self, scope: str, name: str, kind: int, start: int) -> Span:
         """Returns an unfinished span in the same pod."""
         return Span(self.trace_id, self.span_id, self.service, self.pod, scope, name, kind, start)
 

@@ -29,7 +29,7 @@ class Query(NamedTuple):
     rows: Callable[[Json, Json], Iterable[Row]] | None = None
     """Converts Takt's response and the corpus's facts to the rows of `check`, in any order."""
 
-    def without_rollups(self) -> "Query":
+    def without_rollups(self) -> Query:
         """Adds a condition to a metrics query that every span passes, but no rollup can test."""
         if not self.path.startswith("metrics/"):
             return self

@@ -49,7 +49,7 @@ class Price:
     """Excludes the change records, which Takt deletes after a day."""
 
     @staticmethod
-    def of(store: Store) -> "Price":
+    def of(store: Store) -> Price:
         sizes = store.bytes_by_kind()
         return Price(store.record.cpu_seconds, sizes.total() - sizes[CHANGE_RECORDS])
 

@@ -39,7 +39,7 @@ class Expression:
     traceql: str
     sql: str
 
-    def __and__(self, other: "Expression") -> "Expression":
+    def __and__(self, other: Expression) -> Expression:
         return Expression(f"{self.traceql} && {other.traceql}", f"{self.sql} AND {other.sql}")
 
 

@@ -28,7 +28,7 @@ def print_table(header: list[str], rows: list[list[str]]) -> None:
     rows.insert(1, ["-" * first, *("-" * (width - 1) + ":" for width in others)])
     print()
     for name, *cells in rows:
-        print("|", " | ".join([name.ljust(first), *map(str.rjust, cells, others)]), "|")
+        print("|", " | ".join([name.ljust(first), *map(str.rjust, cells, others, strict=True)]), "|")
     print()
 
 

@@ -59,7 +59,7 @@ class CorpusRequest:
         self.first_id_bytes = np.array(first_id_bytes, np.uint64)
         """The first byte of the trace ID, for each timestamp."""
 
-    def scattered(self, nanos: int) -> "CorpusRequest":
+    def scattered(self, nanos: int) -> CorpusRequest:
         """Delays each trace by a part of `nanos` that its ID decides."""
         return CorpusRequest(self.encode(np.zeros(3, np.uint64), 0, self.first_id_bytes * np.uint64(nanos // 256)))
 

@@ -127,7 +127,7 @@ class Simulation:
         size = 1
         while size * block_traces < FULL_BLOCKS * block_spans:
             size *= MERGED_AT_ONCE
-        return (self.make_partition(blocks) for blocks in itertools.batched(self.blocks, size))
+        return (self.make_partition(blocks) for blocks in itertools.batched(self.blocks, size, strict=False))
 
     def make_partition(self, blocks: tuple[Json, ...]) -> Json:
         template = self.partition_template

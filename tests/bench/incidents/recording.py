@@ -13,7 +13,7 @@ class Incident:
     """The incident from the API, with `start` and `end` in the simulation's time."""
 
     @staticmethod
-    def from_response(fields: Json, origin: int) -> "Incident":
+    def from_response(fields: Json, origin: int) -> Incident:
         times = {key: int(fields[key]) - origin for key in ("start", "end") if key in fields}
         return Incident(fields | times | {"chart": None})
 
@@ -91,7 +91,7 @@ class Recording:
         return json.dumps(saved)
 
     @staticmethod
-    def from_json(line: str) -> "Recording":
+    def from_json(line: str) -> Recording:
         saved = json.loads(line)
         return Recording(
             world=saved["world"],

@@ -28,20 +28,20 @@ class Publish:
 
 @dataclass(frozen=True)
 class Parallel:
-    steps: list["Step"]
+    steps: list[Step]
 
 
 @dataclass(frozen=True)
 class Sometimes:
     probability: float
-    step: "Step"
+    step: Step
 
 
 @dataclass(frozen=True)
 class WithFallback:
     """A step whose failure does not fail the operation."""
 
-    step: "Step"
+    step: Step
 
 
 type Request = Call | Query | ExternalCall

@@ -1,6 +1,6 @@
 module takt.test/collector
 
-go 1.26
+go 1.27.0
 
 require (
 	github.com/open-telemetry/opentelemetry-collector-contrib/exporter/kafkaexporter v0.148.0

@@ -1,5 +1,4 @@
 import { shiftSpans, spanId, type Trace } from "./columns";
-import { groupBy } from "./groupBy";
 
 export type OperationTimings = {
   service: string;
@@ -53,7 +52,7 @@ export function indexAnalysisByRow(trace: Trace, { spans, criticalPath, ...total
     critical[row]! += span.criticalNanos;
     shifts[row] = span.shiftNanos ?? 0;
   }
-  const segments = groupBy(criticalPath, (segment) => rows.get(segment.spanId) ?? -1);
+  const segments = Map.groupBy(criticalPath, (segment) => rows.get(segment.spanId) ?? -1);
   const onPath = new Uint8Array(trace.length);
   for (let row of segments.keys()) for (; row >= 0 && !onPath[row]; row = trace.parent[row]!) onPath[row] = 1;
   return { ...totals, corrected: shiftSpans(trace, shifts), self, critical, segments, onPath };

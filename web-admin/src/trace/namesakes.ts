@@ -1,5 +1,4 @@
 import { spanId, type Trace } from "./columns";
-import { groupBy } from "./groupBy";
 import { qualifiedName } from "./serviceName";
 
 type Service = { service: string; namespace?: string };
@@ -7,7 +6,7 @@ export type Namesake = { service: string; namespace: string };
 
 /** Returns the services with a namespace whose name also occurs in another namespace, or without one. */
 export function findNamesakes(operations: readonly Service[]): Namesake[] {
-  return [...groupBy(operations, ({ service }) => service)].flatMap(([service, named]) => {
+  return [...Map.groupBy(operations, ({ service }) => service)].flatMap(([service, named]) => {
     const namespaces = [...new Set(named.map(({ namespace = "" }) => namespace))];
     return namespaces.length > 1 ? namespaces.filter(Boolean).map((namespace) => ({ service, namespace })) : [];
   });

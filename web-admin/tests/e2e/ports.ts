@@ -1,5 +1,4 @@
-// Gets loopback ports from the allocator that all test suites share. Node 20 cannot take its locks
-// directly, because it pads the names of abstract sockets.
+// Gets loopback ports from the allocator that all test suites share.
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";

@@ -168,7 +168,7 @@ async function waitForDrafts(
   tenant: string,
   count: number,
 ): Promise<Invoice[]> {
-  for (const end = Date.now() + 120_000; Date.now() < end; ) {
+  for (const end = Date.now() + 120_000; Date.now() < end;) {
     const { invoices } = await billing.listInvoices({ tenant });
     if (invoices.length >= count) return invoices;
     await new Promise((done) => setTimeout(done, 50));

@@ -99,7 +99,7 @@ ${more}
 }
 
 async function waitUntilReady(url: string, server: ChildProcess, output: () => string) {
-  for (const until = Date.now() + READY_WITHIN; Date.now() < until; ) {
+  for (const until = Date.now() + READY_WITHIN; Date.now() < until;) {
     if (server.exitCode !== null) break;
     const answer = await fetch(`${url}/ready`).catch(() => undefined);
     if (answer?.ok) return;

@@ -1,4 +1,3 @@
-import { groupBy } from "../../trace/groupBy";
 import { affects, type Incident } from "../incidents/report";
 import { isFailing, nodeId, type ServiceNode, type ServiceStats, serviceNode } from "./report";
 
@@ -19,7 +18,7 @@ export function failureCauses(services: readonly ServiceStats[]): FailureCause[]
   };
   const failures = services.filter(isFailing).map((service) => ({ service, origin: originOf(service) }));
   return Array.from(
-    groupBy(failures, ({ origin }) => nodeId(origin)),
+    Map.groupBy(failures, ({ origin }) => nodeId(origin)),
     ([id, group]) => ({
       node: group[0]!.origin,
       service: byId.get(id),

@@ -1,7 +1,5 @@
 // Lays out a call graph in columns, with callers to the left of their callees (a layered layout, after Sugiyama).
 
-import { groupBy } from "../../trace/groupBy";
-
 export type GraphLink = { from: string; to: string };
 export type Point = { x: number; y: number };
 export type Size = { width: number; height: number };
@@ -34,7 +32,7 @@ const totalHeight = (items: readonly LayoutItem[]) => items.reduce((sum, { heigh
 
 /** Returns the column of each node: the first one with room right of its callers. Links that close a cycle are ignored. */
 function assignColumns(ids: readonly string[], links: readonly GraphLink[], maxRows: number): Map<string, number> {
-  const callees = groupBy(links, ({ from }) => from);
+  const callees = Map.groupBy(links, ({ from }) => from);
   // The length of the longest chain of calls from each node. A node has none yet while its callees are being visited.
   const chains = new Map<string, number>();
   const visited = new Set<string>();

@@ -1,4 +1,3 @@
-import { groupBy } from "../../trace/groupBy";
 import type { ModelUsage, Periods, TokenUsage } from "./report";
 
 export type ModelTotals = Required<Periods<TokenUsage>> & { model: string };
@@ -7,7 +6,7 @@ export type ModelTotals = Required<Periods<TokenUsage>> & { model: string };
 export function totalsByModel(usage: readonly ModelUsage[]): ModelTotals[] {
   const tokens = ({ current }: ModelTotals) => current.inputTokens + current.outputTokens;
   return Array.from(
-    groupBy(usage, ({ model }) => model),
+    Map.groupBy(usage, ({ model }) => model),
     ([model, rows]) => {
       const total = (period: keyof Periods<TokenUsage>): TokenUsage => {
         const sum = (field: keyof TokenUsage) => rows.reduce((sum, row) => sum + (row[period]?.[field] ?? 0), 0);

@@ -1,4 +1,3 @@
-import { groupBy } from "../groupBy";
 import { parseJson } from "../json";
 import { type Attribute, type Span, toPlainValue, truncatedKeys } from "../span";
 
@@ -54,7 +53,7 @@ function groupIndexedKeys(fields: Fields, prefix: string): { fields: Fields; key
       : [];
   });
   entries.sort((a, b) => a.index - b.index);
-  return Array.from(groupBy(entries, ({ index }) => index).values(), (group) => ({
+  return Array.from(Map.groupBy(entries, ({ index }) => index).values(), (group) => ({
     fields: Object.fromEntries(group.map(({ key, name }) => [name, fields[key]])),
     keys: group.map(({ key }) => key),
   }));

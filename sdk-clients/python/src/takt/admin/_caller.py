@@ -7,7 +7,7 @@ import time
 import uuid
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 from google.protobuf.message import Message
@@ -17,8 +17,6 @@ from takt.admin._connection import Connection
 from takt.admin._credentials import Credential
 from takt.admin._refusal import Refusal, refusal_of
 
-Response = TypeVar("Response", bound=Message)
-
 
 @dataclass(frozen=True, repr=False)
 class Caller:
@@ -27,7 +25,7 @@ class Caller:
     timeout: float
     dry_run: bool = False
 
-    async def unary(self, path: str, request: Any, response: type[Response]) -> Response:
+    async def unary[Response: Message](self, path: str, request: Any, response: type[Response]) -> Response:
         """Fills in the `change` of the request, which therefore must not be the user's own message."""
         changes = "change" in request.DESCRIPTOR.fields_by_name
         reads = path.rpartition("/")[2].startswith(("Get", "List"))
@@ -50,7 +48,7 @@ class Caller:
     async def _attempt(self, path: str, request: bytes, attempts: Attempts, deadline: float) -> bytes:
         try:
             metadata = await asyncio.wait_for(attempts.metadata(), deadline - time.monotonic())
-        except asyncio.TimeoutError:
+        except TimeoutError:
             raise Refusal(grpc.StatusCode.DEADLINE_EXCEEDED, "timed out waiting for a token") from None
         method: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = self.connection.shared().unary_unary(path)
         try:
@@ -58,7 +56,9 @@ class Caller:
         except grpc.aio.AioRpcError as error:
             raise refusal_of(error) from None
 
-    async def stream(self, path: str, request: Message, response: type[Response]) -> AsyncGenerator[Response, None]:
+    async def stream[Response: Message](
+        self, path: str, request: Message, response: type[Response]
+    ) -> AsyncGenerator[Response]:
         self._refuse_in_dry_run(path)
         attempts = Attempts(self.credential, repeatable=False)
         begun = False
@@ -89,7 +89,9 @@ def start(
     return method(request.SerializeToString(), metadata=metadata)
 
 
-async def read(call: grpc.aio.UnaryStreamCall[bytes, bytes], response: type[Response]) -> Response | None:
+async def read[Response: Message](
+    call: grpc.aio.UnaryStreamCall[bytes, bytes], response: type[Response]
+) -> Response | None:
     """The next message of a stream; `None` at its end."""
     try:
         answer = await call.read()

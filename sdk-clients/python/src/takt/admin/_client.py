@@ -81,7 +81,7 @@ class Client(Services):
         tenant: str = "",
         name: str = "",
         from_now: bool = False,
-    ) -> AsyncGenerator[WatchResponse, None]:
+    ) -> AsyncGenerator[WatchResponse]:
         """Streams the current state and then every change, one complete revision at a time.
 
         The arguments are the fields of `WatchRequest`. After a lost connection, the watch resumes from the last

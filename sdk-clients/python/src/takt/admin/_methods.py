@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
-from typing import Any, Generic, ParamSpec, TypeVar, overload
+from typing import Any, overload
 
 from google.protobuf.message import Message
 
 from takt.admin._caller import Caller
 
-Fields = ParamSpec("Fields")
-Request = TypeVar("Request", bound=Message)
-Response = TypeVar("Response", bound=Message)
-Item = TypeVar("Item", bound=Message)
 
-
-class _Method(Generic[Fields, Request, Response]):
+class _Method[**Fields, Request: Message, Response: Message]:
     def __init__(self, caller: Caller, path: str, request: Callable[Fields, Request], response: type[Response]) -> None:
         self._caller = caller
         self._path = path
@@ -32,7 +27,7 @@ class _Method(Generic[Fields, Request, Response]):
         return request
 
 
-class Unary(_Method[Fields, Request, Response]):
+class Unary[**Fields, Request: Message, Response: Message](_Method[Fields, Request, Response]):
     """A method with one response. Raises `Refusal` if the call fails."""
 
     @overload
@@ -43,7 +38,7 @@ class Unary(_Method[Fields, Request, Response]):
         return await self._caller.unary(self._path, self._request(args, fields), self._response_type)
 
 
-class Paged(Unary[Fields, Request, Response], Generic[Fields, Request, Response, Item]):
+class Paged[**Fields, Request: Message, Response: Message, Item: Message](Unary[Fields, Request, Response]):
     """A list method. Call it to get one page, or use `items` to iterate over all pages."""
 
     def __init__(
@@ -54,10 +49,10 @@ class Paged(Unary[Fields, Request, Response], Generic[Fields, Request, Response,
         self._items = next(it.name for it in fields if it.is_repeated and it.message_type is item.DESCRIPTOR)
 
     @overload
-    def items(self, request: Request, /) -> AsyncGenerator[Item, None]: ...
+    def items(self, request: Request, /) -> AsyncGenerator[Item]: ...
     @overload
-    def items(self, *args: Fields.args, **fields: Fields.kwargs) -> AsyncGenerator[Item, None]: ...
-    async def items(self, *args: Any, **fields: Any) -> AsyncGenerator[Item, None]:
+    def items(self, *args: Fields.args, **fields: Fields.kwargs) -> AsyncGenerator[Item]: ...
+    async def items(self, *args: Any, **fields: Any) -> AsyncGenerator[Item]:
         """Iterates over the items of all pages. Each page is fetched when it is needed, with its own timeout."""
         request = self._request(args, fields)
         while True:
@@ -69,12 +64,12 @@ class Paged(Unary[Fields, Request, Response], Generic[Fields, Request, Response,
             request.page_token = page.next_page_token
 
 
-class Stream(_Method[Fields, Request, Response]):
+class Stream[**Fields, Request: Message, Response: Message](_Method[Fields, Request, Response]):
     """A method with a stream of responses. It has no timeout, and raises `Refusal` if the stream fails."""
 
     @overload
-    def __call__(self, request: Request, /) -> AsyncGenerator[Response, None]: ...
+    def __call__(self, request: Request, /) -> AsyncGenerator[Response]: ...
     @overload
-    def __call__(self, *args: Fields.args, **fields: Fields.kwargs) -> AsyncGenerator[Response, None]: ...
-    def __call__(self, *args: Any, **fields: Any) -> AsyncGenerator[Response, None]:
+    def __call__(self, *args: Fields.args, **fields: Fields.kwargs) -> AsyncGenerator[Response]: ...
+    def __call__(self, *args: Any, **fields: Any) -> AsyncGenerator[Response]:
         return self._caller.stream(self._path, self._request(args, fields), self._response_type)

@@ -18,7 +18,7 @@ _PATH = "/takt.admin.v1.ResourceService/Watch"
 _SILENCE_SECONDS = 10.0
 
 
-async def watch(caller: Caller, request: WatchRequest) -> AsyncGenerator[WatchResponse, None]:
+async def watch(caller: Caller, request: WatchRequest) -> AsyncGenerator[WatchResponse]:
     """Moves `request` on, which therefore must not be the user's own message."""
     attempts = Attempts(caller.credential, repeatable=True)
     first = True
@@ -35,7 +35,7 @@ async def watch(caller: Caller, request: WatchRequest) -> AsyncGenerator[WatchRe
             await asyncio.sleep(attempts.pause_after(refusal))
 
 
-async def _revisions(caller: Caller, request: WatchRequest, attempts: Attempts) -> AsyncGenerator[WatchResponse, None]:
+async def _revisions(caller: Caller, request: WatchRequest, attempts: Attempts) -> AsyncGenerator[WatchResponse]:
     """The whole revisions of one stream, until a `Refusal`."""
     metadata = await attempts.metadata()
     # A connection of its own: one that has gone silent would swallow the next stream, too.
@@ -50,7 +50,7 @@ async def _revisions(caller: Caller, request: WatchRequest, attempts: Attempts) 
                 yield whole
                 whole = WatchResponse()
         raise Refusal(StatusCode.UNAVAILABLE, "the server closed the watch stream")
-    except asyncio.TimeoutError:
+    except TimeoutError:
         raise Refusal(StatusCode.UNAVAILABLE, "the watch timed out: the server stopped sending heartbeats") from None
     finally:
         await caller.connection.release(channel)
