@@ -30,10 +30,11 @@ archive() {
         --format=gnu --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=go=rX "${@:3}"
 }
 
-# The paths of the binary's shared libraries and of its loader.
+# The paths of the binary's shared libraries and of its loader. Debian's libraries take precedence
+# over those of a separately installed compiler.
 libraries() {
     local found
-    found=$(ldd "$binary")
+    found=$(LD_LIBRARY_PATH=/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH) ldd "$binary")
     [[ $found != *"not found"* ]] || die "libraries are missing: $found"
     grep --only-matching '/[^ ]*' <<<"$found"
 }

@@ -6,22 +6,12 @@ use crate::config::resident_bytes;
 
 const CHECK_PERIOD: Duration = Duration::from_millis(100);
 
-#[expect(
-    unsafe_code,
-    reason = "the `mimalloc` crate has no wrapper for this function"
-)]
-// SAFETY: This is the signature in `mimalloc.h`. Any thread may call the function at any time.
-unsafe extern "C" {
-    /// Releases mimalloc's unused pages. With `force`, also releases those whose purge delay is not over yet.
-    safe fn mi_collect(force: bool);
-}
-
 /// Purges the allocator's unused pages while the process uses more than three quarters of `max_memory`. Does nothing on
 /// systems without `/proc`.
 pub(super) async fn release_memory_near_limit(max_memory: u64) {
     loop {
         if resident_bytes().is_some_and(|resident| resident > max_memory / 4 * 3) {
-            takt_kit::blocking(|| mi_collect(true)).await;
+            takt_kit::blocking(|| mimalloc::collect(true)).await;
         }
         tokio::time::sleep(CHECK_PERIOD).await;
     }

@@ -616,6 +616,8 @@ fn spawn_shutdown_task(tasks: &Tasks, members: MembershipManager, store: LogStor
     let stopped = tasks.stopped();
     tasks.spawn("control_raft", async move {
         stopped.await;
+        // If the transfer times out, this node must not win another term just before it exits.
+        members.raft.runtime_config().elect(false);
         members.step_down().await;
         members.raft.shutdown().await.map_err(io::Error::other)?;
         store.close().await

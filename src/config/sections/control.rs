@@ -169,7 +169,7 @@ impl ControlConfig {
                 history_keep: fields.value("history_keep", "100000", "Number of recent control log events to keep, for the history and for processes that reconnect."),
                 audit_keep: fields.value("audit_keep", "400d", "How long user actions and billing events stay in the audit log (`takt ctl audit`). Routine reports from nodes, such as usage and job status, do not shorten this time; `history_keep` limits those reports."),
                 audit_bytes: fields.value("audit_bytes", "1GiB", "Disk space for audit events that are no longer among the most recent `history_keep` events. When this space is full, the oldest events are removed first."),
-                election_timeout: fields.positive_value("election_timeout", "300ms", "How long voters wait without a leader before they start an election. A single voter waits this long at startup."),
+                election_timeout: fields.positive_value("election_timeout", "300ms", "How long voters wait without a leader before they start an election."),
                 lease_reads: fields.value("lease_reads", "false", "Whether the control plane leader skips contacting the other voters for consistent reads, for a short time after a majority has confirmed it as leader. This is faster, but correct only if the clocks of all voters run at about the same rate."),
                 digest_every: fields.value("digest_every", "10000", "Number of control log events after which the control plane's voters compare their state. A voter stops if its state differs from that of all other voters. 0 disables the check."),
                 elastic: is_cluster,
