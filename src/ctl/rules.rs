@@ -394,13 +394,13 @@ groups:
     fn a_file_of_another_shape_is_refused_with_its_line() {
         let error = validate_rules(&FILE.replace("for: 5m", "unless: 5m")).unwrap_err();
         expect_test::expect![[r#"
-            error: line 8 column 9: unknown field `unless`, expected one of alert, record, expr, for, keep_firing_for, labels, annotations
+            error: line 8 column 9: unknown field `unless`, expected one of `alert`, `record`, `expr`, `for`, `keep_firing_for`, `labels`, `annotations`
               --> <input>:8:9
                |
              6 |       - alert: Slow
              7 |         expr: '{ name = "pay" } | quantile_over_time(duration, .99) > 2s'
              8 |         unless: 5m
-               |         ^ unknown field `unless`, expected one of alert, record, expr, for, keep_firing_for, labels, annotations
+               |         ^ unknown field `unless`, expected one of `alert`, `record`, `expr`, `for`, `keep_firing_for`, `labels`, `annotations`
              9 |         annotations: { summary: '{{ $labels.resource.service.name }}' }
             10 |       - record: errors:rate
                |"#]].assert_eq(&error.to_string());

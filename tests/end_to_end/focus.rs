@@ -101,6 +101,16 @@ async fn exported_charges_pass_the_focus_validator() {
     let output = output.unwrap();
     let violations = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{violations}");
+
+    // The validator runs with newer libraries than it asks for, so check that it still finds faults.
+    let invalid = dir.path().join("invalid.csv");
+    fs::write(&invalid, charges.replace("EUR", "euro")).unwrap();
+    let output = Command::new(python()).arg(VALIDATOR).arg(invalid).output();
+    let violations = String::from_utf8(output.unwrap().stderr).unwrap();
+    assert!(
+        violations.contains("invalid.csv: BillingCurrency-"),
+        "{violations}"
+    );
 }
 
 #[tokio::test]

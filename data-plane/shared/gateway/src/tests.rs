@@ -702,7 +702,7 @@ fn register_issuer(view: &mut View, version: u64, inactive: bool) {
 
 /// Returns the issuer `corp`, and a token from it that is valid for two hours.
 fn issuer_and_token(clock: &ManualClock) -> (Arc<Issues>, String) {
-    let pair = rcgen::KeyPair::generate().unwrap();
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let key = EncodingKey::from_ec_pem(pair.serialize_pem().as_bytes()).unwrap();
     let mut public = Jwk::from_encoding_key(&key, Algorithm::ES256).unwrap();
     public.common.key_id = Some("one".into());

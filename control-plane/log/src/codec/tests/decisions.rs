@@ -89,7 +89,7 @@ fn a_segment_with_a_part_that_is_missing_is_not_read() {
     let refused = |why: &str| Err(why.to_owned());
     assert_eq!(
         read(&|it| it.id.truncate(15)),
-        refused("`segment.id` is invalid: invalid length: expected 16 bytes, found 15")
+        refused("`segment.id` is invalid: invalid byte length: expected 16 bytes, found 15")
     );
     assert_eq!(
         read(&|it| it.kept_filter = None),

@@ -35,6 +35,8 @@ pub(super) fn build_client(
     let connector = CaFileConnector::new(connector, settings, None)?;
     let mut builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(&gcs.bucket_name)
+        // Bulk deletion uses the JSON API, which a proxy or an emulator may not serve.
+        .with_disable_bulk_delete(true)
         .with_retry(network::retry_config(settings))
         .with_client_options(options.clone());
     if let Some(endpoint) = &gcs.endpoint {

@@ -178,7 +178,9 @@ fn gcs_client(
     settings: &Settings,
     connector: impl HttpConnector + Clone,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
-    let mut builder = GoogleCloudStorageBuilder::new().with_url(url);
+    let mut builder = GoogleCloudStorageBuilder::new()
+        .with_url(url)
+        .with_disable_bulk_delete(true);
     for (key, value) in options_from_variables(variables, "GOOGLE_") {
         builder = builder.with_config(key, value);
     }
