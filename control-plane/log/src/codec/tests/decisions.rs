@@ -107,7 +107,7 @@ fn a_segment_with_a_part_that_is_missing_is_not_read() {
     };
     assert_eq!(
         read(&too_wide),
-        refused("`fingerprint_bits` is invalid: out of range integral type conversion attempted")
+        refused("`fingerprint_bits` is invalid: number too large to fit in target type")
     );
 }
 
