@@ -114,7 +114,9 @@ async fn spans_in_memory_reach_blocks_when_their_topic_is_recreated() {
     assert_eq!(resets.unwrap(), 1);
     assert_loss_can_be_dismissed(&gateway, batch_spans(0..3)).await;
 
-    // Only the live store has the spans of the second topic when that is deleted.
+    // Only the live store has the spans of the second topic when that is deleted. It reopens the
+    // partition after the block builder, so the queries above do not show that it has read them.
+    wait_for_metric(&live, "takt_live_spans", batch_spans(1..3)).await;
     builder.kill().unwrap();
     recreate_topic(&broker.address(), TOPIC).await;
     send_batches_with_retries(&gateway, 3..7).await;
