@@ -30,11 +30,16 @@ archive() {
         --format=gnu --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=go=rX "${@:3}"
 }
 
-# The paths of the binary's shared libraries and of its loader. Debian's libraries take precedence
-# over those of a separately installed compiler.
+# The directory of Debian's libraries. A release uses these, even if a separately installed compiler
+# has its own copies.
+debian_library_dir() {
+    echo "/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH)"
+}
+
+# The paths of the binary's shared libraries and of its loader.
 libraries() {
     local found
-    found=$(LD_LIBRARY_PATH=/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH) ldd "$binary")
+    found=$(LD_LIBRARY_PATH=$(debian_library_dir) ldd "$binary")
     [[ $found != *"not found"* ]] || die "libraries are missing: $found"
     grep --only-matching '/[^ ]*' <<<"$found"
 }

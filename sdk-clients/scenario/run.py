@@ -211,7 +211,7 @@ def certify(directory: Path):
         command = [TOOLS / "python/bin/openssl", "req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.pem", *more]
         subprocess.run(command, cwd=directory, check=True, capture_output=True)
 
-    make("ca")
+    make("ca", "-addext", "keyUsage=critical,keyCertSign")
     leaf = ["-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"]
     make("server", *leaf, "-addext", "subjectAltName=DNS:localhost")
     make("client", *leaf)
