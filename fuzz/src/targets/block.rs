@@ -287,13 +287,7 @@ fn seed_spans(golden: &Path) -> anyhow::Result<Vec<SpanColumns>> {
     for (request, times) in [(0, 1), (1, 1), (2, 64)] {
         let request = first_spans(&corpus.request(request, ReplayOptions::default())).repeat(times);
         let mut columns = SpanColumns::default();
-        Decoder::default().append(
-            &mut columns,
-            &request,
-            &DecodeLimits {
-                max_attribute_bytes: 0,
-            },
-        )?;
+        Decoder::default().append(&mut columns, &request, &DecodeLimits::UNLIMITED)?;
         seeds.push(columns);
     }
     Ok(seeds)

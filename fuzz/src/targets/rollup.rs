@@ -27,9 +27,7 @@ const CHECKSUM: usize = 4;
 pub(super) fn target(golden: &Path) -> anyhow::Result<FuzzTarget> {
     let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
     let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     let mut seeds = Vec::new();
     for request in 0..3 {
         let request = first_spans(&corpus.request(request, ReplayOptions::default()));

@@ -155,9 +155,7 @@ mod tests {
         let spans = (1..=count).map(|id| span(1, id).named(format!("span {id}")));
         let request = encode([resource(spans)]);
         let mut sent = SpanColumns::default();
-        let limits = DecodeLimits {
-            max_attribute_bytes: 0,
-        };
+        let limits = DecodeLimits::UNLIMITED;
         let mut decoder = Decoder::default();
         decoder.append(&mut sent, &request, &limits).unwrap();
 

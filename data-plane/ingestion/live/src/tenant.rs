@@ -559,9 +559,7 @@ mod tests {
                 offset: Offset(record.into()),
                 at: UnixNano::from_secs(record.into()),
                 body: &body(record),
-                limits: DecodeLimits {
-                    max_attribute_bytes: 0,
-                },
+                limits: DecodeLimits::UNLIMITED,
                 memory_budget: usize::MAX,
                 max_bytes_per_trace: 400,
             };

@@ -47,9 +47,7 @@ fn main() -> ExitCode {
     let started = Instant::now();
     for _ in 0..DECODED {
         let mut columns = SpanColumns::default();
-        let all = DecodeLimits {
-            max_attribute_bytes: 0,
-        };
+        let all = DecodeLimits::UNLIMITED;
         let decoded = Decoder::default().append(&mut columns, &body, &all);
         decoded.unwrap();
         black_box(columns);

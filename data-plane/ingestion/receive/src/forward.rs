@@ -407,12 +407,7 @@ fn retain_matching_spans(
         Some(request) if !selectors.is_empty() => request,
         all => return Ok(all),
     };
-    let (mut columns, limits) = (
-        SpanColumns::default(),
-        DecodeLimits {
-            max_attribute_bytes: 0,
-        },
-    );
+    let (mut columns, limits) = (SpanColumns::default(), DecodeLimits::UNLIMITED);
     Decoder::default().append_with_budget(
         &mut columns,
         &request,

@@ -90,9 +90,7 @@ fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
 fn corpus() -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     for trace in (0..TRACES).step_by(1000) {
         let traces = trace..(trace + 1000).min(TRACES);
         let spans = traces.flat_map(|trace| (0..SPANS_OF_TRACE).map(move |span| (trace, span)));

@@ -76,9 +76,7 @@ fn speed(columns: &SpanColumns, plan: &SearchPlan) -> (f64, usize) {
 fn corpus() -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     for trace in 1..=TRACES {
         let request =
             encode((0..SPANS).map(|n| service(format!("s{}", n / 3), [tree_span(trace, n)])));

@@ -68,9 +68,7 @@ fn load(path: &str, copies: u8) -> Result<SpanColumns> {
     };
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     let mut rest = raw.as_slice();
     while let Some((length, tail)) = rest.split_first_chunk::<4>() {
         let length = u32::from_le_bytes(*length) as usize;
@@ -91,9 +89,7 @@ const COPY: u64 = 660_000_000_000;
 fn repeat(raw: &[u8], copies: u8) -> Result<SpanColumns> {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     for copy in 0..copies {
         let mut rest = raw;
         while let Some((length, tail)) = rest.split_first_chunk::<4>() {

@@ -112,9 +112,7 @@ fn one_span(at: UnixNano) -> SpanColumns {
         span.extend(at.0.to_le_bytes());
     }
     let request = bytes(1, &bytes(2, &bytes(2, &span)));
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     let mut columns = SpanColumns::default();
     Decoder::default()
         .append(&mut columns, &request, &limits)

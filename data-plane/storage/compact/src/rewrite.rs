@@ -231,9 +231,7 @@ mod tests {
                 put_message(out, 2, |out| put_message(out, 2, span))
             });
         }
-        let whole = DecodeLimits {
-            max_attribute_bytes: 0,
-        };
+        let whole = DecodeLimits::UNLIMITED;
         Decoder::default()
             .append(&mut columns, &request, &whole)
             .unwrap();

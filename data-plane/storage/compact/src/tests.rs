@@ -190,9 +190,7 @@ impl Tenant {
                 }
             });
         });
-        let limits = DecodeLimits {
-            max_attribute_bytes: 0,
-        };
+        let limits = DecodeLimits::UNLIMITED;
         let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
         decoder.append(&mut columns, &request, &limits).unwrap();
         columns

@@ -131,9 +131,7 @@ fn generate_spans(first: usize, traces: usize, end_secs: u64) -> anyhow::Result<
                 ..ResourceSpans::default()
             }],
         };
-        let limits = DecodeLimits {
-            max_attribute_bytes: 0,
-        };
+        let limits = DecodeLimits::UNLIMITED;
         decoder.append(&mut columns, &request.encode_to_vec(), &limits)?;
     }
     Ok(columns)

@@ -198,9 +198,7 @@ fn per_span(bytes: u64, spans: usize) -> f64 {
 fn load_corpus(arguments: &Arguments, now: UnixNano) -> anyhow::Result<SpanColumns> {
     let corpus = Corpus::open(&arguments.corpus)?;
     let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     for copy in 0..arguments.copies {
         let ends = now.minus(COPY * u32::try_from(arguments.copies - 1 - copy)?);
         let replay = ReplayOptions {

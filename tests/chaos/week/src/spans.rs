@@ -39,9 +39,7 @@ pub(crate) fn spans_for_step(step: u64, end: UnixNano) -> anyhow::Result<SpanCol
         }],
     };
     let mut columns = SpanColumns::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     Decoder::default().append(&mut columns, &request.encode_to_vec(), &limits)?;
     Ok(columns)
 }

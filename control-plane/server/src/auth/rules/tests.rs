@@ -32,7 +32,7 @@ fn a_request_that_names_a_tenant_has_a_rule_that_reads_it() {
     }
     assert!(
         wrong.is_empty(),
-        "add `.tenant_field(…)` in rules.rs for {wrong:#?}"
+        "add `.with_tenant_field(…)` in rules.rs for {wrong:#?}"
     );
 }
 

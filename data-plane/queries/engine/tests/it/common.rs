@@ -9,9 +9,7 @@ use takt_trace::decode::{DecodeLimits, Decoder};
 pub(crate) fn columns(requests: &[Vec<u8>]) -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     for request in requests {
         decoder.append(&mut columns, request, &limits).unwrap();
     }

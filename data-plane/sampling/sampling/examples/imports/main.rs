@@ -92,9 +92,7 @@ fn salt(policy: &mut Value) {
 
 fn decoded(corpus: &Corpus) -> SpanColumns {
     let (mut spans, mut decoder) = (SpanColumns::default(), Decoder::default());
-    let whole = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let whole = DecodeLimits::UNLIMITED;
     for index in 0..corpus.len() {
         let request = corpus.request(index, ReplayOptions::default());
         decoder.append(&mut spans, &request, &whole).unwrap();

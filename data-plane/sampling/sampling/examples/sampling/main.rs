@@ -49,9 +49,7 @@ const SECONDS: u64 = 30;
 const WAIT: u64 = 10;
 /// Number of bytes that a fully loaded sampler reads at once.
 const BATCH_BYTES: usize = 8 << 20;
-const WHOLE: DecodeLimits = DecodeLimits {
-    max_attribute_bytes: 0,
-};
+const WHOLE: DecodeLimits = DecodeLimits::UNLIMITED;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {

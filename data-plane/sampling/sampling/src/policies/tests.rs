@@ -58,9 +58,7 @@ fn columns_of(scope: Option<InstrumentationScope>, spans: Vec<Span>) -> SpanColu
     let mut shop = service("shop", spans);
     shop.scope_spans[0].scope = scope;
     let mut columns = SpanColumns::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     Decoder::default()
         .append(&mut columns, &encode([shop]), &limits)
         .unwrap();

@@ -7,9 +7,7 @@ use takt_test_spans::prelude::*;
 use super::*;
 use crate::ValueRef;
 
-const KEEP_ALL: DecodeLimits = DecodeLimits {
-    max_attribute_bytes: 0,
-};
+const KEEP_ALL: DecodeLimits = DecodeLimits::UNLIMITED;
 
 /// Returns a span of 10 ns whose name is `s` and its ID.
 fn short_span(trace: u8, id: u8, parent: u8, start: u64, attributes: Vec<KeyValue>) -> Span {

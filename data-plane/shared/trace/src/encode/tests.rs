@@ -100,9 +100,7 @@ fn there_and_back(request: &ExportTraceServiceRequest) -> Vec<u8> {
         .append(
             &mut columns,
             &request.encode_to_vec(),
-            &DecodeLimits {
-                max_attribute_bytes: 0,
-            },
+            &DecodeLimits::UNLIMITED,
         )
         .unwrap();
     let rows: Vec<u32> = (0..u32::try_from(columns.len()).unwrap()).collect();
@@ -142,12 +140,7 @@ fn each_of_many_rows_gets_its_own_attributes_in_any_order() {
     };
     let spans: Vec<Span> = (0..3000).map(numbered).collect();
     let request = request([resource(spans.clone())]);
-    let (limits, mut columns) = (
-        DecodeLimits {
-            max_attribute_bytes: 0,
-        },
-        SpanColumns::default(),
-    );
+    let (limits, mut columns) = (DecodeLimits::UNLIMITED, SpanColumns::default());
     Decoder::default()
         .append(&mut columns, &request.encode_to_vec(), &limits)
         .unwrap();
@@ -194,7 +187,7 @@ proptest::proptest! {
     fn what_is_decoded_clustered_and_encoded_says_the_same(request in crate::arbitrary::request(), second in crate::arbitrary::request()) {
         let (mut decoder, mut columns) = (Decoder::default(), SpanColumns::default());
         for request in [&request, &second] {
-            let limits = DecodeLimits { max_attribute_bytes: 0 };
+            let limits = DecodeLimits::UNLIMITED;
             decoder.append(&mut columns, &request.encode_to_vec(), &limits).unwrap();
         }
         let clustered = crate::reorder::cluster_by_trace(&columns);

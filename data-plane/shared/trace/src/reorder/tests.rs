@@ -26,13 +26,7 @@ fn decode(decoder: &mut Decoder, columns: &mut SpanColumns, spans: &[Short]) {
             .with_event(event(format!("e{id}"), 0));
         let request = encode([service(format!("svc{}", id % 3), [span])]);
         decoder
-            .append(
-                columns,
-                &request,
-                &DecodeLimits {
-                    max_attribute_bytes: 0,
-                },
-            )
+            .append(columns, &request, &DecodeLimits::UNLIMITED)
             .unwrap();
     }
 }
@@ -333,9 +327,7 @@ fn shared_zipkin_ids_form_one_chain_of_services() {
                 .starting_at(start)
         });
         let request = encode([resource(spans)]);
-        let limits = DecodeLimits {
-            max_attribute_bytes: 0,
-        };
+        let limits = DecodeLimits::UNLIMITED;
         let mut recent = SpanColumns::default();
         Decoder::default()
             .append(&mut recent, &request, &limits)

@@ -10,9 +10,7 @@ use crate::encode::{encode_trace_proto, to_tempo_json};
 use crate::wire::put_bytes;
 
 fn decoded(request: &[u8]) -> Result<(SpanColumns, DecodeStats), ProtobufError> {
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     let mut columns = SpanColumns::default();
     let appended = Decoder::default().append(&mut columns, request, &limits)?;
     Ok((columns, appended))
@@ -244,9 +242,7 @@ fn what_does_not_fit_is_left_out_when_decoded_and_its_spans_are_found() {
         .concat()
     };
     let request = resource_spans(b"", b"", &spans(9, many));
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     let mut columns = SpanColumns::default();
     let appended = Decoder::default()
         .append_with_budget(&mut columns, &request, &limits, 1 << 20)

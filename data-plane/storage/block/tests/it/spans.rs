@@ -199,9 +199,7 @@ pub(crate) fn shop_stripes(traces: u8) -> (Vec<SpanColumns>, AttributeKeyCounts)
 pub(crate) fn decoded(requests: &[ExportTraceServiceRequest]) -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     for request in requests {
         let bytes = request.encode_to_vec();
         decoder.append(&mut columns, &bytes, &limits).unwrap();

@@ -39,9 +39,7 @@ fn block(number: usize) -> EncodedBlock {
     });
     let request = encode([resource(spans)]);
     let mut columns = SpanColumns::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     let mut decoder = Decoder::default();
     decoder.append(&mut columns, &request, &limits).unwrap();
     let id = BlockId(uuid::Uuid::from_u128(number as u128 + 1));

@@ -90,9 +90,7 @@ fn depends_on_order(query: &str) -> bool {
 pub(crate) fn columns(requests: &[ExportTraceServiceRequest]) -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
+    let limits = DecodeLimits::UNLIMITED;
     for request in requests {
         decoder
             .append(&mut columns, &request.encode_to_vec(), &limits)
