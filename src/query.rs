@@ -23,7 +23,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 use anyhow::{anyhow, bail};
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
 use serde_json::Value;
 use takt_model::TraceId;
 use takt_traceql::{MetricsExpr, QueryBody};
@@ -248,13 +248,16 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
     let (path, kind) = match (&args.query, &args.command) {
         (Some(id), None) if is_trace_id(id) => trace_route(id),
         (Some(query), None) => {
+            if let Some(name) = misspelt_subcommand(query) {
+                bail!("`{query}` is not a query; did you mean `takt query {name}`?");
+            }
             own_params.push(("q", Some(query.clone())));
             query_route(query, args.instant)?
         }
         (None, Some(command)) => match command {
             Command::Trace { id } => trace_route(id),
             Command::Analyze { id } => (
-                format!("api/v2/traces/{id}/analysis"),
+                format!("{}/analysis", trace_path(id)),
                 ResponseKind::Analysis,
             ),
             Command::Slower(slower) => return Ok(slower.build_request(args)),
@@ -327,16 +330,30 @@ fn common_params(args: &Args) -> [(&'static str, Option<String>); 7] {
     ]
 }
 
-/// Whether `text` is a trace ID of 64 or 128 bits. Search results omit its leading zeros, so it can
-/// be a little shorter. A much shorter one is more likely a word, such as `facade`.
+/// Returns the subcommand whose name differs from `word` by one letter.
+fn misspelt_subcommand(word: &str) -> Option<String> {
+    let command = Args::command();
+    let mut names = command.get_subcommands().map(clap::Command::get_name);
+    let name = names.find(|name| strsim::osa_distance(name, word) == 1)?;
+    Some(name.to_owned())
+}
+
+/// Whether `text` is a trace ID. Search results omit its leading zeros, so it can be short. Short
+/// text without a decimal digit is more likely a word, such as `facade`.
 fn is_trace_id(text: &str) -> bool {
-    const MIN_DIGITS: usize = 12;
-    text.len() >= MIN_DIGITS && TraceId::parse(text).is_ok()
+    const MIN_LETTERS: usize = 12;
+    let is_word = text.len() < MIN_LETTERS && !text.contains(|it: char| it.is_ascii_digit());
+    !is_word && TraceId::parse_pasted(text).is_some()
 }
 
 fn trace_route(id: &str) -> (String, ResponseKind) {
-    let kind = ResponseKind::Trace(id.to_owned());
-    (format!("api/v2/traces/{id}"), kind)
+    (trace_path(id), ResponseKind::Trace(id.trim().to_owned()))
+}
+
+/// Returns the path of a trace. An invalid ID is sent as it is, and the server explains its fault.
+fn trace_path(id: &str) -> String {
+    let hex = TraceId::parse_pasted(id).map(|id| id.to_unpadded_hex());
+    format!("api/v2/traces/{}", hex.as_deref().unwrap_or(id))
 }
 
 /// Returns the path that runs a TraceQL query, and the kind of its response.

@@ -41,7 +41,13 @@ fn a_query_is_asked_where_its_kind_is_answered() {
             &["5b8efff798038103d269b633813fc60c", "--since", "1h"],
             "api/v2/traces/5b8efff798038103d269b633813fc60c since=1h",
         ),
-        (&["269b633813FC60C"], "api/v2/traces/269b633813FC60C "),
+        (&["269b633813FC60C"], "api/v2/traces/269b633813fc60c "),
+        (&[" abc123\r"], "api/v2/traces/abc123 "),
+        (
+            &["00-5b8efff798038103d269b633813fc60c-412c7f0225711edd-01"],
+            "api/v2/traces/5b8efff798038103d269b633813fc60c ",
+        ),
+        (&["analyze", "0xabc"], "api/v2/traces/abc/analysis "),
         (
             &["--limit", "3", "tags", "--scope", "span"],
             "api/v2/search/tags limit=3&scope=span",
@@ -75,6 +81,16 @@ fn what_makes_no_sense_is_refused_before_anybody_is_asked() {
         };
         assert!(refused, "{arguments:?}");
     }
+}
+
+#[test]
+fn a_misspelt_subcommand_is_not_parsed_as_a_query() {
+    let args = Args::try_parse_from(["query", "incident"]).unwrap();
+    let message = build_request(&args).map(|_| ()).unwrap_err().to_string();
+    assert_eq!(
+        message,
+        "`incident` is not a query; did you mean `takt query incidents`?"
+    );
 }
 
 #[test]

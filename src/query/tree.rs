@@ -90,10 +90,15 @@ pub(super) fn draw(spans: &[TreeSpan]) -> String {
         .unwrap_or(0);
     let services: BTreeSet<&str> = spans.iter().map(|span| span.service.as_str()).collect();
     let errors = spans.iter().filter(|span| span.error.is_some()).count();
+    let count = |number: usize, noun: &str| {
+        let ending = if number == 1 { "" } else { "s" };
+        format!("{number} {noun}{ending}")
+    };
     let mut out = format!(
-        "{} spans, {} services, {errors} errors, {}\n\n",
-        spans.len(),
-        services.len(),
+        "{}, {}, {}, {}\n\n",
+        count(spans.len(), "span"),
+        count(services.len(), "service"),
+        count(errors, "error"),
         format_duration(end - start)
     );
     for ((at, _), label) in order.iter().zip(&labels) {
@@ -194,7 +199,7 @@ mod tests {
             ]}],
         }]}});
         expect_test::expect![[r#"
-            4 spans, 1 services, 1 errors, 4.00ms
+            4 spans, 1 service, 1 error, 4.00ms
 
             shop: s1       4.00ms  |========================================|
               shop: s2     3.00ms  |          ==============================|

@@ -140,6 +140,20 @@ impl TraceId {
         Ok(Self(number.to_be_bytes()))
     }
 
+    /// Reads an ID as people copy it from logs and headers: in hex with an optional `0x`, as a
+    /// UUID, or within a W3C `traceparent` header. Surrounding whitespace is ignored.
+    #[must_use]
+    pub fn parse_pasted(text: &str) -> Option<Self> {
+        let fields: Vec<&str> = text.trim().split('-').collect();
+        let lengths: Vec<usize> = fields.iter().map(|field| field.len()).collect();
+        match (&fields[..], &lengths[..]) {
+            ([id], _) => Self::parse(id.strip_prefix("0x").unwrap_or(id)).ok(),
+            (["00", id, _parent, _flags], [_, 32, 16, _]) => Self::parse(id).ok(),
+            (_, [8, 4, 4, 4, 12]) => Self::parse(&fields.concat()).ok(),
+            _ => None,
+        }
+    }
+
     /// Returns the ID in hex without leading zeros, as in Tempo's search results.
     #[must_use]
     pub fn to_unpadded_hex(&self) -> String {
@@ -267,6 +281,22 @@ mod tests {
         let id = TraceId::parse("BAD").unwrap();
         assert_eq!(id.to_string(), "00000000000000000000000000000bad");
         assert_eq!(id.to_unpadded_hex(), "bad");
+    }
+
+    #[test]
+    fn a_pasted_trace_id_can_have_several_forms() {
+        let id = TraceId::parse("8f59640d0df2675c1ea0a8b5b406408a").unwrap();
+        for text in [
+            " 8f59640d0df2675c1ea0a8b5b406408a\r\n",
+            "0x8F59640D0DF2675C1EA0A8B5B406408A",
+            "8f59640d-0df2-675c-1ea0-a8b5b406408a",
+            "00-8f59640d0df2675c1ea0a8b5b406408a-412c7f0225711edd-01",
+        ] {
+            assert_eq!(TraceId::parse_pasted(text), Some(id), "{text}");
+        }
+        for text in ["", "0x", "-42", "2024-01-05", "00-8f59-412c7f0225711edd-01"] {
+            assert_eq!(TraceId::parse_pasted(text), None, "{text}");
+        }
     }
 
     #[test]

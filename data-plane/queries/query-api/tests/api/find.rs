@@ -64,6 +64,7 @@ async fn a_value_is_found_as_a_trace_id_and_in_any_attribute() {
             ("blue", &["4 service.name"]),
             ("3", &["3", "4 retry.of"]),
             (&traceparent, &["2"]),
+            ("00000000-0000-0000-0000-000000000002", &["2"]),
         ] {
             let response = fixture.get(&path(value)).await;
             assert_eq!(matches(&response), expected, "{place:?} {value}");

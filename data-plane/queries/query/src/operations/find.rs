@@ -78,7 +78,7 @@ pub async fn find_value(
     tenants: &[TenantId],
     request: &FindRequest,
 ) -> Result<QueryResponse<FindResponse>, QueryError> {
-    let id = parse_trace_id(&request.value);
+    let id = TraceId::parse_pasted(&request.value);
     let lookup = OptionFuture::from(id.map(|id| async move {
         let window = RequestWindow::Everything;
         let request = TraceLookupRequest { id, window };
@@ -131,18 +131,6 @@ async fn search_attributes(
         dropped = !found.message.traces.is_empty();
     }
     Ok(found.map(|found| build_response(&request.value, found, dropped)))
-}
-
-/// Reads a value as a trace ID: either the ID itself, or a W3C `traceparent` header that contains it.
-fn parse_trace_id(value: &str) -> Option<TraceId> {
-    let fields: Vec<&str> = value.split('-').collect();
-    match fields[..] {
-        [id] => TraceId::parse(id).ok(),
-        ["00", id, parent, _flags] if id.len() == 32 && parent.len() == 16 => {
-            TraceId::parse(id).ok()
-        }
-        _ => None,
-    }
 }
 
 /// Returns the spanset filter for a value. It contains only comparisons that the value index supports.
