@@ -88,7 +88,7 @@ const FOREIGN: [(&str, &str); 6] = [
 ];
 
 /// The words with which an attribute can start.
-const ATTRIBUTE_SCOPES: [&str; 6] = [
+pub(super) const ATTRIBUTE_SCOPES: [&str; 6] = [
     "span",
     "resource",
     "event",

@@ -1,12 +1,26 @@
 //! Suggests a query for input that has no braces, such as `errors` or `service.name=shop`.
 
-use super::explain::RESOURCE_NAMESPACES;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::explain::{ATTRIBUTE_SCOPES, RESOURCE_NAMESPACES};
 use crate::parse;
+use crate::tree::INTRINSIC_TAGS;
 
 /// Longer input is not a short form of a query, and would make the suggestion hard to read.
 const MAX_INPUT_BYTES: usize = 200;
 /// An operator comes before those that are a part of it.
 const COMPARISONS: [&str; 9] = ["=~", "!~", "!=", ">=", "<=", "==", "=", ">", "<"];
+const FAILED: &str = "status = error";
+/// The endings of names whose values are strings, even if they look like numbers.
+const STRING_NAMES: [&str; 5] = ["name", "version", "message", "service", ":id"];
+
+/// Matches a quoted string, or captures an operator between two conditions.
+static CONNECTIVE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#""(?:[^"\\]|\\.)*"|`[^`]*`|'[^']*'|(&&|\|\||\s(?i:and|or)\s)"#)
+        .expect("the pattern is valid")
+});
 
 /// Returns a valid query that `input` probably means.
 pub(super) fn suggest_query(input: &str) -> Option<String> {
@@ -15,51 +29,102 @@ pub(super) fn suggest_query(input: &str) -> Option<String> {
         return None;
     }
 
-    let mut conditions = match input.to_lowercase().as_str() {
-        "error" | "errors" | "failed" | "failures" => vec!["status = error".to_owned()],
-        "slow" => vec!["duration > 1s".to_owned()],
-        _ => repair_comparison(input),
-    };
-    conditions.push(input.to_owned());
-
-    conditions
+    repair_conditions(input)
         .into_iter()
+        .chain([input.to_owned()])
+        .chain(search_for_word(input))
         .map(|condition| format!("{{ {condition} }}"))
         .find(|query| parse(query).is_ok())
 }
 
-/// Returns ways to read `input` as one comparison, with and without an added scope or quotes. The
-/// one with the fewest changes comes first.
-fn repair_comparison(input: &str) -> Vec<String> {
-    let split = COMPARISONS.iter().find_map(|operator| {
-        let (name, value) = input.split_once(operator)?;
-        Some((name.trim(), *operator, value.trim()))
-    });
-    let Some((name, operator, value)) = split else {
-        return Vec::new();
-    };
-    if name.contains(char::is_whitespace) || value.contains(['&', '|', '=']) {
-        return Vec::new();
+/// Returns a condition that finds one word, such as a service or an order ID, in any attribute.
+fn search_for_word(input: &str) -> Option<String> {
+    let is_word = input.starts_with(char::is_alphabetic)
+        && input
+            .chars()
+            .all(|it| it.is_alphanumeric() || matches!(it, '-' | '_'));
+    is_word.then(|| format!("anyAttribute = {}", quote(input)))
+}
+
+/// Rewrites conditions that are joined by `&&`, `||`, `and` or `or`.
+fn repair_conditions(input: &str) -> Option<String> {
+    let mut repaired = String::new();
+    let mut start = 0;
+    for connective in CONNECTIVE.captures_iter(input).filter_map(|it| it.get(1)) {
+        let word = connective.as_str().trim().to_lowercase();
+        let is_or = matches!(word.as_str(), "||" | "or");
+
+        repaired.push_str(&repair_condition(&input[start..connective.start()])?);
+        repaired.push_str(if is_or { " || " } else { " && " });
+        start = connective.end();
+    }
+    repaired.push_str(&repair_condition(&input[start..])?);
+    Some(repaired)
+}
+
+fn repair_condition(condition: &str) -> Option<String> {
+    match condition.to_lowercase().replace(' ', "").as_str() {
+        "error" | "errors" | "failed" | "failures" | "error=true" => {
+            return Some(FAILED.to_owned());
+        }
+        "slow" => return Some("duration > 1s".to_owned()),
+        _ => {}
     }
 
-    let operator = if operator == "==" { "=" } else { operator };
-    let quoted = format!("\"{}\"", value.trim_matches('\''));
-    let mut readings = Vec::new();
-    for name in [name, &with_scope(name)] {
-        for value in [value, &quoted] {
-            readings.push(format!("{name} {operator} {value}"));
-        }
+    let (name, operator, value) = split_comparison(condition)?;
+    let is_quoted = value.starts_with(['"', '`', '\'']);
+    if name.contains(char::is_whitespace) || value.is_empty() || !is_quoted && value.contains('=') {
+        return None;
     }
-    readings
+
+    let name = well_known_name(name).map_or_else(|| with_scope(name), str::to_owned);
+    let comparison = if !is_quoted && value.contains('*') && matches!(operator, "=" | "!=") {
+        let operator = if operator == "=" { "=~" } else { "!~" };
+        format!("{name} {operator} {}", quote(&wildcards_to_regex(value)))
+    } else {
+        format!("{name} {operator} {}", to_literal(&name, operator, value))
+    };
+    Some(comparison)
+}
+
+/// Splits a comparison into its name, operator and value. As in many search boxes, a colon after a
+/// well-known name means `=`.
+fn split_comparison(condition: &str) -> Option<(&str, &str, &str)> {
+    let operators = COMPARISONS.into_iter();
+    let first = operators
+        .filter_map(|operator| Some((condition.find(operator)?, operator)))
+        .min_by_key(|(position, _)| *position);
+    let Some((position, operator)) = first else {
+        let (name, value) = condition.rsplit_once(':')?;
+        return Some((well_known_name(name.trim())?, "=", value.trim()));
+    };
+
+    let name = condition[..position].trim();
+    let value = condition[position + operator.len()..].trim();
+    Some((name, if operator == "==" { "=" } else { operator }, value))
+}
+
+/// Returns the intrinsic or the service name that `name` spells, in any case and with any
+/// separators, as in `trace_id`.
+fn well_known_name(name: &str) -> Option<&'static str> {
+    // These are attributes, such as `.name` and OpenTelemetry's `event.name`.
+    if name.starts_with('.') || name.starts_with("event.") {
+        return None;
+    }
+
+    let letters = |name: &str| name.replace(['.', ':', '_', '-'], "").to_lowercase();
+    let typed = letters(name);
+    if matches!(typed.as_str(), "service" | "servicename") {
+        return Some("resource.service.name");
+    }
+    INTRINSIC_TAGS.into_iter().find(|it| letters(it) == typed)
 }
 
 fn with_scope(name: &str) -> String {
-    // An intrinsic such as `status` needs no scope, so its value is what is wrong.
     if parse(&format!("{{ }} | select({name})")).is_ok() {
         return name.to_owned();
     }
     match name.split_once('.') {
-        None if name == "service" => "resource.service.name".to_owned(),
         Some((namespace, _)) if RESOURCE_NAMESPACES.contains(&namespace) => {
             format!("resource.{name}")
         }
@@ -67,13 +132,66 @@ fn with_scope(name: &str) -> String {
     }
 }
 
+/// Returns `value` in the form that TraceQL needs for a comparison with `name`.
+///
+/// Many words are valid without quotes, but mean something else: `server` is a kind of span, `name`
+/// an intrinsic, and `2024-01-05` a subtraction. Such a query would run, and find nothing.
+fn to_literal(name: &str, operator: &str, value: &str) -> String {
+    if matches!(name.trim_start_matches("span:"), "status" | "kind") {
+        return value.trim_matches(['"', '`', '\'']).to_lowercase();
+    }
+    if value.starts_with(['"', '`']) {
+        return value.to_owned();
+    }
+
+    let lower_name = name.to_lowercase();
+    let needs_string =
+        operator.contains('~') || STRING_NAMES.iter().any(|it| lower_name.ends_with(it));
+    let is_attribute = value
+        .split_once('.')
+        .is_some_and(|(scope, _)| scope.is_empty() || ATTRIBUTE_SCOPES.contains(&scope));
+    let is_typed =
+        matches!(value, "true" | "false") || is_number_or_duration(value) || is_attribute;
+    if value == "nil" || is_typed && !needs_string {
+        return value.to_owned();
+    }
+    quote(value.trim_matches('\''))
+}
+
+fn is_number_or_duration(value: &str) -> bool {
+    let unsigned = value.strip_prefix('-').unwrap_or(value);
+    unsigned.starts_with(|it: char| it.is_ascii_digit())
+        && unsigned.chars().all(|it| it.is_alphanumeric() || it == '.')
+        && parse(&format!("{{ .a = {value} }}")).is_ok()
+}
+
+/// Converts a pattern in which `*` stands for any text.
+fn wildcards_to_regex(pattern: &str) -> String {
+    // A hyphen is special only in a character class.
+    let escape = |text| regex::escape(text).replace(r"\-", "-");
+    Vec::from_iter(pattern.split('*').map(escape)).join(".*")
+}
+
+/// Uses double quotes, because the message puts backticks around the whole query.
+fn quote(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn assert_suggestions(cases: &[(&str, &str)]) {
+        for (input, query) in cases {
+            let explained = parse(input).unwrap_err().explain(input);
+            let hint = format!("\ndid you mean `{query}`?");
+            assert!(explained.ends_with(&hint), "{explained}");
+        }
+    }
+
     #[test]
     fn short_forms_get_the_query_that_they_mean() {
-        for (input, query) in [
+        assert_suggestions(&[
             ("errors", "{ status = error }"),
             (" Error ", "{ status = error }"),
             ("status=error", "{ status = error }"),
@@ -84,21 +202,88 @@ mod tests {
             ("k8s.pod.name='a-1'", r#"{ resource.k8s.pod.name = "a-1" }"#),
             ("http.status_code=500", "{ .http.status_code = 500 }"),
             ("span.a = 1 && .b = 2", "{ span.a = 1 && .b = 2 }"),
-        ] {
-            let explained = parse(input).unwrap_err().explain(input);
-            let hint = format!("\ndid you mean `{query}`?");
-            assert!(explained.ends_with(&hint), "{explained}");
-        }
+            ("span.a=span.b", "{ span.a = span.b }"),
+            ("(.a = 1 || .b = 2)", "{ (.a = 1 || .b = 2) }"),
+            ("checkout", r#"{ anyAttribute = "checkout" }"#),
+            ("cached=true", "{ .cached = true }"),
+            ("offset>-1.5", "{ .offset > -1.5 }"),
+            ("user.name!=nil", "{ .user.name != nil }"),
+        ]);
+    }
+
+    #[test]
+    fn a_string_gets_quotes_even_if_it_is_valid_without_them() {
+        assert_suggestions(&[
+            ("service=server", r#"{ resource.service.name = "server" }"#),
+            ("service=123", r#"{ resource.service.name = "123" }"#),
+            (
+                "service.version=1.2",
+                r#"{ resource.service.version = "1.2" }"#,
+            ),
+            ("span.level=error", r#"{ span.level = "error" }"#),
+            ("sort=name", r#"{ .sort = "name" }"#),
+            ("day=2024-01-05", r#"{ .day = "2024-01-05" }"#),
+            ("peer=10.0.0.1", r#"{ .peer = "10.0.0.1" }"#),
+            ("code=~5..", r#"{ .code =~ "5.." }"#),
+            ("url='/a?b=1'", r#"{ .url = "/a?b=1" }"#),
+            (r"dir=C:\new", r#"{ .dir = "C:\\new" }"#),
+        ]);
+    }
+
+    #[test]
+    fn other_spellings_of_intrinsics_are_not_read_as_attributes() {
+        assert_suggestions(&[
+            ("Status=ERROR", "{ status = error }"),
+            (r#"status="error""#, "{ status = error }"),
+            ("status:error", "{ status = error }"),
+            ("error=true", "{ status = error }"),
+            ("span.kind=SERVER", "{ span:kind = server }"),
+            ("trace_id=1234", r#"{ trace:id = "1234" }"#),
+            ("spanId=ab12", r#"{ span:id = "ab12" }"#),
+            (".status=open", r#"{ .status = "open" }"#),
+            ("event.name=login", r#"{ event.name = "login" }"#),
+        ]);
+    }
+
+    #[test]
+    fn wildcards_become_a_regular_expression() {
+        assert_suggestions(&[
+            (
+                "service=shop-*",
+                r#"{ resource.service.name =~ "shop-.*" }"#,
+            ),
+            ("name!=*.js", r#"{ name !~ ".*\\.js" }"#),
+            (r#"name="SELECT *""#, r#"{ name = "SELECT *" }"#),
+        ]);
+    }
+
+    #[test]
+    fn each_of_several_conditions_is_repaired() {
+        assert_suggestions(&[
+            (
+                "service=shop and errors",
+                r#"{ resource.service.name = "shop" && status = error }"#,
+            ),
+            (
+                "errors OR duration>1s",
+                "{ status = error || duration > 1s }",
+            ),
+            ("a=x&&b=2", r#"{ .a = "x" && .b = 2 }"#),
+            ("name='this and that'", r#"{ name = "this and that" }"#),
+        ]);
     }
 
     #[test]
     fn other_input_gets_no_query() {
         for input in [
-            "checkout",
+            "two words",
             "=",
             "a=1 b=2",
             "{ status=error",
             "status=broken",
+            "service=",
+            "service=shop and checkout",
+            "http://shop",
             "",
         ] {
             assert_eq!(suggest_query(input), None, "{input}");
