@@ -15,7 +15,9 @@ pub enum CommandError {
         "tenant `{0}` is unknown; sending spans does not create a tenant, so run `takt ctl tenant create {0}`"
     )]
     TenantUnknown(TenantId),
-    #[error("tenant `{0}` is deleted, and its id cannot be reused")]
+    #[error(
+        "tenant `{0}` is deleted, and its id cannot be reused; until its purge starts, `takt ctl tenant undelete {0}` restores it"
+    )]
     TenantDeleted(TenantId),
     #[error(
         "the resource is at version `{current}`, but the request expects version `{expected}`; read it again and retry"
