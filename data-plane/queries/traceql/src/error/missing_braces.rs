@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
+use takt_model::TraceId;
 
 use super::explain::{ATTRIBUTE_SCOPES, RESOURCE_NAMESPACES};
 use crate::parse;
@@ -12,9 +13,11 @@ use crate::tree::INTRINSIC_TAGS;
 const MAX_INPUT_BYTES: usize = 200;
 /// An operator comes before those that are a part of it.
 const COMPARISONS: [&str; 9] = ["=~", "!~", "!=", ">=", "<=", "==", "=", ">", "<"];
-const FAILED: &str = "status = error";
-/// The endings of names whose values are strings, even if they look like numbers.
-const STRING_NAMES: [&str; 5] = ["name", "version", "message", "service", ":id"];
+const QUOTES: [char; 3] = ['"', '`', '\''];
+/// The endings of attributes whose values are strings, even if they look like numbers.
+const STRING_ATTRIBUTES: [&str; 2] = [".name", ".version"];
+/// A shorter hexadecimal word is more likely a value than a trace ID.
+const MIN_TRACE_ID_BYTES: usize = 16;
 
 /// Matches a quoted string, or captures an operator between two conditions.
 static CONNECTIVE: LazyLock<Regex> = LazyLock::new(|| {
@@ -37,8 +40,12 @@ pub(super) fn suggest_query(input: &str) -> Option<String> {
         .find(|query| parse(query).is_ok())
 }
 
-/// Returns a condition that finds one word, such as a service or an order ID, in any attribute.
+/// Returns a condition that finds a trace ID, or another word in any attribute.
 fn search_for_word(input: &str) -> Option<String> {
+    if input.len() >= MIN_TRACE_ID_BYTES && TraceId::parse(input).is_ok() {
+        return Some(format!("trace:id = {}", quote(input)));
+    }
+
     let is_word = input.starts_with(char::is_alphabetic)
         && input
             .chars()
@@ -65,26 +72,43 @@ fn repair_conditions(input: &str) -> Option<String> {
 fn repair_condition(condition: &str) -> Option<String> {
     match condition.to_lowercase().replace(' ', "").as_str() {
         "error" | "errors" | "failed" | "failures" | "error=true" => {
-            return Some(FAILED.to_owned());
+            return Some("status = error".to_owned());
         }
         "slow" => return Some("duration > 1s".to_owned()),
         _ => {}
     }
 
     let (name, operator, value) = split_comparison(condition)?;
-    let is_quoted = value.starts_with(['"', '`', '\'']);
-    if name.contains(char::is_whitespace) || value.is_empty() || !is_quoted && value.contains('=') {
+    if name.contains(char::is_whitespace) || value.is_empty() || has_more_syntax(operator, value) {
         return None;
     }
 
     let name = well_known_name(name).map_or_else(|| with_scope(name), str::to_owned);
-    let comparison = if !is_quoted && value.contains('*') && matches!(operator, "=" | "!=") {
+    let as_typed = format!("{name} {operator} {value}");
+    if needs_no_quotes(&name, operator, value) && parse(&format!("{{ {as_typed} }}")).is_ok() {
+        return Some(as_typed);
+    }
+
+    let text = value.trim_matches(QUOTES);
+    let comparison = if matches!(name.trim_start_matches("span:"), "status" | "kind") {
+        format!("{name} {operator} {}", text.to_lowercase())
+    } else if text == value && text.contains('*') && matches!(operator, "=" | "!=") {
         let operator = if operator == "=" { "=~" } else { "!~" };
-        format!("{name} {operator} {}", quote(&wildcards_to_regex(value)))
+        format!("{name} {operator} {}", quote(&wildcards_to_regex(text)))
     } else {
-        format!("{name} {operator} {}", to_literal(&name, operator, value))
+        format!("{name} {operator} {}", quote(text))
     };
     Some(comparison)
+}
+
+/// Whether an unquoted value continues with another condition or a pipeline.
+fn has_more_syntax(operator: &str, value: &str) -> bool {
+    let has_pipe = value.contains(if operator.contains('~') { " |" } else { "|" });
+    let has_colon = value.split_whitespace().skip(1).any(|word| {
+        word.split_once(':')
+            .is_some_and(|(name, _)| well_known_name(name).is_some())
+    });
+    !value.starts_with(QUOTES) && (has_pipe || has_colon || value.contains(['=', '<', '>', '&']))
 }
 
 /// Splits a comparison into its name, operator and value. As in many search boxes, a colon after a
@@ -132,37 +156,26 @@ fn with_scope(name: &str) -> String {
     }
 }
 
-/// Returns `value` in the form that TraceQL needs for a comparison with `name`.
+/// Whether TraceQL reads `value` as the user means it, provided that it is valid.
 ///
 /// Many words are valid without quotes, but mean something else: `server` is a kind of span, `name`
 /// an intrinsic, and `2024-01-05` a subtraction. Such a query would run, and find nothing.
-fn to_literal(name: &str, operator: &str, value: &str) -> String {
-    if matches!(name.trim_start_matches("span:"), "status" | "kind") {
-        return value.trim_matches(['"', '`', '\'']).to_lowercase();
-    }
-    if value.starts_with(['"', '`']) {
-        return value.to_owned();
-    }
-
-    let lower_name = name.to_lowercase();
-    let needs_string =
-        operator.contains('~') || STRING_NAMES.iter().any(|it| lower_name.ends_with(it));
+fn needs_no_quotes(name: &str, operator: &str, value: &str) -> bool {
+    let is_constant = value.starts_with(['"', '`']) || matches!(value, "true" | "false" | "nil");
     let is_attribute = value
         .split_once('.')
         .is_some_and(|(scope, _)| scope.is_empty() || ATTRIBUTE_SCOPES.contains(&scope));
-    let is_typed =
-        matches!(value, "true" | "false") || is_number_or_duration(value) || is_attribute;
-    if value == "nil" || is_typed && !needs_string {
-        return value.to_owned();
-    }
-    quote(value.trim_matches('\''))
-}
+    let is_arithmetic = value
+        .split_whitespace()
+        .any(|word| matches!(word, "+" | "-" | "*" | "/"));
 
-fn is_number_or_duration(value: &str) -> bool {
     let unsigned = value.strip_prefix('-').unwrap_or(value);
-    unsigned.starts_with(|it: char| it.is_ascii_digit())
-        && unsigned.chars().all(|it| it.is_alphanumeric() || it == '.')
-        && parse(&format!("{{ .a = {value} }}")).is_ok()
+    let is_number = unsigned.starts_with(|it: char| it.is_ascii_digit())
+        && unsigned.chars().all(|it| it.is_alphanumeric() || it == '.');
+    let is_string_equality =
+        matches!(operator, "=" | "!=") && STRING_ATTRIBUTES.iter().any(|it| name.ends_with(it));
+
+    is_constant || is_attribute || is_arithmetic || (is_number && !is_string_equality)
 }
 
 /// Converts a pattern in which `*` stands for any text.
@@ -205,6 +218,12 @@ mod tests {
             ("span.a=span.b", "{ span.a = span.b }"),
             ("(.a = 1 || .b = 2)", "{ (.a = 1 || .b = 2) }"),
             ("checkout", r#"{ anyAttribute = "checkout" }"#),
+            ("af59640d0df2675c", r#"{ trace:id = "af59640d0df2675c" }"#),
+            ("span.size > 2 * 1024", "{ span.size > 2 * 1024 }"),
+            ("span.a = span.b * 2", "{ span.a = span.b * 2 }"),
+            ("service=span.peer", "{ resource.service.name = span.peer }"),
+            ("schema.version>=10", "{ .schema.version >= 10 }"),
+            ("region=~eu|us", r#"{ .region =~ "eu|us" }"#),
             ("cached=true", "{ .cached = true }"),
             ("offset>-1.5", "{ .offset > -1.5 }"),
             ("user.name!=nil", "{ .user.name != nil }"),
@@ -282,6 +301,10 @@ mod tests {
             "{ status=error",
             "status=broken",
             "service=",
+            "service=shop | rate()",
+            "service=shop|cart",
+            "service=shop duration>1s",
+            "service=shop status:error",
             "service=shop and checkout",
             "http://shop",
             "",
