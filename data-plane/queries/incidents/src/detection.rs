@@ -250,15 +250,20 @@ impl Incidents {
     ) -> Result<IncidentRecords, RecordError> {
         let mut records = snapshot.records.clone();
         records.apply(findings);
-        if records == snapshot.records || !self.may_record(tenant) {
+        // During a failover, another process may have accepted an open record.
+        let has_open_record = records.incidents().any(|it| it.end.is_none());
+        if records == snapshot.records && !has_open_record {
             return Ok(records.since(snapshot.since));
         }
 
-        let mut stored = writer.load(&self.0.store, tenant).await?;
-        stored.apply(findings);
-        let recent = stored.since(snapshot.since);
-        writer.save(&self.0.store, tenant, stored).await?;
-        Ok(recent)
+        // A former owner may have missed a redaction, and its findings would undo that.
+        let apply = |stored: &mut IncidentRecords| {
+            if self.is_owner(tenant) && self.may_record(tenant) {
+                stored.apply(findings);
+            }
+        };
+        let (stored, ()) = writer.update(&self.0.store, tenant, apply).await?;
+        Ok(stored.since(snapshot.since))
     }
 
     /// The caller must have locked the tenant's recorder.
@@ -314,12 +319,9 @@ impl Incidents {
         let writer = &mut state.recorder.lock().await.writer;
         let mut snapshot = Arc::unwrap_or_clone(self.load_snapshot(tenant, &state).await?);
 
-        let mut stored = writer.load(&self.0.store, tenant).await?;
-        let accepted = stored.accept(id, acceptance);
+        let accept = |stored: &mut IncidentRecords| stored.accept(id, acceptance.clone());
+        let (stored, accepted) = writer.update(&self.0.store, tenant, accept).await?;
         snapshot.records = stored.since(snapshot.since);
-        if accepted.is_ok() {
-            writer.save(&self.0.store, tenant, stored).await?;
-        }
         state.publish(snapshot);
         Ok(accepted)
     }
@@ -332,10 +334,10 @@ impl Incidents {
         let state = self.state_of(tenant);
         let writer = &mut state.recorder.lock().await.writer;
 
-        let mut stored = writer.load(&self.0.store, tenant).await?;
-        removal.apply(&mut stored);
         *state.snapshot.lock() = None;
-        writer.save(&self.0.store, tenant, stored).await
+        let remove = |stored: &mut IncidentRecords| removal.apply(stored);
+        writer.update(&self.0.store, tenant, remove).await?;
+        Ok(())
     }
 
     /// Waits for the tenant's running round and write, and discards its results and explanations.

@@ -5,6 +5,7 @@
 //! have the value, the record is deleted. Reports then compute its incident from the redacted spans.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use takt_analysis::{
@@ -17,7 +18,7 @@ use takt_query_log::Erasure;
 
 use crate::Incidents;
 use crate::owner::{OwnerRequest, OwnerResponse};
-use crate::store::{RecordError, RecordWriter};
+use crate::store::RecordError;
 
 /// Number of times that a redaction checks the records, which a running round can still change.
 const MAX_ATTEMPTS: usize = 4;
@@ -39,13 +40,28 @@ const SERVICE: [ValueSubject<'_>; 1] = [Attribute("service.name")];
 const ENDPOINT: [ValueSubject<'_>; 1] = [Field("span:name")];
 const NAMESPACE: [ValueSubject<'_>; 1] = [Attribute("service.namespace")];
 const WATCHED: [ValueSubject<'_>; 3] = [SERVICE[0], NAMESPACE[0], ENDPOINT[0]];
-const BACKEND: [ValueSubject<'_>; 6] = [
+const BACKEND: &[ValueSubject<'_>] = &[
     Attribute("server.address"),
     Attribute("net.peer.name"),
+    Attribute("peer.hostname"),
+    Attribute("http.host"),
     Attribute("peer.service"),
+    Attribute("service.peer.name"),
+    Attribute("rpc.service"),
     Attribute("db.namespace"),
     Attribute("db.name"),
+    Attribute("messaging.destination.template"),
     Attribute("messaging.destination.name"),
+    Attribute("messaging.source.name"),
+    Attribute("messaging.destination"),
+    Attribute("message_bus.destination"),
+];
+const IP_ADDRESS: &[ValueSubject<'_>] = &[
+    Attribute("network.peer.address"),
+    Attribute("net.sock.peer.addr"),
+    Attribute("net.peer.ip"),
+    Attribute("peer.ipv4"),
+    Attribute("upstream_address"),
 ];
 const LOCATION: [ValueSubject<'_>; 4] = [
     Attribute("k8s.node.name"),
@@ -78,21 +94,20 @@ impl Incidents {
         Err("the incident records keep changing".to_owned())
     }
 
-    /// Returns whether the stored records had redacted data.
+    /// Returns whether the stored records have changed, and must be checked again.
     async fn erase_stored(&self, tenant: &TenantId, erasure: &Erasure) -> Result<bool, String> {
-        let removal = match self.0.store.load(tenant).await {
-            Ok(records) => Removal::new(&records, erasure),
+        let (removal, next) = match self.0.store.load_for_update(tenant).await {
+            Ok((records, next)) => (Removal::new(&records, erasure), next),
             // An object that cannot be decoded may contain the data. The owner never writes it.
             Err(RecordError::Damaged(_)) => {
-                let mut writer = RecordWriter::default();
-                let saved = writer.save(&self.0.store, tenant, IncidentRecords::default());
-                let saved = saved.await;
-                return saved.map(|()| true).map_err(|error| error.to_string());
+                let cleared = self.0.store.clear_damaged(tenant).await;
+                return cleared.map(|()| true).map_err(|error| error.to_string());
             }
             Err(error) => return Err(error.to_string()),
         };
         if removal == Removal::default() {
-            return Ok(false);
+            let current = self.0.store.delete_copies(tenant).await;
+            return Ok(current.map_err(|error| error.to_string())? != next);
         }
 
         match self.call_owner(tenant, OwnerRequest::Remove(removal)).await {
@@ -124,10 +139,7 @@ impl Removal {
             removal.examples.extend(examples.filter(is_erased).cloned());
 
             let is_watched = watched.all.iter().any(|it| affects(&WATCHED, it))
-                || watched
-                    .dependencies
-                    .iter()
-                    .any(|it| is_in_backend(it, affects));
+                || watched.backends.iter().any(|it| is_in_backend(it, affects));
             let first = incident.symptoms.first();
             let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
             let is_cause = incident.causes.iter().any(|it| is_in_name(it, affects));
@@ -190,11 +202,14 @@ fn is_in_symptom(
     symptom: &Symptom,
     affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
 ) -> bool {
+    let is_in_dependency = match &symptom.dependency {
+        Some(name) if symptom.calls_service => affects(&SERVICE, name),
+        Some(name) => is_in_backend(name, affects),
+        None => false,
+    };
+
     affects(&SERVICE, &symptom.service)
-        || symptom
-            .dependency
-            .as_ref()
-            .is_some_and(|it| is_in_backend(it, affects))
+        || is_in_dependency
         || affects(&NAMESPACE, &symptom.namespace)
         || affects(&ENDPOINT, symptom.endpoint.as_deref().unwrap_or_default())
         || affects(&[Text], &symptom.summary)
@@ -202,9 +217,18 @@ fn is_in_symptom(
 }
 
 /// The name of a database or queue can have its system as a prefix, as in `postgresql/shop`.
+/// An IP address can have a port.
 fn is_in_backend(name: &str, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
+    let socket = name.parse::<SocketAddr>();
+    if let Ok(ip) = socket.map(|it| it.ip()).or_else(|_| name.parse::<IpAddr>()) {
+        let texts = [name, &ip.to_string()];
+        return texts
+            .iter()
+            .any(|it| affects(BACKEND, it) || affects(IP_ADDRESS, it));
+    }
+
     let (_system, own_name) = name.split_once('/').unwrap_or_default();
-    affects(&BACKEND, name) || affects(&BACKEND, own_name)
+    affects(BACKEND, name) || affects(BACKEND, own_name)
 }
 
 fn is_in_name(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy) -> bool {
@@ -252,12 +276,15 @@ mod tests {
 
     /// Returns the JSON of the example record after `change` and a redaction of the host `bank7`.
     fn redact_host(change: impl FnOnce(&mut Value)) -> String {
+        redact(r#"{ span.server.address =~ "[a-z]{4}[0-9]" }"#, change)
+    }
+
+    fn redact(query: &str, change: impl FnOnce(&mut Value)) -> String {
         let mut document: Value = include_str!("../tests/records-1.json").parse().unwrap();
         change(&mut document["records"][0]);
         let mut records: IncidentRecords =
             serde_json::from_value(document["records"].take()).unwrap();
 
-        let query = r#"{ span.server.address =~ "[a-z]{4}[0-9]" }"#;
         Removal::new(&records, &Erasure::new(query, [].into(), None)).apply(&mut records);
         serde_json::to_string(&records).unwrap()
     }
@@ -284,5 +311,25 @@ mod tests {
         });
         assert!(in_symptom.contains("20270105-0630-3fa9c1"));
         assert!(!in_symptom.contains("bank7"));
+    }
+
+    #[test]
+    fn an_ip_address_is_removed_with_its_port() {
+        let query = r#"{ span.network.peer.address =~ "10[.]0[.]0[.][0-9]" }"#;
+        for name in ["10.0.0.7", "10.0.0.7:8443"] {
+            let records = redact(query, |record| record["baselines"][1]["part"] = json!(name));
+            assert_eq!(records, "[]");
+        }
+    }
+
+    #[test]
+    fn a_service_that_is_named_like_a_host_keeps_its_record() {
+        let record = redact_host(|record| {
+            record["baselines"][1]["part"] = json!("cart2");
+            record["baselines"][1]["calls_service"] = json!(true);
+            record["incident"]["symptoms"][0]["dependency"] = json!("cart2");
+            record["incident"]["symptoms"][0]["callsService"] = json!(true);
+        });
+        assert!(record.contains("IOException"), "{record}");
     }
 }

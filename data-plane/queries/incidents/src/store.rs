@@ -10,11 +10,14 @@ use takt_analysis::IncidentRecords;
 use takt_kit::blocking;
 use takt_model::TenantId;
 use takt_store::Store;
+use takt_store::incidents::Revision;
 use tokio::time::timeout;
 
 const VERSION: u32 = 1;
 /// An alerting rule waits for these requests, and can do without the records.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of times that a change is tried while other processes write the records.
+const MAX_ATTEMPTS: usize = 5;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
@@ -23,11 +26,13 @@ pub enum RecordError {
     #[error("the object store did not respond to a request for the incident records; try again")]
     TimedOut(#[from] tokio::time::error::Elapsed),
     #[error(
-        "the incident records are damaged: {0}; restore or delete the tenant's object under `@incidents` in the object store"
+        "the incident records are damaged: {0}; delete the tenant's directory under `@incidents` in the object store"
     )]
     Damaged(#[from] std::io::Error),
     #[error("the incident records have format {0}, which only a newer release can read")]
     TooNew(u32),
+    #[error("other processes keep changing the incident records; try again")]
+    Contended,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,45 +50,91 @@ impl RecordStore {
     }
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<IncidentRecords, RecordError> {
+        let (records, _next) = self.load_for_update(tenant).await?;
+        Ok(records)
+    }
+
+    /// Also returns the revision that replaces the records.
+    pub(crate) async fn load_for_update(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<(IncidentRecords, Revision), RecordError> {
         match timeout(TIMEOUT, self.0.read_incident_records(tenant)).await?? {
-            Some(bytes) => blocking(move || decode(&bytes)).await,
-            None => Ok(IncidentRecords::default()),
+            Some((revision, bytes)) => {
+                let records = blocking(move || decode(&bytes)).await?;
+                Ok((records, revision.next()))
+            }
+            None => Ok((IncidentRecords::default(), Revision::FIRST)),
         }
+    }
+
+    /// Replaces damaged records with none, unless another process has replaced them.
+    pub(crate) async fn clear_damaged(&self, tenant: &TenantId) -> Result<(), RecordError> {
+        let stored = timeout(TIMEOUT, self.0.read_incident_records(tenant)).await??;
+        if let Some((revision, bytes)) = stored
+            && let Err(RecordError::Damaged(_)) = blocking(move || decode(&bytes)).await
+        {
+            let empty = encode(&IncidentRecords::default())?;
+            let write = self.0.put_incident_records(tenant, revision.next(), empty);
+            timeout(TIMEOUT, write).await??;
+        }
+        Ok(())
+    }
+
+    /// Deletes the copies that interrupted changes have left. Returns the revision that replaces
+    /// the records.
+    pub(crate) async fn delete_copies(&self, tenant: &TenantId) -> Result<Revision, RecordError> {
+        let newest = timeout(TIMEOUT, self.0.delete_old_incident_records(tenant)).await??;
+        Ok(newest.map_or(Revision::FIRST, Revision::next))
     }
 }
 
 /// Changes the stored records of one tenant, one change at a time.
 ///
-/// A write can still arrive after its caller has given up, and would then undo any later change.
-/// The writer therefore keeps an unfinished write, and completes it before the next change.
+/// A write can still arrive after its caller has given up, and bring back data that a redaction has
+/// removed. The writer therefore keeps an unfinished write, and completes it before the next change.
 #[derive(Default)]
 pub(crate) struct RecordWriter {
-    unfinished: Option<BoxFuture<'static, Result<(), takt_store::Error>>>,
+    unfinished: Option<BoxFuture<'static, Result<bool, takt_store::Error>>>,
 }
 
 impl RecordWriter {
-    /// Reads the records that the next [`save`](Self::save) replaces.
-    pub(crate) async fn load(
+    /// Applies `change` to the stored records, and returns them with its result.
+    ///
+    /// If another process writes the records meanwhile, `change` is applied again to the new ones.
+    /// These may already contain it, so it must be idempotent.
+    pub(crate) async fn update<T>(
         &mut self,
         store: &RecordStore,
         tenant: &TenantId,
-    ) -> Result<IncidentRecords, RecordError> {
+        change: impl Fn(&mut IncidentRecords) -> T,
+    ) -> Result<(IncidentRecords, T), RecordError> {
         self.finish_write().await?;
-        store.load(tenant).await
+
+        for _ in 0..MAX_ATTEMPTS {
+            let (stored, revision) = store.load_for_update(tenant).await?;
+            let mut records = stored.clone();
+            let result = change(&mut records);
+            if records == stored || self.save(store, tenant, revision, records.clone()).await? {
+                return Ok((records, result));
+            }
+        }
+        Err(RecordError::Contended)
     }
 
-    pub(crate) async fn save(
+    /// Returns false if another process has changed the records.
+    async fn save(
         &mut self,
         store: &RecordStore,
         tenant: &TenantId,
+        revision: Revision,
         records: IncidentRecords,
-    ) -> Result<(), RecordError> {
-        self.finish_write().await?;
+    ) -> Result<bool, RecordError> {
         let bytes = blocking(move || encode(&records)).await?;
 
         let store = store.0.clone();
         let tenant = tenant.clone();
-        let write = async move { store.put_incident_records(&tenant, bytes.into()).await };
+        let write = async move { store.put_incident_records(&tenant, revision, bytes).await };
         let write = self.unfinished.insert(write.boxed());
         let result = timeout(TIMEOUT, write).await?;
         self.unfinished = None;
@@ -167,11 +218,13 @@ mod tests {
         let records = decode(&compress(include_str!("../tests/records-1.json"))).unwrap();
 
         let mut writer = RecordWriter::default();
-        let saved = writer.save(&store, &tenant, records.clone()).await;
+        let replace = |stored: &mut IncidentRecords| stored.clone_from(&records);
+        let saved = writer.update(&store, &tenant, replace).await;
         assert!(matches!(saved, Err(RecordError::TimedOut(_))));
-        let too_early = writer.load(&store, &tenant).await;
+        let too_early = writer.update(&store, &tenant, |_| ()).await;
         assert!(matches!(too_early, Err(RecordError::TimedOut(_))));
-        assert_eq!(writer.load(&store, &tenant).await.unwrap(), records);
+        let (stored, ()) = writer.update(&store, &tenant, |_| ()).await.unwrap();
+        assert_eq!(stored, records);
     }
 
     #[test]

@@ -31,6 +31,9 @@ pub(super) struct FrozenBaseline {
     namespace: String,
     /// The endpoint, or the name of the callee or queue.
     part: String,
+    /// Whether `part` is the name of a service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    calls_service: bool,
     tolerance: Tolerance,
 }
 
@@ -43,6 +46,7 @@ impl FrozenBaseline {
                 service: symptom.description.service.clone(),
                 namespace: symptom.description.namespace.clone(),
                 part: symptom.part.clone(),
+                calls_service: symptom.description.calls_service,
                 tolerance: symptom.harm.tolerance?,
             })
         };
@@ -54,9 +58,9 @@ impl FrozenBaseline {
         [&self.service, &self.namespace, &self.part]
     }
 
-    /// Returns the name of the callee or queue, if the symptom has one.
-    pub(super) fn dependency(&self) -> Option<&str> {
-        self.signal.has_dependency().then_some(&self.part)
+    /// Returns the name of the database, queue or external host, if the symptom has one.
+    pub(super) fn backend(&self) -> Option<&str> {
+        (self.signal.has_dependency() && !self.calls_service).then_some(&self.part)
     }
 
     pub(super) fn has_same_series(&self, other: &Self) -> bool {

@@ -55,8 +55,8 @@ pub enum AcceptError {
 #[derive(Debug)]
 pub struct WatchedNames<'a> {
     pub all: Vec<&'a str>,
-    /// The callees and queues.
-    pub dependencies: Vec<&'a str>,
+    /// The databases, queues and external hosts.
+    pub backends: Vec<&'a str>,
 }
 
 impl IncidentRecords {
@@ -85,7 +85,7 @@ impl IncidentRecords {
             let baselines = || record.baselines.iter();
             let names = WatchedNames {
                 all: baselines().flat_map(FrozenBaseline::names).collect(),
-                dependencies: baselines().filter_map(FrozenBaseline::dependency).collect(),
+                backends: baselines().filter_map(FrozenBaseline::backend).collect(),
             };
             (&record.incident, names)
         })

@@ -108,6 +108,8 @@ pub(super) struct Subject<'a> {
     pub(super) service: ServiceMapNodeId<'a>,
     /// The endpoint, the description of the error, or the name of the callee or queue.
     pub(super) part: &'a str,
+    /// Whether `part` is the name of a service.
+    pub(super) calls_service: bool,
 }
 
 #[derive(Debug)]
@@ -139,6 +141,7 @@ impl DetectedSymptom<'_> {
             signal,
             service,
             part,
+            calls_service,
         } = self.subject;
         let (name, change) = (service.name, &self.change);
         let (baseline, current) = (change.before.mean_measure(), change.during.mean_measure());
@@ -181,6 +184,7 @@ impl DetectedSymptom<'_> {
             namespace: service.namespace.to_owned(),
             endpoint: signal.has_endpoint().then(|| part.to_owned()),
             dependency: signal.has_dependency().then(|| part.to_owned()),
+            calls_service,
             summary,
             baseline,
             current,

@@ -194,6 +194,22 @@ async fn a_callee_without_spans_can_be_the_cause() {
 }
 
 #[tokio::test]
+async fn a_symptom_says_whether_its_dependency_is_a_service() {
+    let cases = [
+        (Fault::Crash, "payment", json!(true)),
+        (Fault::SlowHost, "bank.example.com", Value::Null),
+    ];
+    for (fault, dependency, calls_service) in cases {
+        let fixture = fixture(fault).await;
+        let report = get(&fixture, &incidents_from(START)).await;
+        let symptoms = report["incidents"][0]["symptoms"].as_array().unwrap();
+        let symptom = symptoms.iter().find(|it| it["dependency"] == dependency);
+        assert_eq!(symptom.unwrap()["callsService"], calls_service, "{report}");
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
 async fn a_service_that_always_fails_a_little_is_no_incident() {
     let fixture = fixture(Fault::None).await;
     assert_eq!(
