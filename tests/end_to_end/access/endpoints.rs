@@ -10,7 +10,7 @@ use takt_wire::methods::DataMethod;
 use tonic::Code;
 
 use super::{CLOSED, grant, revoke, status};
-use crate::{UNBOUNDED, binary, directory, start};
+use crate::{LIVE, UNBOUNDED, binary, directory, start};
 
 /// Paths that need no credentials.
 const PUBLIC_PATHS: [&str; 4] = ["/", "/ready", "/api/echo", "/api/status/buildinfo"];
@@ -152,6 +152,23 @@ async fn every_grpc_method_requires_a_token_with_the_right_scope() {
 }
 
 #[tokio::test]
+async fn the_status_page_lists_every_query_route() {
+    let dir = directory();
+    let server = start(&dir, LIVE).await;
+    let listed = server.client().get("/status/endpoints").await.unwrap();
+    let listed = listed.text().replace("{id}", "x").replace("{name}", "name");
+
+    let routes = include_str!("../../compat/routes.txt").lines();
+    let paths = routes.filter_map(|line| line.strip_prefix("api ")?.split(' ').nth(1));
+    // SDKs fetch their sampling settings from `/api/sampling`, which is not a query.
+    let missing: Vec<&str> = paths
+        .filter(|path| path.starts_with("/api/") && *path != "/api/sampling")
+        .filter(|path| !listed.lines().any(|line| line == *path))
+        .collect();
+    assert!(missing.is_empty(), "add {missing:?} to `ROUTES`");
+}
+
+#[tokio::test]
 async fn every_http_path_requires_a_token_with_the_right_scope() {
     let dir = directory();
     let server = start(&dir, CLOSED).await;
@@ -180,6 +197,8 @@ async fn every_http_path_requires_a_token_with_the_right_scope() {
             (&tokens.operator, &tokens.reader)
         } else if path.starts_with("/api/incidents/accept/") {
             (&tokens.rule_writer, &tokens.reader)
+        } else if path.starts_with("/api/sampling/restore") {
+            (&tokens.writer, &tokens.reader)
         } else {
             (&tokens.reader, &tokens.operator)
         };
@@ -187,7 +206,8 @@ async fn every_http_path_requires_a_token_with_the_right_scope() {
         for token in &tokens.invalid {
             assert_eq!(get(token).await, 401, "{path}");
         }
-        for token in [&tokens.writer, &tokens.other_tenant, denied] {
+        let others = [&tokens.writer, &tokens.other_tenant, denied];
+        for token in others.into_iter().filter(|token| *token != allowed) {
             assert_eq!(get(token).await, 403, "{path}");
         }
         let is_aggregate = ["/api/metrics/", "/api/services", "/api/differences"]
