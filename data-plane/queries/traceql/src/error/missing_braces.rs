@@ -42,8 +42,13 @@ pub(super) fn suggest_query(input: &str) -> Option<String> {
 
 /// Returns a condition that finds a trace ID, or another word in any attribute.
 fn search_for_word(input: &str) -> Option<String> {
-    if input.len() >= MIN_TRACE_ID_BYTES && TraceId::parse(input).is_ok() {
-        return Some(format!("trace:id = {}", quote(input)));
+    // A UUID is more likely a request ID, which an attribute has.
+    let is_uuid = input.split('-').count() == 5;
+    if input.len() >= MIN_TRACE_ID_BYTES
+        && !is_uuid
+        && let Some(id) = TraceId::parse_pasted(input)
+    {
+        return Some(format!("trace:id = {}", quote(&id.to_unpadded_hex())));
     }
 
     let is_word = input.starts_with(char::is_alphabetic)
@@ -83,9 +88,15 @@ fn repair_condition(condition: &str) -> Option<String> {
         return None;
     }
 
+    // In `ext=.js`, the dot is part of a string. In `.sent=.received`, it begins an attribute.
+    let is_dotted_word = value
+        .strip_prefix('.')
+        .is_some_and(|it| it.starts_with(char::is_alphabetic));
+    let is_string = is_dotted_word && matches!(operator, "=" | "!=") && !is_attribute(name);
     let name = well_known_name(name).map_or_else(|| with_scope(name), str::to_owned);
     let as_typed = format!("{name} {operator} {value}");
-    if needs_no_quotes(&name, operator, value) && parse(&format!("{{ {as_typed} }}")).is_ok() {
+    let is_literal = !is_string && needs_no_quotes(&name, operator, value);
+    if is_literal && parse(&format!("{{ {as_typed} }}")).is_ok() {
         return Some(as_typed);
     }
 
@@ -162,9 +173,6 @@ fn with_scope(name: &str) -> String {
 /// an intrinsic, and `2024-01-05` a subtraction. Such a query would run, and find nothing.
 fn needs_no_quotes(name: &str, operator: &str, value: &str) -> bool {
     let is_constant = value.starts_with(['"', '`']) || matches!(value, "true" | "false" | "nil");
-    let is_attribute = value
-        .split_once('.')
-        .is_some_and(|(scope, _)| scope.is_empty() || ATTRIBUTE_SCOPES.contains(&scope));
     let is_arithmetic = value
         .split_whitespace()
         .any(|word| matches!(word, "+" | "-" | "*" | "/"));
@@ -175,7 +183,13 @@ fn needs_no_quotes(name: &str, operator: &str, value: &str) -> bool {
     let is_string_equality =
         matches!(operator, "=" | "!=") && STRING_ATTRIBUTES.iter().any(|it| name.ends_with(it));
 
-    is_constant || is_attribute || is_arithmetic || (is_number && !is_string_equality)
+    is_constant || is_attribute(value) || is_arithmetic || (is_number && !is_string_equality)
+}
+
+/// Whether `text` begins with a dot or a scope.
+fn is_attribute(text: &str) -> bool {
+    text.split_once('.')
+        .is_some_and(|(scope, _)| scope.is_empty() || ATTRIBUTE_SCOPES.contains(&scope))
 }
 
 /// Converts a pattern in which `*` stands for any text.
@@ -219,6 +233,16 @@ mod tests {
             ("(.a = 1 || .b = 2)", "{ (.a = 1 || .b = 2) }"),
             ("checkout", r#"{ anyAttribute = "checkout" }"#),
             ("af59640d0df2675c", r#"{ trace:id = "af59640d0df2675c" }"#),
+            (
+                "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+                r#"{ trace:id = "4bf92f3577b34da6a3ce929d0e0e4736" }"#,
+            ),
+            (
+                "f47ac10b-58cc-4372-a567-0e02b2c3d479",
+                r#"{ anyAttribute = "f47ac10b-58cc-4372-a567-0e02b2c3d479" }"#,
+            ),
+            (".sent=.received", "{ .sent = .received }"),
+            ("span.sent>.received", "{ span.sent > .received }"),
             ("span.size > 2 * 1024", "{ span.size > 2 * 1024 }"),
             ("span.a = span.b * 2", "{ span.a = span.b * 2 }"),
             ("service=span.peer", "{ resource.service.name = span.peer }"),
@@ -241,6 +265,7 @@ mod tests {
             ),
             ("span.level=error", r#"{ span.level = "error" }"#),
             ("sort=name", r#"{ .sort = "name" }"#),
+            ("ext=.js", r#"{ .ext = ".js" }"#),
             ("day=2024-01-05", r#"{ .day = "2024-01-05" }"#),
             ("peer=10.0.0.1", r#"{ .peer = "10.0.0.1" }"#),
             ("code=~5..", r#"{ .code =~ "5.." }"#),
