@@ -24,7 +24,7 @@ const HIDDEN_MESSAGE: &str = "the message is hidden, because it may quote a mask
 /// The parameters whose values are queries.
 const QUERY_PARAMETERS: [&str; 5] = ["q", "query", "baselineQ", "selection", "tags"];
 /// The parameters whose values are times, durations or limits.
-const NUMERIC_PARAMETERS: [&str; 10] = [
+const NUMERIC_PARAMETERS: [&str; 12] = [
     "start",
     "end",
     "since",
@@ -35,6 +35,8 @@ const NUMERIC_PARAMETERS: [&str; 10] = [
     "maxDuration",
     "baselineStart",
     "baselineEnd",
+    "selectionStart",
+    "selectionEnd",
 ];
 
 /// Decides which values to replace.

@@ -113,6 +113,7 @@ fn parameters_are_masked_like_the_attributes_that_they_select() {
         ("service", "checkout", "checkout"),
         ("traceId", "4111111111111111", "4111111111111111"),
         ("start", "4111111111111111", "4111111111111111"),
+        ("selectionEnd", "4111111111111111", "4111111111111111"),
     ];
     for (name, value, expected) in parameters {
         let request = ReadRequest::new("/api/search").with_parameter(name, value);
