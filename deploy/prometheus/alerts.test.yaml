@@ -96,6 +96,7 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'tempo_discarded_spans_total{job="takt", instance="a", tenant="shop", reason="rate_limited"}', values: 0x9 9+9x20 }
+      - { series: 'tempo_discarded_spans_total{job="takt", instance="a", tenant="books", reason="credential_rate_limited"}', values: 0x9 9+9x20 }
       - { series: 'tempo_discarded_spans_total{job="takt", instance="a", tenant="shop", reason="journal_full"}', values: 0+9x30 }
     alert_rule_test:
       - { alertname: TaktTenantLimited, eval_time: 24m, exp_alerts: [] }
@@ -105,6 +106,10 @@ tests:
           - exp_labels: { severity: warning, job: takt, tenant: shop, reason: rate_limited }
             exp_annotations:
               summary: "Spans of tenant shop are being rejected by a limit: rate_limited."
+              runbook: docs/runbooks.md#takttenantlimited
+          - exp_labels: { severity: warning, job: takt, tenant: books, reason: credential_rate_limited }
+            exp_annotations:
+              summary: "Spans of tenant books are being rejected by a limit: credential_rate_limited."
               runbook: docs/runbooks.md#takttenantlimited
 
   - interval: 1m

@@ -60,7 +60,7 @@ groups:
       - alert: TaktTenantLimited
         expr: |
           sum by (job, tenant, reason) (
-            rate(tempo_discarded_spans_total{job=~"takt.*|.*/takt.*", reason=~"rate_limited|live_traces_exceeded|trace_too_large"}[5m])
+            rate(tempo_discarded_spans_total{job=~"takt.*|.*/takt.*", reason=~"rate_limited|credential_rate_limited|live_traces_exceeded|trace_too_large"}[5m])
           ) > 0
         for: 15m
         labels: { severity: warning }
