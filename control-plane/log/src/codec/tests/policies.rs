@@ -85,7 +85,8 @@ pub(super) fn dismissed() -> Vec<(&'static str, crate::codec::Event)> {
 fn every_type_of_rule_is_in_the_corpus() {
     let kinds: BTreeSet<&str> = every_rule().iter().map(rule_type_name).collect();
     assert_eq!(kinds.len(), 24);
-    // A new rule type makes this match fail to compile. Add the type to `every_rule`, and update the count.
+    // A new rule type makes this match fail to compile. Give it its own example in the corpus: the
+    // released examples are built from `every_rule`, and must not change.
     for rule in every_rule() {
         match rule {
             Rule::AlwaysSample(_)
