@@ -27,7 +27,8 @@ mod policies;
 mod ring;
 mod tenants;
 
-/// Returns an example of every event. Give a new aggregate its own list, and append a new event to its list.
+/// Returns an example of every event. Add new examples at the end, because the released snapshot
+/// depends on their positions.
 fn corpus() -> Vec<(&'static str, Event)> {
     [
         first::corpus(),
