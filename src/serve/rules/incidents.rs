@@ -151,7 +151,7 @@ mod tests {
             namespace: "shop".to_owned(),
             endpoint: None,
             dependency: None,
-            calls_service: false,
+            dependency_kind: None,
             summary: String::new(),
             baseline: 0.0,
             current: 0.12,

@@ -258,12 +258,15 @@ impl Incidents {
 
         // A former owner may have missed a redaction, and its findings would undo that.
         let apply = |stored: &mut IncidentRecords| {
-            if self.is_owner(tenant) && self.may_record(tenant) {
+            let may_write = self.is_owner(tenant) && self.may_record(tenant);
+            if may_write {
                 stored.apply(findings);
             }
+            may_write
         };
-        let (stored, ()) = writer.update(&self.0.store, tenant, apply).await?;
-        Ok(stored.since(snapshot.since))
+        let (stored, is_applied) = writer.update(&self.0.store, tenant, apply).await?;
+        let current = if is_applied { stored } else { records };
+        Ok(current.since(snapshot.since))
     }
 
     /// The caller must have locked the tenant's recorder.

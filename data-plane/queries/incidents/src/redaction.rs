@@ -40,7 +40,7 @@ const SERVICE: [ValueSubject<'_>; 1] = [Attribute("service.name")];
 const ENDPOINT: [ValueSubject<'_>; 1] = [Field("span:name")];
 const NAMESPACE: [ValueSubject<'_>; 1] = [Attribute("service.namespace")];
 const WATCHED: [ValueSubject<'_>; 3] = [SERVICE[0], NAMESPACE[0], ENDPOINT[0]];
-const BACKEND: &[ValueSubject<'_>] = &[
+const HOST: &[ValueSubject<'_>] = &[
     Attribute("server.address"),
     Attribute("net.peer.name"),
     Attribute("peer.hostname"),
@@ -48,8 +48,9 @@ const BACKEND: &[ValueSubject<'_>] = &[
     Attribute("peer.service"),
     Attribute("service.peer.name"),
     Attribute("rpc.service"),
-    Attribute("db.namespace"),
-    Attribute("db.name"),
+];
+const DATABASE: &[ValueSubject<'_>] = &[Attribute("db.namespace"), Attribute("db.name")];
+const QUEUE: &[ValueSubject<'_>] = &[
     Attribute("messaging.destination.template"),
     Attribute("messaging.destination.name"),
     Attribute("messaging.source.name"),
@@ -139,10 +140,13 @@ impl Removal {
             removal.examples.extend(examples.filter(is_erased).cloned());
 
             let is_watched = watched.all.iter().any(|it| affects(&WATCHED, it))
-                || watched.backends.iter().any(|it| is_in_backend(it, affects));
+                || watched
+                    .dependencies
+                    .iter()
+                    .any(|&(kind, name)| is_in_name(kind, name, affects));
             let first = incident.symptoms.first();
             let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
-            let is_cause = incident.causes.iter().any(|it| is_in_name(it, affects));
+            let is_cause = incident.causes.iter().any(|it| is_in_cause(it, affects));
             if is_watched || is_first_symptom || is_cause {
                 removal.incidents.extend(incident.id.clone());
             } else if is_in_description(incident, affects) {
@@ -202,11 +206,8 @@ fn is_in_symptom(
     symptom: &Symptom,
     affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
 ) -> bool {
-    let is_in_dependency = match &symptom.dependency {
-        Some(name) if symptom.calls_service => affects(&SERVICE, name),
-        Some(name) => is_in_backend(name, affects),
-        None => false,
-    };
+    let dependency = symptom.dependency_kind.zip(symptom.dependency.as_deref());
+    let is_in_dependency = dependency.is_some_and(|(kind, name)| is_in_name(kind, name, affects));
 
     affects(&SERVICE, &symptom.service)
         || is_in_dependency
@@ -216,31 +217,39 @@ fn is_in_symptom(
         || (symptom.kind == SymptomKind::Errors && affects(&EXCEPTION, &symptom.summary))
 }
 
-/// The name of a database or queue can have its system as a prefix, as in `postgresql/shop`.
-/// An IP address can have a port.
-fn is_in_backend(name: &str, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
-    let socket = name.parse::<SocketAddr>();
-    if let Ok(ip) = socket.map(|it| it.ip()).or_else(|_| name.parse::<IpAddr>()) {
-        let texts = [name, &ip.to_string()];
-        return texts
-            .iter()
-            .any(|it| affects(BACKEND, it) || affects(IP_ADDRESS, it));
-    }
-
-    let (_system, own_name) = name.split_once('/').unwrap_or_default();
-    affects(BACKEND, name) || affects(BACKEND, own_name)
+fn is_in_cause(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy) -> bool {
+    is_in_name(cause.kind, &cause.name, affects)
+        || affects(&[Text], &cause.name)
+        || affects(&NAMESPACE, &cause.namespace)
 }
 
-fn is_in_name(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy) -> bool {
-    let name = &cause.name;
-    let is_in_source = match cause.kind {
+/// Whether a redaction affects the attributes from which a name of this kind comes.
+fn is_in_name(
+    kind: CauseKind,
+    name: &str,
+    affects: impl Fn(&[ValueSubject<'_>], &str) -> bool,
+) -> bool {
+    // The name of a database or queue can have its system as a prefix, as in `postgresql/shop`.
+    let (_system, own_name) = name.split_once('/').unwrap_or_default();
+    match kind {
         CauseKind::Service | CauseKind::Consumer | CauseKind::Telemetry => affects(&SERVICE, name),
-        CauseKind::Database | CauseKind::Queue | CauseKind::External => {
-            is_in_backend(name, affects)
+        CauseKind::Database => affects(DATABASE, name) || affects(DATABASE, own_name),
+        CauseKind::Queue => affects(QUEUE, name) || affects(QUEUE, own_name),
+        CauseKind::External => {
+            let is_in_address = |it: &str| affects(HOST, it) || affects(IP_ADDRESS, it);
+            match parse_ip_address(name) {
+                Some(ip) => is_in_address(name) || is_in_address(&ip.to_string()),
+                None => affects(HOST, name),
+            }
         }
         CauseKind::Node | CauseKind::Zone => affects(&LOCATION, name),
-    };
-    is_in_source || affects(&[Text], name) || affects(&NAMESPACE, &cause.namespace)
+    }
+}
+
+/// Reads an IP address, with or without a port.
+fn parse_ip_address(name: &str) -> Option<IpAddr> {
+    let with_port = name.parse::<SocketAddr>().map(|it| it.ip());
+    with_port.or_else(|_| name.parse()).ok()
 }
 
 fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
@@ -289,14 +298,19 @@ mod tests {
         serde_json::to_string(&records).unwrap()
     }
 
+    /// Makes the example record watch the calls to a dependency.
+    fn watch(record: &mut Value, kind: &str, name: &str) {
+        record["baselines"][1]["dependency_kind"] = json!(kind);
+        record["baselines"][1]["part"] = json!(name);
+    }
+
     #[test]
     fn a_host_is_removed_from_baselines_and_symptoms() {
         assert!(redact_host(|_| {}).contains("IOException"));
-
-        for name in ["bank7", "redis/bank7"] {
-            let in_baseline = redact_host(|record| record["baselines"][1]["part"] = json!(name));
-            assert_eq!(in_baseline, "[]");
-        }
+        assert_eq!(
+            redact_host(|record| watch(record, "external", "bank7")),
+            "[]"
+        );
 
         let in_symptom = redact_host(|record| {
             let symptoms = record["incident"]["symptoms"].as_array_mut().unwrap();
@@ -304,6 +318,7 @@ mod tests {
                 "kind": "latency",
                 "service": "web",
                 "dependency": "bank7",
+                "dependencyKind": "external",
                 "summary": "web waits 2 s instead of 5 ms for bank7",
                 "baseline": 0.005,
                 "current": 2.0,
@@ -314,22 +329,28 @@ mod tests {
     }
 
     #[test]
-    fn an_ip_address_is_removed_with_its_port() {
-        let query = r#"{ span.network.peer.address =~ "10[.]0[.]0[.][0-9]" }"#;
-        for name in ["10.0.0.7", "10.0.0.7:8443"] {
-            let records = redact(query, |record| record["baselines"][1]["part"] = json!(name));
-            assert_eq!(records, "[]");
+    fn a_dependency_is_removed_with_its_system_or_port() {
+        let cases = [
+            ("db.namespace", "database", "redis/bank7"),
+            ("messaging.destination.name", "queue", "kafka/bank7"),
+            ("network.peer.address", "external", "10.0.0.7"),
+            ("network.peer.address", "external", "10.0.0.7:8443"),
+        ];
+        for (key, kind, name) in cases {
+            let query = format!(r#"{{ span.{key} =~ "[a-z]{{4}}[0-9]|10[.]0[.]0[.][0-9]" }}"#);
+            assert_eq!(redact(&query, |it| watch(it, kind, name)), "[]", "{name}");
         }
     }
 
     #[test]
-    fn a_service_that_is_named_like_a_host_keeps_its_record() {
-        let record = redact_host(|record| {
-            record["baselines"][1]["part"] = json!("cart2");
-            record["baselines"][1]["calls_service"] = json!(true);
-            record["incident"]["symptoms"][0]["dependency"] = json!("cart2");
-            record["incident"]["symptoms"][0]["callsService"] = json!(true);
-        });
-        assert!(record.contains("IOException"), "{record}");
+    fn a_dependency_that_is_only_named_like_a_host_keeps_its_record() {
+        for kind in ["service", "database", "queue"] {
+            let record = redact_host(|record| {
+                watch(record, kind, "cart2");
+                record["incident"]["symptoms"][0]["dependency"] = json!("cart2");
+                record["incident"]["symptoms"][0]["dependencyKind"] = json!(kind);
+            });
+            assert!(record.contains("IOException"), "{kind}: {record}");
+        }
     }
 }

@@ -14,11 +14,14 @@ use bytes::Bytes;
 use object_store::path::Path;
 use takt_model::TenantId;
 use takt_store_reader::objects::retry_request;
+use tokio::time::timeout;
 
 use crate::{Error, Store};
 
 /// The name of the objects' directory, for [`Store::with_sub_prefix`].
 pub const DIRECTORY: &str = "incidents";
+/// A change is complete without its cleanup, so it waits for that only briefly.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The position of an object in the sequence of a tenant's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,8 +96,10 @@ impl Store {
 
         let mut revisions = self.list_incident_revisions(tenant).await?;
         let newest = revisions.pop();
-        if let Err(error) = self.delete_incident_revisions(tenant, revisions).await {
-            tracing::warn!(%tenant, %error, "cannot delete old incident records; the next change retries");
+        let deletion = self.delete_incident_revisions(tenant, revisions);
+        let deleted = timeout(CLEANUP_TIMEOUT, deletion).await;
+        if !matches!(deleted, Ok(Ok(()))) {
+            tracing::warn!(%tenant, ?deleted, "cannot delete old incident records; the next change retries");
         }
         // The name is also free if this revision has already been replaced and deleted.
         Ok(newest == Some(revision))

@@ -294,7 +294,10 @@ pub(crate) fn delete_temp_files(
         let written = || path.metadata()?.modified();
         // The file may be gone by now, because its write has finished.
         if written().is_ok_and(|at| at.elapsed().is_ok_and(|past| past >= age)) {
-            std::fs::remove_file(&path)?;
+            match std::fs::remove_file(&path) {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                removed => removed?,
+            }
         } else {
             remaining.push(dir.join(object));
         }

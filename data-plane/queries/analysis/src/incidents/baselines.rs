@@ -8,6 +8,7 @@ use takt_query::scan::ServiceMapNodeId;
 use takt_trace::services::NodeKind;
 
 use super::episodes::{Episode, EpisodeSymptom};
+use super::report::CauseKind;
 use super::signals::Signal;
 use crate::harm::Tolerance;
 use crate::timeline::{Series, StepCounts, Timeline};
@@ -31,9 +32,8 @@ pub(super) struct FrozenBaseline {
     namespace: String,
     /// The endpoint, or the name of the callee or queue.
     part: String,
-    /// Whether `part` is the name of a service.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    calls_service: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dependency_kind: Option<CauseKind>,
     tolerance: Tolerance,
 }
 
@@ -46,7 +46,7 @@ impl FrozenBaseline {
                 service: symptom.description.service.clone(),
                 namespace: symptom.description.namespace.clone(),
                 part: symptom.part.clone(),
-                calls_service: symptom.description.calls_service,
+                dependency_kind: symptom.description.dependency_kind,
                 tolerance: symptom.harm.tolerance?,
             })
         };
@@ -58,9 +58,9 @@ impl FrozenBaseline {
         [&self.service, &self.namespace, &self.part]
     }
 
-    /// Returns the name of the database, queue or external host, if the symptom has one.
-    pub(super) fn backend(&self) -> Option<&str> {
-        (self.signal.has_dependency() && !self.calls_service).then_some(&self.part)
+    /// Returns the kind and the name of the callee or queue, if the symptom has one.
+    pub(super) fn dependency(&self) -> Option<(CauseKind, &str)> {
+        Some((self.dependency_kind?, &self.part))
     }
 
     pub(super) fn has_same_series(&self, other: &Self) -> bool {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::HISTORY_MINUTES;
 use super::baselines::{FrozenBaseline, MAX_BASELINES};
 use super::detector::Findings;
-use super::report::{Acceptance, Incident};
+use super::report::{Acceptance, CauseKind, Incident};
 use crate::timeline::Timeline;
 
 /// Maximum number of a tenant's records. The oldest closed ones are removed first.
@@ -55,8 +55,8 @@ pub enum AcceptError {
 #[derive(Debug)]
 pub struct WatchedNames<'a> {
     pub all: Vec<&'a str>,
-    /// The databases, queues and external hosts.
-    pub backends: Vec<&'a str>,
+    /// The callees and queues.
+    pub dependencies: Vec<(CauseKind, &'a str)>,
 }
 
 impl IncidentRecords {
@@ -85,7 +85,7 @@ impl IncidentRecords {
             let baselines = || record.baselines.iter();
             let names = WatchedNames {
                 all: baselines().flat_map(FrozenBaseline::names).collect(),
-                backends: baselines().filter_map(FrozenBaseline::backend).collect(),
+                dependencies: baselines().filter_map(FrozenBaseline::dependency).collect(),
             };
             (&record.incident, names)
         })

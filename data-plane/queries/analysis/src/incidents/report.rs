@@ -75,9 +75,9 @@ pub struct Symptom {
     /// The callee or the queue, for a symptom in calls or messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dependency: Option<String>,
-    /// Whether `dependency` is a service, and not a database, queue or external host.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub calls_service: bool,
+    /// Whether `dependency` is a service, a database, a queue or an external host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dependency_kind: Option<CauseKind>,
     /// A clause without a full stop, such as "checkout fails 12 % of requests to POST /orders".
     pub summary: String,
     /// The measure before and during the incident, in the unit of `kind`.

@@ -5,9 +5,10 @@ use std::cmp::Ordering;
 use serde::{Deserialize, Serialize};
 use takt_query::scan::ServiceMapNodeId;
 use takt_trace::rollup::tally;
+use takt_trace::services::NodeKind;
 
 use super::changes::Change;
-use super::report::{Cause, Symptom, SymptomKind};
+use super::report::{Cause, CauseKind, Symptom, SymptomKind};
 use super::text::{duration, error_name, number, percent};
 use crate::harm::Harm;
 use crate::timeline::StepCounts;
@@ -108,8 +109,8 @@ pub(super) struct Subject<'a> {
     pub(super) service: ServiceMapNodeId<'a>,
     /// The endpoint, the description of the error, or the name of the callee or queue.
     pub(super) part: &'a str,
-    /// Whether `part` is the name of a service.
-    pub(super) calls_service: bool,
+    /// The kind of the callee or queue.
+    pub(super) dependency_kind: Option<NodeKind>,
 }
 
 #[derive(Debug)]
@@ -141,7 +142,7 @@ impl DetectedSymptom<'_> {
             signal,
             service,
             part,
-            calls_service,
+            dependency_kind,
         } = self.subject;
         let (name, change) = (service.name, &self.change);
         let (baseline, current) = (change.before.mean_measure(), change.during.mean_measure());
@@ -184,7 +185,12 @@ impl DetectedSymptom<'_> {
             namespace: service.namespace.to_owned(),
             endpoint: signal.has_endpoint().then(|| part.to_owned()),
             dependency: signal.has_dependency().then(|| part.to_owned()),
-            calls_service,
+            dependency_kind: dependency_kind.map(|kind| match kind {
+                NodeKind::Service => CauseKind::Service,
+                NodeKind::Database => CauseKind::Database,
+                NodeKind::Queue => CauseKind::Queue,
+                NodeKind::External => CauseKind::External,
+            }),
             summary,
             baseline,
             current,

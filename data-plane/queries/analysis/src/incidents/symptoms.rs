@@ -82,7 +82,7 @@ impl<'a> Detector<'_, 'a> {
                 signal,
                 service,
                 part,
-                calls_service: false,
+                dependency_kind: None,
             };
             let requests = series.by_step(self.steps);
             let errors = subject(Signal::EndpointErrors);
@@ -111,7 +111,7 @@ impl<'a> Detector<'_, 'a> {
                 signal,
                 service,
                 part: "",
-                calls_service: false,
+                dependency_kind: None,
             };
             let requests = self.timeline.work_of(service);
             let errors = subject(Signal::ServiceErrors);
@@ -129,7 +129,7 @@ impl<'a> Detector<'_, 'a> {
                 signal: Signal::QueueDelay,
                 service,
                 part: queue.name,
-                calls_service: false,
+                dependency_kind: Some(NodeKind::Queue),
             };
             let min_wait = MIN_QUEUE_LENGTH * median_seconds(&self.timeline.work_of(service));
             let delays = series.by_step(self.steps);
@@ -152,7 +152,7 @@ impl<'a> Detector<'_, 'a> {
                 signal: Signal::ErrorGroup,
                 service,
                 part,
-                calls_service: false,
+                dependency_kind: None,
             };
             let errors = failure_rates(requests, &group.all.by_step(self.steps));
             found.extend(self.test_rate(subject, Distribution::Poisson, &errors, MIN_ADDED_RATE));
@@ -198,7 +198,7 @@ impl<'a> Detector<'_, 'a> {
                     signal,
                     service,
                     part: callee.name,
-                    calls_service: callee.kind == NodeKind::Service,
+                    dependency_kind: Some(callee.kind),
                 };
                 let calls = series.by_step(self.steps);
                 let errors = subject(Signal::UnansweredCalls);

@@ -194,17 +194,17 @@ async fn a_callee_without_spans_can_be_the_cause() {
 }
 
 #[tokio::test]
-async fn a_symptom_says_whether_its_dependency_is_a_service() {
+async fn a_symptom_has_the_kind_of_its_dependency() {
     let cases = [
-        (Fault::Crash, "payment", json!(true)),
-        (Fault::SlowHost, "bank.example.com", Value::Null),
+        (Fault::Crash, "payment", "service"),
+        (Fault::SlowHost, "bank.example.com", "external"),
     ];
-    for (fault, dependency, calls_service) in cases {
+    for (fault, dependency, kind) in cases {
         let fixture = fixture(fault).await;
         let report = get(&fixture, &incidents_from(START)).await;
         let symptoms = report["incidents"][0]["symptoms"].as_array().unwrap();
         let symptom = symptoms.iter().find(|it| it["dependency"] == dependency);
-        assert_eq!(symptom.unwrap()["callsService"], calls_service, "{report}");
+        assert_eq!(symptom.unwrap()["dependencyKind"], kind, "{report}");
         fixture.close().await;
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn suggest_query(input: &str) -> Option<String> {
 /// Returns a condition that finds a trace ID, or another word in any attribute.
 fn search_for_word(input: &str) -> Option<String> {
     // A UUID is more likely a request ID, which an attribute has.
-    let is_uuid = input.split('-').count() == 5;
+    let is_uuid = input.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
     if input.len() >= MIN_TRACE_ID_BYTES
         && !is_uuid
         && let Some(id) = TraceId::parse_pasted(input)
@@ -51,7 +51,7 @@ fn search_for_word(input: &str) -> Option<String> {
         return Some(format!("trace:id = {}", quote(&id.to_unpadded_hex())));
     }
 
-    let is_word = input.starts_with(char::is_alphabetic)
+    let is_word = (is_uuid || input.starts_with(char::is_alphabetic))
         && input
             .chars()
             .all(|it| it.is_alphanumeric() || matches!(it, '-' | '_'));
@@ -91,7 +91,7 @@ fn repair_condition(condition: &str) -> Option<String> {
     // In `ext=.js`, the dot is part of a string. In `.sent=.received`, it begins an attribute.
     let is_dotted_word = value
         .strip_prefix('.')
-        .is_some_and(|it| it.starts_with(char::is_alphabetic));
+        .is_some_and(|it| it.starts_with(char::is_alphabetic) && !it.contains(' '));
     let is_string = is_dotted_word && matches!(operator, "=" | "!=") && !is_attribute(name);
     let name = well_known_name(name).map_or_else(|| with_scope(name), str::to_owned);
     let as_typed = format!("{name} {operator} {value}");
@@ -238,10 +238,11 @@ mod tests {
                 r#"{ trace:id = "4bf92f3577b34da6a3ce929d0e0e4736" }"#,
             ),
             (
-                "f47ac10b-58cc-4372-a567-0e02b2c3d479",
-                r#"{ anyAttribute = "f47ac10b-58cc-4372-a567-0e02b2c3d479" }"#,
+                "547ac10b-58cc-4372-a567-0e02b2c3d479",
+                r#"{ anyAttribute = "547ac10b-58cc-4372-a567-0e02b2c3d479" }"#,
             ),
             (".sent=.received", "{ .sent = .received }"),
+            ("sent=.received * 2", "{ .sent = .received * 2 }"),
             ("span.sent>.received", "{ span.sent > .received }"),
             ("span.size > 2 * 1024", "{ span.size > 2 * 1024 }"),
             ("span.a = span.b * 2", "{ span.a = span.b * 2 }"),
