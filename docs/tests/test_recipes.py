@@ -1,4 +1,4 @@
-"""Checks the recipes of docs/developers/common-changes.md against the source code."""
+"""Checks the recipes for common changes, and the tables of source files, against the source code."""
 
 import re
 import unittest
@@ -46,6 +46,16 @@ def read_recipes() -> Iterator[Recipe]:
         yield Recipe(title, re.compile(model, re.IGNORECASE), paths)
 
 
+def paths_in_table(page: Path, heading: str, last_column: Path) -> Iterator[Path]:
+    """Reads a table whose columns are a name, a directory, files in it, and files in `last_column`."""
+    section = page.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    for row in section.splitlines():
+        if row.startswith("|") and "`" in row:
+            _name, (directory,), files, others = map(CODE.findall, row.strip("|").split("|"))
+            yield from (page.parent / directory / file for file in files)
+            yield from (last_column / file for file in others)
+
+
 def read_sources() -> dict[Path, str]:
     files = (path for root in SOURCE_ROOTS for path in (ROOT / root).rglob("*"))
     return {
@@ -60,6 +70,17 @@ class Recipes(unittest.TestCase):
         for recipe in read_recipes():
             with self.subTest(recipe.title):
                 self.assertEqual([path for path in recipe.paths if not path.exists()], [])
+
+    def test_every_path_in_the_tables_exists(self) -> None:
+        tables = [
+            (ROOT / "ARCHITECTURE.md", "Where to find a feature", ROOT),
+            (ROOT / "web-admin/README.md", "Where to find a screen", ROOT / "web-admin/tests/e2e"),
+        ]
+        for page, heading, last_column in tables:
+            with self.subTest(heading):
+                paths = list(paths_in_table(page, heading, last_column))
+                self.assertTrue(paths)
+                self.assertEqual([path for path in paths if not path.exists()], [])
 
     def test_a_recipe_names_every_source_file_of_its_model(self) -> None:
         sources = read_sources()
