@@ -42,7 +42,7 @@ def read_recipes() -> Iterator[Recipe]:
     for section in PAGE.read_text().split("\n## ")[1:]:
         title, *lines = section.splitlines()
         (model,) = re.findall(r"^Model: `(.+)`$", section, re.MULTILINE)
-        paths = {path for line in lines if line != f"Model: `{model}`" for path in paths_in_step(line)}
+        paths = {path for line in lines for path in paths_in_step(line)}
         yield Recipe(title, re.compile(model, re.IGNORECASE), paths)
 
 

@@ -5,7 +5,7 @@
 //! have the value, the record is deleted. Reports then compute its incident from the redacted spans.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use takt_analysis::{
@@ -15,10 +15,13 @@ use takt_analysis::{
 use takt_attribute_rules::ValueSubject::{self, Attribute, Field, Text};
 use takt_model::{TenantId, TraceId};
 use takt_query_log::Erasure;
+use takt_trace::services::{
+    DATABASE_NAME_KEYS, EXTERNAL_NAME_KEYS, IP_ADDRESS_KEYS, QUEUE_NAME_KEYS, host_without_port,
+};
 
 use crate::Incidents;
 use crate::owner::{OwnerRequest, OwnerResponse};
-use crate::store::RecordError;
+use crate::store::{RecordError, RecordWriter};
 
 /// Number of times that a redaction checks the records, which a running round can still change.
 const MAX_ATTEMPTS: usize = 4;
@@ -40,30 +43,6 @@ const SERVICE: [ValueSubject<'_>; 1] = [Attribute("service.name")];
 const ENDPOINT: [ValueSubject<'_>; 1] = [Field("span:name")];
 const NAMESPACE: [ValueSubject<'_>; 1] = [Attribute("service.namespace")];
 const WATCHED: [ValueSubject<'_>; 3] = [SERVICE[0], NAMESPACE[0], ENDPOINT[0]];
-const HOST: &[ValueSubject<'_>] = &[
-    Attribute("server.address"),
-    Attribute("net.peer.name"),
-    Attribute("peer.hostname"),
-    Attribute("http.host"),
-    Attribute("peer.service"),
-    Attribute("service.peer.name"),
-    Attribute("rpc.service"),
-];
-const DATABASE: &[ValueSubject<'_>] = &[Attribute("db.namespace"), Attribute("db.name")];
-const QUEUE: &[ValueSubject<'_>] = &[
-    Attribute("messaging.destination.template"),
-    Attribute("messaging.destination.name"),
-    Attribute("messaging.source.name"),
-    Attribute("messaging.destination"),
-    Attribute("message_bus.destination"),
-];
-const IP_ADDRESS: &[ValueSubject<'_>] = &[
-    Attribute("network.peer.address"),
-    Attribute("net.sock.peer.addr"),
-    Attribute("net.peer.ip"),
-    Attribute("peer.ipv4"),
-    Attribute("upstream_address"),
-];
 const LOCATION: [ValueSubject<'_>; 4] = [
     Attribute("k8s.node.name"),
     Attribute("host.name"),
@@ -97,18 +76,21 @@ impl Incidents {
 
     /// Returns whether the stored records have changed, and must be checked again.
     async fn erase_stored(&self, tenant: &TenantId, erasure: &Erasure) -> Result<bool, String> {
-        let (removal, next) = match self.0.store.load_for_update(tenant).await {
-            Ok((records, next)) => (Removal::new(&records, erasure), next),
+        let store = &self.0.store;
+        let stored = store.read(tenant).await.map_err(|it| it.to_string())?;
+        let removal = match stored.records {
+            Ok(records) => Removal::new(&records, erasure),
             // An object that cannot be decoded may contain the data. The owner never writes it.
             Err(RecordError::Damaged(_)) => {
-                let cleared = self.0.store.clear_damaged(tenant).await;
-                return cleared.map(|()| true).map_err(|error| error.to_string());
+                let mut writer = RecordWriter::default();
+                let saved = writer.save(store, tenant, stored.next, IncidentRecords::default());
+                return saved.await.map(|_| true).map_err(|it| it.to_string());
             }
             Err(error) => return Err(error.to_string()),
         };
         if removal == Removal::default() {
-            let current = self.0.store.delete_copies(tenant).await;
-            return Ok(current.map_err(|error| error.to_string())? != next);
+            let current = store.delete_copies(tenant).await;
+            return Ok(current.map_err(|it| it.to_string())? != stored.next);
         }
 
         match self.call_owner(tenant, OwnerRequest::Remove(removal)).await {
@@ -143,7 +125,7 @@ impl Removal {
                 || watched
                     .dependencies
                     .iter()
-                    .any(|&(kind, name)| is_in_name(kind, name, affects));
+                    .any(|&(kind, name)| is_in_dependency(kind, name, affects));
             let first = incident.symptoms.first();
             let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
             let is_cause = incident.causes.iter().any(|it| is_in_cause(it, affects));
@@ -206,11 +188,10 @@ fn is_in_symptom(
     symptom: &Symptom,
     affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
 ) -> bool {
-    let dependency = symptom.dependency_kind.zip(symptom.dependency.as_deref());
-    let is_in_dependency = dependency.is_some_and(|(kind, name)| is_in_name(kind, name, affects));
+    let dependency = symptom.dependency.as_deref();
 
     affects(&SERVICE, &symptom.service)
-        || is_in_dependency
+        || dependency.is_some_and(|it| is_in_dependency(symptom.dependency_kind, it, affects))
         || affects(&NAMESPACE, &symptom.namespace)
         || affects(&ENDPOINT, symptom.endpoint.as_deref().unwrap_or_default())
         || affects(&[Text], &symptom.summary)
@@ -223,33 +204,49 @@ fn is_in_cause(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> boo
         || affects(&NAMESPACE, &cause.namespace)
 }
 
+/// A dependency without a stored kind is checked as every kind of backend.
+fn is_in_dependency(
+    kind: Option<CauseKind>,
+    name: &str,
+    affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
+) -> bool {
+    if let Some(kind) = kind {
+        return is_in_name(kind, name, affects);
+    }
+    let backends = [CauseKind::Database, CauseKind::Queue, CauseKind::External];
+    backends.into_iter().any(|kind| {
+        is_in_name(kind, name, affects) || is_in_name(kind, without_system(name), affects)
+    })
+}
+
 /// Whether a redaction affects the attributes from which a name of this kind comes.
 fn is_in_name(
     kind: CauseKind,
     name: &str,
     affects: impl Fn(&[ValueSubject<'_>], &str) -> bool,
 ) -> bool {
-    // The name of a database or queue can have its system as a prefix, as in `postgresql/shop`.
-    let (_system, own_name) = name.split_once('/').unwrap_or_default();
+    // An attribute has either the whole name, or the name without its system or port.
+    let is_in_keys = |keys: &[&[&str]], part: &str| {
+        let subjects = Vec::from_iter(keys.concat().into_iter().map(Attribute));
+        affects(&subjects, name) || affects(&subjects, part)
+    };
+
     match kind {
         CauseKind::Service | CauseKind::Consumer | CauseKind::Telemetry => affects(&SERVICE, name),
-        CauseKind::Database => affects(DATABASE, name) || affects(DATABASE, own_name),
-        CauseKind::Queue => affects(QUEUE, name) || affects(QUEUE, own_name),
+        CauseKind::Database => is_in_keys(DATABASE_NAME_KEYS, without_system(name)),
+        CauseKind::Queue => is_in_keys(QUEUE_NAME_KEYS, without_system(name)),
         CauseKind::External => {
-            let is_in_address = |it: &str| affects(HOST, it) || affects(IP_ADDRESS, it);
-            match parse_ip_address(name) {
-                Some(ip) => is_in_address(name) || is_in_address(&ip.to_string()),
-                None => affects(HOST, name),
-            }
+            let host = host_without_port(name);
+            is_in_keys(EXTERNAL_NAME_KEYS, host)
+                || (host.parse::<IpAddr>().is_ok() && is_in_keys(IP_ADDRESS_KEYS, host))
         }
         CauseKind::Node | CauseKind::Zone => affects(&LOCATION, name),
     }
 }
 
-/// Reads an IP address, with or without a port.
-fn parse_ip_address(name: &str) -> Option<IpAddr> {
-    let with_port = name.parse::<SocketAddr>().map(|it| it.ip());
-    with_port.or_else(|_| name.parse()).ok()
+/// The name of a database or queue can have its system as a prefix, as in `postgresql/shop`.
+fn without_system(name: &str) -> &str {
+    name.split_once('/').map_or(name, |(_system, rest)| rest)
 }
 
 fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> bool) -> bool {
@@ -329,10 +326,19 @@ mod tests {
     }
 
     #[test]
+    fn a_dependency_without_a_kind_is_removed_too() {
+        for name in ["bank7", "redis/bank7"] {
+            let in_baseline = redact_host(|record| record["baselines"][1]["part"] = json!(name));
+            assert_eq!(in_baseline, "[]");
+        }
+    }
+
+    #[test]
     fn a_dependency_is_removed_with_its_system_or_port() {
         let cases = [
             ("db.namespace", "database", "redis/bank7"),
             ("messaging.destination.name", "queue", "kafka/bank7"),
+            ("messaging.rabbitmq.routing_key", "queue", "rabbitmq/bank7"),
             ("network.peer.address", "external", "10.0.0.7"),
             ("network.peer.address", "external", "10.0.0.7:8443"),
         ];

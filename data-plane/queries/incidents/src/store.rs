@@ -41,6 +41,14 @@ struct Document<T> {
     records: T,
 }
 
+/// The newest revision of a tenant's records.
+pub(crate) struct StoredRecords {
+    /// The records, or the reason why they cannot be decoded.
+    pub(crate) records: Result<IncidentRecords, RecordError>,
+    /// The revision that replaces them.
+    pub(crate) next: Revision,
+}
+
 #[derive(Debug)]
 pub(crate) struct RecordStore(Store);
 
@@ -50,35 +58,21 @@ impl RecordStore {
     }
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<IncidentRecords, RecordError> {
-        let (records, _next) = self.load_for_update(tenant).await?;
-        Ok(records)
+        self.read(tenant).await?.records
     }
 
-    /// Also returns the revision that replaces the records.
-    pub(crate) async fn load_for_update(
-        &self,
-        tenant: &TenantId,
-    ) -> Result<(IncidentRecords, Revision), RecordError> {
-        match timeout(TIMEOUT, self.0.read_incident_records(tenant)).await?? {
-            Some((revision, bytes)) => {
-                let records = blocking(move || decode(&bytes)).await?;
-                Ok((records, revision.next()))
-            }
-            None => Ok((IncidentRecords::default(), Revision::FIRST)),
-        }
-    }
-
-    /// Replaces damaged records with none, unless another process has replaced them.
-    pub(crate) async fn clear_damaged(&self, tenant: &TenantId) -> Result<(), RecordError> {
+    pub(crate) async fn read(&self, tenant: &TenantId) -> Result<StoredRecords, RecordError> {
         let stored = timeout(TIMEOUT, self.0.read_incident_records(tenant)).await??;
-        if let Some((revision, bytes)) = stored
-            && let Err(RecordError::Damaged(_)) = blocking(move || decode(&bytes)).await
-        {
-            let empty = encode(&IncidentRecords::default())?;
-            let write = self.0.put_incident_records(tenant, revision.next(), empty);
-            timeout(TIMEOUT, write).await??;
-        }
-        Ok(())
+        Ok(match stored {
+            Some((revision, bytes)) => StoredRecords {
+                records: blocking(move || decode(&bytes)).await,
+                next: revision.next(),
+            },
+            None => StoredRecords {
+                records: Ok(IncidentRecords::default()),
+                next: Revision::FIRST,
+            },
+        })
     }
 
     /// Deletes the copies that interrupted changes have left. Returns the revision that replaces
@@ -112,10 +106,16 @@ impl RecordWriter {
         self.finish_write().await?;
 
         for _ in 0..MAX_ATTEMPTS {
-            let (stored, revision) = store.load_for_update(tenant).await?;
-            let mut records = stored.clone();
+            let stored = store.read(tenant).await?;
+            let before = stored.records?;
+            let mut records = before.clone();
             let result = change(&mut records);
-            if records == stored || self.save(store, tenant, revision, records.clone()).await? {
+            if records == before {
+                return Ok((records, result));
+            }
+
+            let saved = self.save(store, tenant, stored.next, records.clone());
+            if saved.await? {
                 return Ok((records, result));
             }
         }
@@ -123,7 +123,7 @@ impl RecordWriter {
     }
 
     /// Returns false if another process has changed the records.
-    async fn save(
+    pub(crate) async fn save(
         &mut self,
         store: &RecordStore,
         tenant: &TenantId,

@@ -21,7 +21,10 @@ pub mod tokens;
 mod tree;
 mod urls;
 
-pub use self::attributes::{ENVIRONMENT, NAMESPACE, columns, error_columns};
+pub use self::attributes::{
+    DATABASE_NAME_KEYS, ENVIRONMENT, EXTERNAL_NAME_KEYS, IP_ADDRESS_KEYS, NAMESPACE,
+    QUEUE_NAME_KEYS, columns, error_columns,
+};
 pub(crate) use self::calls::CallFailureEffect;
 pub use self::calls::{CallOutcome, ServiceCall};
 pub use self::error_description::ErrorDescription;
@@ -31,7 +34,7 @@ pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids, uuid_length};
 pub use self::node::{Node, NodeKind, NodeTable, ServiceName, UNKNOWN_SERVICE};
 pub use self::own_time::HandledRequest;
 pub use self::requests::SpanWorkKind;
-pub use self::urls::{url_parts, without_credentials};
+pub use self::urls::{host_without_port, url_parts, without_credentials};
 
 use std::borrow::Cow;
 

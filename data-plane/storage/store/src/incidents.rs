@@ -168,9 +168,10 @@ mod tests {
     use std::sync::Arc;
 
     use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
 
     use super::*;
-    use crate::Metrics;
+    use crate::{Metrics, Settings};
 
     #[tokio::test]
     async fn a_write_that_has_missed_other_changes_is_rejected() {
@@ -191,5 +192,42 @@ mod tests {
         assert_eq!(newest, Some((Revision(10), "current".into())));
         let revisions = store.list_incident_revisions(&tenant).await.unwrap();
         assert_eq!(revisions, [Revision(10)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_does_not_wait_for_a_deletion_that_hangs() {
+        let slow_deletions = ThrottleConfig {
+            wait_delete_per_call: Duration::from_hours(1),
+            ..ThrottleConfig::default()
+        };
+        let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow_deletions));
+        let store = Store::from_client(objects, "".into(), 0, Metrics::default());
+        let tenant = TenantId::for_single_tenant_mode();
+
+        for revision in [Revision(0), Revision(1)] {
+            let written = store.put_incident_records(&tenant, revision, "records".into());
+            let in_time = timeout(2 * CLEANUP_TIMEOUT, written).await;
+            assert!(in_time.unwrap().unwrap());
+        }
+    }
+
+    #[tokio::test]
+    async fn old_revisions_and_temporary_files_are_deleted_from_a_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let store = Store::open(&Settings::local(root.path().into()), Metrics::default()).unwrap();
+        let tenant = TenantId::for_single_tenant_mode();
+        let dir = root.path().join("@incidents").join(tenant.as_str());
+        std::fs::create_dir_all(&dir).unwrap();
+        for name in ["records", "records.9", "records.10", "records.11#1"] {
+            let file = std::fs::File::create(dir.join(name)).unwrap();
+            file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+
+        let newest = store.delete_old_incident_records(&tenant).await.unwrap();
+
+        assert_eq!(newest, Some(Revision(10)));
+        let files = std::fs::read_dir(&dir).unwrap();
+        let names: Vec<_> = files.map(|it| it.unwrap().file_name()).collect();
+        assert_eq!(names, ["records.10"]);
     }
 }

@@ -59,8 +59,10 @@ impl FrozenBaseline {
     }
 
     /// Returns the kind and the name of the callee or queue, if the symptom has one.
-    pub(super) fn dependency(&self) -> Option<(CauseKind, &str)> {
-        Some((self.dependency_kind?, &self.part))
+    pub(super) fn dependency(&self) -> Option<(Option<CauseKind>, &str)> {
+        self.signal
+            .has_dependency()
+            .then_some((self.dependency_kind, &self.part))
     }
 
     pub(super) fn has_same_series(&self, other: &Self) -> bool {

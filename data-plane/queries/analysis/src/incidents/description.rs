@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_trace::services::{ErrorDescription, NodeKind};
+use takt_trace::services::ErrorDescription;
 
 use super::anomalies::{Anomaly, AnomalyKind, Cell, Sides};
 use super::episodes::Episode;
@@ -34,11 +34,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
                 (CauseKind::Consumer, &*it.name, &*it.namespace)
             }
             Scope::Service(it, _) => (CauseKind::Service, &*it.name, &*it.namespace),
-            Scope::Backend(it) if it.kind == NodeKind::Database => {
-                (CauseKind::Database, &*it.name, "")
-            }
-            Scope::Backend(it) if it.kind == NodeKind::Queue => (CauseKind::Queue, &*it.name, ""),
-            Scope::Backend(it) => (CauseKind::External, &*it.name, ""),
+            Scope::Backend(it) => (it.kind.into(), &*it.name, ""),
             Scope::Location {
                 level: Level::Node,
                 name,

@@ -55,8 +55,8 @@ pub enum AcceptError {
 #[derive(Debug)]
 pub struct WatchedNames<'a> {
     pub all: Vec<&'a str>,
-    /// The callees and queues.
-    pub dependencies: Vec<(CauseKind, &'a str)>,
+    /// The callees and queues, with their kind if the record has it.
+    pub dependencies: Vec<(Option<CauseKind>, &'a str)>,
 }
 
 impl IncidentRecords {

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use takt_query::scan::ServiceSelection;
-use takt_trace::services::ServiceName;
+use takt_trace::services::{NodeKind, ServiceName};
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -147,6 +147,17 @@ pub enum CauseKind {
     Zone,
     /// Spans are missing, while the application may be healthy.
     Telemetry,
+}
+
+impl From<NodeKind> for CauseKind {
+    fn from(kind: NodeKind) -> Self {
+        match kind {
+            NodeKind::Service => Self::Service,
+            NodeKind::Database => Self::Database,
+            NodeKind::Queue => Self::Queue,
+            NodeKind::External => Self::External,
+        }
+    }
 }
 
 /// The parts of a service to which a cause is narrowed down.

@@ -185,12 +185,7 @@ impl DetectedSymptom<'_> {
             namespace: service.namespace.to_owned(),
             endpoint: signal.has_endpoint().then(|| part.to_owned()),
             dependency: signal.has_dependency().then(|| part.to_owned()),
-            dependency_kind: dependency_kind.map(|kind| match kind {
-                NodeKind::Service => CauseKind::Service,
-                NodeKind::Database => CauseKind::Database,
-                NodeKind::Queue => CauseKind::Queue,
-                NodeKind::External => CauseKind::External,
-            }),
+            dependency_kind: dependency_kind.map(CauseKind::from),
             summary,
             baseline,
             current,

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId};
 use takt_trace::rollup::tally;
-use takt_trace::services::NodeKind;
+use takt_trace::services::{NodeKind, host_without_port};
 
 use super::periods::ReportPeriods;
 use super::stats::{RequestStats, SparseCounts};
@@ -203,16 +203,6 @@ fn peer_address(peer: ServiceMapNodeId<'_>) -> &str {
         peer.name
     } else {
         peer.server
-    }
-}
-
-/// Returns a server's host without its port.
-fn host_without_port(server: &str) -> &str {
-    match server.rsplit_once(':') {
-        Some((host, _)) if !host.contains(':') || host.ends_with(']') => {
-            host.trim_matches(['[', ']'])
-        }
-        _ => server,
     }
 }
 

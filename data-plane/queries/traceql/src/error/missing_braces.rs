@@ -95,8 +95,8 @@ fn repair_condition(condition: &str) -> Option<String> {
     let is_string = is_dotted_word && matches!(operator, "=" | "!=") && !is_attribute(name);
     let name = well_known_name(name).map_or_else(|| with_scope(name), str::to_owned);
     let as_typed = format!("{name} {operator} {value}");
-    let is_literal = !is_string && needs_no_quotes(&name, operator, value);
-    if is_literal && parse(&format!("{{ {as_typed} }}")).is_ok() {
+    let keeps_value = !is_string && needs_no_quotes(&name, operator, value);
+    if keeps_value && parse(&format!("{{ {as_typed} }}")).is_ok() {
         return Some(as_typed);
     }
 

@@ -15,6 +15,40 @@ pub(super) const EXCEPTION_KEYS: [&str; 3] = [
     "exception.stacktrace",
 ];
 
+const PEER_NAME: [&str; 2] = ["service.peer.name", "peer.service"];
+const HOST: [&str; 3] = ["server.address", "net.peer.name", "peer.hostname"];
+const AUTHORITY: [&str; 1] = ["http.host"];
+const SOCKET_ADDRESS: [&str; 5] = [
+    "network.peer.address",
+    "net.sock.peer.addr",
+    "net.peer.ip",
+    "peer.ipv4",
+    "upstream_address",
+];
+const RPC_SERVICE: [&str; 1] = ["rpc.service"];
+const DATABASE_NAME: [&str; 3] = ["db.namespace", "db.name", "db.redis.database_index"];
+const DESTINATION: [&str; 5] = [
+    "messaging.destination.template",
+    "messaging.destination.name",
+    "messaging.source.name",
+    "messaging.destination",
+    "message_bus.destination",
+];
+const ROUTING_KEY: [&str; 3] = [
+    "rabbitmq.destination.routing_key",
+    "messaging.rabbitmq.destination.routing_key",
+    "messaging.rabbitmq.routing_key",
+];
+
+/// The keys from which a database gets its name.
+pub const DATABASE_NAME_KEYS: &[&[&str]] = &[&DATABASE_NAME];
+/// The keys from which a queue gets its name.
+pub const QUEUE_NAME_KEYS: &[&[&str]] = &[&DESTINATION, &ROUTING_KEY];
+/// The keys from which an external node gets its name, apart from those of URLs and IP addresses.
+pub const EXTERNAL_NAME_KEYS: &[&[&str]] = &[&PEER_NAME, &RPC_SERVICE, &HOST, &AUTHORITY];
+/// The further keys from which an external node can get an IP address as its name.
+pub const IP_ADDRESS_KEYS: &[&[&str]] = &[&SOCKET_ADDRESS];
+
 /// Defines [`SpanAttributes`] and the list of its keys from one table.
 macro_rules! span_attributes {
     ($($field:ident: $keys:expr,)+) => {
@@ -35,14 +69,14 @@ macro_rules! span_attributes {
 }
 
 span_attributes! {
-    peer_name: ["service.peer.name", "peer.service"],
-    host: ["server.address", "net.peer.name", "peer.hostname"],
+    peer_name: PEER_NAME,
+    host: HOST,
     port: ["server.port", "net.peer.port", "peer.port"],
     url: ["url.full", "http.url"],
-    authority: ["http.host"],
-    socket_address: ["network.peer.address", "net.sock.peer.addr", "net.peer.ip", "peer.ipv4", "upstream_address"],
+    authority: AUTHORITY,
+    socket_address: SOCKET_ADDRESS,
     socket_port: ["network.peer.port", "net.sock.peer.port"],
-    rpc_service: ["rpc.service"],
+    rpc_service: RPC_SERVICE,
     rpc_method: ["rpc.method"],
     http_status: ["http.response.status_code", "http.status_code"],
     grpc_status: ["rpc.grpc.status_code", "rpc.response.status_code", "grpc.status_code"],
@@ -51,25 +85,15 @@ span_attributes! {
     proxy_flags: ["response_flags"],
     sidecar_of: ["istio.canonical_service"],
     database_system: ["db.system.name", "db.system"],
-    database_name: ["db.namespace", "db.name", "db.redis.database_index"],
+    database_name: DATABASE_NAME,
     database_operation: ["db.operation.name", "db.operation"],
     queue_system: ["messaging.system"],
     celery_action: ["celery.action"],
-    destination: [
-        "messaging.destination.template",
-        "messaging.destination.name",
-        "messaging.source.name",
-        "messaging.destination",
-        "message_bus.destination",
-    ],
+    destination: DESTINATION,
     is_temporary: ["messaging.destination.temporary", "messaging.source.temporary"],
     is_anonymous: ["messaging.destination.anonymous", "messaging.source.anonymous"],
     legacy_is_temporary: ["messaging.temp_destination"],
-    routing_key: [
-        "rabbitmq.destination.routing_key",
-        "messaging.rabbitmq.destination.routing_key",
-        "messaging.rabbitmq.routing_key",
-    ],
+    routing_key: ROUTING_KEY,
     operation_type: ["messaging.operation.type"],
     operation_name: ["messaging.operation", "messaging.operation.name"],
     message_count: ["messaging.batch.message_count"],

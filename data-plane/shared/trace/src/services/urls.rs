@@ -8,6 +8,17 @@ const AUTHORITY_ENDS: [char; 3] = ['/', '?', '#'];
 /// The keys of a password in a connection string, in lower case.
 const PASSWORD_KEYS: [&str; 2] = ["password=", "pwd="];
 
+/// Returns a server's host without its port.
+#[must_use]
+pub fn host_without_port(server: &str) -> &str {
+    match server.rsplit_once(':') {
+        Some((host, _)) if !host.contains(':') || host.ends_with(']') => {
+            host.trim_matches(['[', ']'])
+        }
+        _ => server,
+    }
+}
+
 /// Returns the host and port of a URL, without credentials, and its path.
 #[must_use]
 pub fn url_parts(url: &str) -> Option<(&str, &str)> {

@@ -1,15 +1,14 @@
 //! Tests the records that background detection keeps, while a manual clock advances.
 
+mod storage;
+
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::{Extension, Router};
-use object_store::memory::InMemory;
-use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
-use takt_incidents::Incidents;
+use takt_incidents::{Frontends, Incidents};
 use takt_kit::{Clock as _, ManualClock};
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_policy::access_filter::{AccessFilter, Redaction, VisibilityRule};
@@ -17,7 +16,6 @@ use takt_policy::selector::Selector;
 use takt_query::{RequestContext, Settings};
 use takt_query_log::Erasure;
 use takt_store::Store;
-use takt_store::incidents::Revision;
 
 use super::{SERVER, SINGLE};
 use crate::fixture::{
@@ -92,11 +90,15 @@ impl World {
     }
 
     fn start_frontend(&self) -> Frontend {
+        self.start_frontend_among(None)
+    }
+
+    fn start_frontend_among(&self, frontends: Option<Box<dyn Frontends>>) -> Frontend {
         let clock = Arc::new(self.clock.clone());
         let executor = self.fixture.another_with_clock(Settings::default(), clock);
         let settings = takt_incidents::Settings::default();
         let mut registry = Registry::default();
-        let incidents = Incidents::new(settings, &executor, &self.store, None, &mut registry);
+        let incidents = Incidents::new(settings, &executor, &self.store, frontends, &mut registry);
         Frontend {
             pages: pages_with_incidents(&executor, incidents.clone()),
             context: RequestContext::new(&executor),
@@ -490,77 +492,6 @@ async fn a_redaction_removes_its_traces_and_values_but_no_acceptance() {
     let response = ask_of(&frontend.pages, &format!("/api/incidents/{id}")).await;
     assert_eq!(response.status, 404);
     assert_eq!(frontend.list("since=1h").await[0]["id"], Value::Null);
-    world.fixture.close().await;
-}
-
-#[tokio::test]
-async fn two_owners_keep_each_others_changes() {
-    // Both owners read the records before either has written them.
-    let slow_writes = ThrottleConfig {
-        wait_put_per_call: Duration::from_millis(200),
-        ..ThrottleConfig::default()
-    };
-    let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow_writes));
-    let mut world = World::new().await;
-    world.store = Store::from_client(objects, "".into(), 0, takt_store::Metrics::default());
-    let (old_owner, id) = world.open_incident().await;
-    let new_owner = world.start_frontend();
-
-    let tenant = TenantId::for_single_tenant_mode();
-    let erasure = Erasure::new(r#"{ .user = "wendolyn" }"#, [].into(), None);
-    let (status, erased) = tokio::join!(
-        old_owner.accept(&id),
-        new_owner.incidents.erase(&tenant, &erasure)
-    );
-    assert_eq!((status, erased), (200, Ok(())));
-
-    let record = new_owner.record(&id).await;
-    assert!(record["accepted"].is_object(), "{record}");
-    assert!(!record.to_string().contains("wendolyn"), "{record}");
-    world.fixture.close().await;
-}
-
-#[tokio::test]
-async fn a_new_owner_sees_that_the_old_one_has_accepted_a_long_incident() {
-    let world = World::new().await;
-    let (old_owner, id) = world.open_incident().await;
-    let new_owner = world.start_frontend();
-    for _ in 0..6 {
-        world.step(&new_owner, 55, Health::Failing).await;
-    }
-
-    assert_eq!(old_owner.accept(&id).await, 200);
-    let incidents = world.step(&new_owner, 2, Health::Failing).await;
-    assert!(incidents[0]["accepted"].is_object(), "{incidents:?}");
-    world.fixture.close().await;
-}
-
-#[tokio::test]
-async fn damaged_records_are_reported_and_never_overwritten() {
-    let world = World::new().await;
-    let tenant = TenantId::for_single_tenant_mode();
-    let damage = world
-        .store
-        .put_incident_records(&tenant, Revision::FIRST, "damaged".into());
-    assert!(damage.await.unwrap());
-    world.pass(5, Health::Failing).await;
-
-    let frontend = world.start_frontend();
-    frontend
-        .incidents
-        .examine_tenants(&[tenant.clone()].into())
-        .await;
-    assert_eq!(frontend.counter("round_failures"), 1);
-    let response = ask_of(&frontend.pages, "/api/incidents?since=1h").await;
-    assert_eq!(response.json()["incidents"][0]["start"], 60 * ONSET);
-    assert!(response.warning.unwrap().contains("damaged"));
-    let stored = world.store.read_incident_records(&tenant).await.unwrap();
-    assert_eq!(stored, Some((Revision::FIRST, "damaged".into())));
-
-    let erasure = Erasure::new(r#"{ .user = "wendolyn" }"#, [].into(), None);
-    frontend.incidents.erase(&tenant, &erasure).await.unwrap();
-    let recorded = world.step(&frontend, 2, Health::Failing).await;
-    assert!(recorded[0]["id"].is_string());
     world.fixture.close().await;
 }
 
