@@ -206,7 +206,7 @@ mod tests {
 
         for revision in [Revision(0), Revision(1)] {
             let written = store.put_incident_records(&tenant, revision, "records".into());
-            let in_time = timeout(2 * CLEANUP_TIMEOUT, written).await;
+            let in_time = timeout(Duration::from_secs(4), written).await;
             assert!(in_time.unwrap().unwrap());
         }
     }

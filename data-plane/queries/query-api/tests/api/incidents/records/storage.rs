@@ -111,7 +111,7 @@ async fn a_redaction_deletes_a_revision_that_a_crash_has_left() {
     objects.put(&leftover, "ada".into()).await.unwrap();
 
     let tenant = TenantId::for_single_tenant_mode();
-    let erasure = Erasure::new(r#"{ .user = "somebody-else" }"#, [].into(), None);
+    let erasure = Erasure::new(r#"{ .user = "unrelated" }"#, [].into(), None);
     frontend.incidents.erase(&tenant, &erasure).await.unwrap();
 
     assert!(objects.head(&leftover).await.is_err());
