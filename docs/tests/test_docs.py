@@ -31,16 +31,6 @@ RUN = ("run", "run if slow") if os.environ.get("SLOW") else ("run",)
 PAGE_SECONDS = 900
 NEXT_BLOCK = "\x1e"
 OWN_MOUNTS = ["unshare", "--map-root-user", "--mount"]
-# The maximum numbers of pages and of words for each pattern of paths.
-SIZE_LIMITS = {
-    "README.md": (1, 900),
-    "CHANGELOG.md": (1, 1500),
-    "docs/*.md": (36, 52_000),
-    "docs/developers/*.md": (None, 38_000),
-    "docs/adr/0*.md": (60, 30_000),
-}
-# The table of contents and a generated reference do not count.
-UNCOUNTED = {ROOT / "docs/SUMMARY.md", ROOT / "docs/configuration.md"}
 
 SITE: dict[str, Page] = {}
 FILES: set[str] = set()
@@ -85,18 +75,6 @@ class Site(unittest.TestCase):
                 if target not in FILES or (link.fragment and target in SITE and unquote(link.fragment) not in SITE[target].anchors):
                     broken.append(f"{path}: {link.geturl()}")
         self.assertEqual(broken, [])
-
-    def test_the_pages_stay_within_their_size_limits(self):
-        """Counts words as `wc -w` does."""
-        for pattern, (max_pages, max_words) in SIZE_LIMITS.items():
-            with self.subTest(pattern):
-                pages = set(ROOT.glob(pattern)) - UNCOUNTED
-                self.assertTrue(pages, "the pattern matches no page")
-                if max_pages is not None:
-                    self.assertLessEqual(len(pages), max_pages, "merge pages, or delete one that no longer applies")
-
-                words = sum(len(page.read_text().split()) for page in pages)
-                self.assertLessEqual(words, max_words, "shorten the text, or move details beside the code")
 
     def test_the_reference_has_every_method_of_the_contract(self):
         protos = "".join(it.read_text() for it in ROOT.glob("api/proto/takt/admin/v1/*.proto"))

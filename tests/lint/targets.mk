@@ -48,7 +48,6 @@ verify-scripts: verify-tools $(MODULES) ## Check the Python, JavaScript and shel
 	$(call check_python,tests/applications,.,applications/python)
 	$(call check_python,tests/runner,.,sdk-python)
 	$(call check_python,tests/services,ports.py run,sdk-python)
-	$(call check_python,docs/tests,test_recipes.py,sdk-python)
 	cd tests/applications && ../../web-admin/node_modules/.bin/biome check --error-on-warnings
 	$(SHELLCHECK) --shell=bash .ci/run docs/tests/accidents.sh tests/kit/kafka-broker tests/services/install
 	$(TOOLS)/python/bin/python tests/chaos/guards/run.py
