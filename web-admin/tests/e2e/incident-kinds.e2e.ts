@@ -9,6 +9,8 @@ function mockReport(now: number): IncidentReport {
     start,
     baselineStart: start - 900,
     summary,
+    failedRequests: 0,
+    delayedRequests: 0,
     symptoms: [{ kind: "errors", service, summary: `${service} fails requests`, baseline: 0, current: 0.12 }],
     endpoints: [],
     causes: [],

@@ -23,6 +23,7 @@ async function mockRecord(page: Page, ageSeconds = 900) {
     baselineStart: start - 900,
     summary: SUMMARY,
     failedRequests: 1200,
+    delayedRequests: 0,
     symptoms: [{ kind: "errors", service: "checkout", summary: "checkout fails requests", baseline: 0, current: 0.12 }],
     endpoints: [],
     causes: [{ kind: "service", name: "payments", summary: "payments fails.", evidence: [], examples: [] }],
@@ -30,7 +31,7 @@ async function mockRecord(page: Page, ageSeconds = 900) {
   };
   const state = { incident, rejection: undefined as { status: number; body: string } | undefined, acceptances: 0 };
   const report = (from: number, incidents: Incident[]): { json: IncidentReport } => ({
-    json: { status: "COMPLETE", start: from, end: incident.end ?? now, stepSeconds: 60, incidents },
+    json: { status: "COMPLETE", start: from, end: incident.end ?? now, stepSeconds: 60, incidents, minorChanges: [] },
   });
 
   await page.route(/\/api\/incidents/, (route) => {
@@ -154,7 +155,14 @@ test("a record opens outside the time range, and refreshes until it ends", async
 test("a long incident says which time its figures cover", async ({ page }) => {
   const { incident } = await mockRecord(page, 6 * 3600);
   const end = incident.start + 4 * 3600;
-  const json = { status: "COMPLETE", start: incident.chart.start, end, stepSeconds: 60, incidents: [incident] };
+  const json = {
+    status: "COMPLETE",
+    start: incident.chart.start,
+    end,
+    stepSeconds: 60,
+    incidents: [incident],
+    minorChanges: [],
+  };
   await page.route(`**/api/incidents/${ID}*`, (route) => route.fulfill({ json }));
   await page.goto(`incidents?id=${ID}`);
   const minute = new Date(1000 * end).toISOString().slice(11, 16);

@@ -12,7 +12,7 @@ export function readRules(layer: GetOverridesResponse): AttributeRule[] | Error 
   if (unreadable) return new Error(`This server cannot read the tenant's rules: ${unreadable}`);
 
   const limit = effectiveRules(layer);
-  if (!limit) return new Error("This server is too old for attribute rules. Upgrade all processes first.");
+  if (!limit) return new Error("The server's response lacks the tenant's rules.");
   return JSON.parse(limit.value || "[]") as AttributeRule[];
 }
 

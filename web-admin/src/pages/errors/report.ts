@@ -53,9 +53,8 @@ export const errorGroupLink = ({ service, namespace, type, message, frames }: Er
   },
 });
 
-/** Returns the group that a link names. A link from an earlier release has no frames, and leads to the first match. */
+/** Returns the group that a link names. */
 export function findLinkedGroup(groups: readonly ErrorGroupStats[], key: ErrorGroupKey, frames: string | undefined) {
   const matches = groups.filter((group) => errorGroupId({ ...group, frames: [] }) === errorGroupId(key));
-  const exact = matches.find((group) => group.frames?.join(FRAME_SEPARATOR) === frames);
-  return exact ?? (frames ? undefined : matches[0]);
+  return matches.find((group) => group.frames?.join(FRAME_SEPARATOR) === frames);
 }

@@ -43,7 +43,7 @@ function IncidentsInRange() {
     );
   const content = (report: IncidentReport) => {
     if (began === undefined || !selected) {
-      const { incidents, minorChanges = [] } = report;
+      const { incidents, minorChanges } = report;
       return (
         <>
           <IncidentList incidents={incidents} search={search} />

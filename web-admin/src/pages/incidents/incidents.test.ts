@@ -21,6 +21,8 @@ const incident = (service: string, start: number, end?: number): Incident => ({
   ...(end && { end }),
   baselineStart: start - 1800,
   summary: "",
+  failedRequests: 0,
+  delayedRequests: 0,
   symptoms: [{ kind: "errors", service, summary: "", baseline: 0, current: 0.3 }],
   endpoints: [],
   causes: [],
@@ -112,13 +114,13 @@ test("a change without causes was examined only if its summary says so", () => {
   expect(wasExamined({ ...incident("cart", 9000), summary: "cart is slow." })).toBe(false);
 });
 
-const report = (incidents: Incident[], minorChanges?: Incident[]): IncidentReport => ({
+const report = (incidents: Incident[], minorChanges: Incident[] = []): IncidentReport => ({
   status: "COMPLETE",
   start: 0,
   end: 10_000,
   stepSeconds: 60,
   incidents,
-  ...(minorChanges && { minorChanges }),
+  minorChanges,
 });
 
 test("each link opens its own minor change, even if others began at the same time", () => {

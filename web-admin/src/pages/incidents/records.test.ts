@@ -22,6 +22,8 @@ const incident = (fields: Partial<Incident> = {}): Incident => ({
   start: 9000,
   baselineStart: 7200,
   summary: "",
+  failedRequests: 0,
+  delayedRequests: 0,
   symptoms: [{ kind: "errors", service: "cart", summary: "", baseline: 0, current: 0.3 }],
   endpoints: [],
   causes: [],
@@ -41,7 +43,14 @@ test("a permanent link has only the tenant and the ID", () => {
 });
 
 test("the links of a record cover its chart, in all environments", () => {
-  const report = { status: "COMPLETE" as const, start: 7200, end: 9600, stepSeconds: 60, incidents: [] };
+  const report = {
+    status: "COMPLETE" as const,
+    start: 7200,
+    end: 9600,
+    stepSeconds: 60,
+    incidents: [],
+    minorChanges: [],
+  };
   expect(recordScope(report, "shop")).toEqual({ tenant: "shop", environment: "*", from: 7200, to: 9600 });
 });
 
@@ -66,7 +75,14 @@ test("a record can change until shortly after its end, unless it is accepted", (
 });
 
 test("the figures of a record are old if its incident lasted much longer than its chart", () => {
-  const report = { status: "COMPLETE" as const, start: 7200, end: 9600, stepSeconds: 60, incidents: [] };
+  const report = {
+    status: "COMPLETE" as const,
+    start: 7200,
+    end: 9600,
+    stepSeconds: 60,
+    incidents: [],
+    minorChanges: [],
+  };
   expect(hasOldFigures(incident(), report, 9720)).toBe(false);
   expect(hasOldFigures(incident(), report, 30_000)).toBe(true);
   expect(hasOldFigures(incident({ end: 9540 }), report, 30_000)).toBe(false);

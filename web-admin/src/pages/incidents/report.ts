@@ -37,9 +37,9 @@ export type Incident = {
   end?: number;
   baselineStart: number;
   summary: string;
-  /** Estimates beyond the usual numbers. Older servers omit them. */
-  failedRequests?: number;
-  delayedRequests?: number;
+  /** Estimates beyond the usual numbers. */
+  failedRequests: number;
+  delayedRequests: number;
   symptoms: [Symptom, ...Symptom[]];
   endpoints: { service: string; namespace?: string; name: string }[];
   causes: IncidentCause[];
@@ -53,8 +53,8 @@ export type IncidentReport = ReportStatus & {
   end: number;
   stepSeconds: number;
   incidents: Incident[];
-  /** Changes that harm too few requests to be incidents. Older servers omit them. */
-  minorChanges?: Incident[];
+  /** Changes that harm too few requests to be incidents. */
+  minorChanges: Incident[];
 };
 
 /** The name of a `telemetry` cause that affects all services. */

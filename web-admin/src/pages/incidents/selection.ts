@@ -25,7 +25,7 @@ export type SelectedIncident = { incident: Incident; isMinor: boolean; isExact: 
  * into an incident. A notification's link names no service, and never selects a minor change.
  */
 export function selectIncident(
-  { incidents, minorChanges = [], stepSeconds }: IncidentReport,
+  { incidents, minorChanges, stepSeconds }: IncidentReport,
   { began, service, minor }: Pick<IncidentsSearch, "began" | "service" | "minor">,
 ): SelectedIncident | undefined {
   if (began === undefined) return undefined;

@@ -27,6 +27,8 @@ test("only an incident about the same failures replaces their banner", () => {
     start: 0,
     baselineStart: 0,
     summary: "",
+    failedRequests: 0,
+    delayedRequests: 0,
     symptoms: [{ kind, service, summary: "", baseline: 0, current: 1 }],
     endpoints: [],
     causes: [],
