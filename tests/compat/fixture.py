@@ -4,9 +4,11 @@ import json
 import re
 import tarfile
 import time
+from collections import defaultdict
 from pathlib import Path
 
 from harness import Api, Json, Sandbox
+from receiver import Received
 
 RELEASES = Path(__file__).parent / "releases"
 ADMIN = "takt.admin.v1."
@@ -26,7 +28,7 @@ class Fixture:
         self.spans: dict[str, int] = described["spans"]
         self.written_at: int = described["written_at"]
         self.packed_at: int = described["packed_at"]
-        self.has_queued_samples = False
+        self.received: Received = defaultdict(list)
         self.move_expiring_records_to_today()
 
     def move_expiring_records_to_today(self) -> None:
@@ -41,7 +43,8 @@ class Fixture:
         for file in self.box.directory.glob("data/journal/refused.txt"):
             file.write_text(re.sub(r"^\d+", str(now), file.read_text(), flags=re.MULTILINE))
         for file in self.box.directory.glob("data/journal/ruler.json"):
-            file.write_text(re.sub(r'"current_at":\d+', f'"current_at":{now * 10**9}', file.read_text()))
+            state = re.sub(r'"current_at":\d+', f'"current_at":{now * 10**9}', file.read_text())
+            file.write_text(re.sub(r'"expires_at":\d+', f'"expires_at":{(now + DAY_SECONDS) * 10**9}', state))
         for file in self.box.directory.glob("**/@problems/*"):
             file.touch()
 

@@ -90,7 +90,8 @@ def unknown_keys(binary: str, keys: Iterable[str]) -> dict[str, list[str]]:
     config: Json = {}
     for key in keys:
         *sections, name = key.split(".")
-        nested: Json = {name: None}
+        # An unknown key without a value could be part of a secret, so the error would not name it.
+        nested: Json = {name: []}
         for section in reversed(sections):
             nested = {section: nested}
         config = merge(config, nested)

@@ -3,30 +3,34 @@
 import json
 import re
 import shutil
-import threading
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from collections.abc import Callable, Collection
+from contextlib import suppress
 from pathlib import Path
 
-import pyarrow
 import pyarrow.parquet
 
 import accidents
+import administration
 import harness
+import incidents
 import interface
 import kafka_loss
 import large_rollup
+import masking
 import problems
 import quarantine
 import query_log
 import resources
 import rollback
 import rollups
+import rules
+import scan_index
 import spooled
+import volume
 from fixture import ADMIN, Fixture
 from harness import HOST, Json, request, sandbox, status_of, wait_for, without
+from receiver import receiver
 from traffic import Queries, export, identifier, span
 from writer import EXPIRED_TENANT, QUEUED_LABEL
 
@@ -41,6 +45,12 @@ READERS = {
     "large-rollup": large_rollup.read,
     "kafka-loss": kafka_loss.read,
     "query-log": query_log.read,
+    "volume": volume.read,
+    "incidents": incidents.read,
+    "rules": rules.read,
+    "masking": masking.read,
+    "administration": administration.read,
+    "scan-index": scan_index.read,
 }
 # Takt recovers from most unreadable files, for example by scanning spans, and only logs them.
 COMPLAINT = re.compile(r" (WARN|ERROR) .*( path=\S*(journal|view)|cannot read|is damaged)")
@@ -100,7 +110,8 @@ def store_status(fixture: Fixture) -> Json:
 def generator(fixture: Fixture) -> Json:
     text = request("GET", "/metrics/tenants/books", {"X-Scope-OrgID": "books"})[1].decode()
     calls = re.findall(r"^traces_spanmetrics_calls_total\{.*\} (\S+)", text, re.MULTILINE)
-    return {"calls": sum(map(float, calls)), "sent queued samples": fixture.has_queued_samples}
+    has_sent_queue = any(QUEUED_LABEL.encode() in body for body in fixture.received["/write"])
+    return {"calls": sum(map(float, calls)), "sent queued samples": has_sent_queue}
 
 
 def decisions(fixture: Fixture) -> Json:
@@ -171,7 +182,7 @@ def open_fixture(
             observed.update(results=results(fixture), interface=sorted(interface.metrics()))
             return is_settled(observed)
 
-        with remote_write_receiver(fixture):
+        with receiver(fixture.received):
             box.start(fixture.config, until_ready=scenario not in ("cluster", "spooled", "rollback"))
             # Replays and reports run in the background. After a timeout the caller shows what differs.
             with suppress(TimeoutError):
@@ -188,15 +199,16 @@ def open_fixture(
         return observed | {"after a clean stop": {"stored spans": stored_spans(fixture), "bad files": complaints}}
 
 
-def restore_backup(binary: str, release: str) -> Json:
-    """Returns the control plane that `binary` restores from the backup of a release."""
+def restore_backup(binary: str, release: str, scenario: str) -> Json:
+    """Returns the control plane that `binary` restores from the backup in a fixture."""
     with sandbox(binary) as box:
-        fixture = Fixture(box, release, "single")
+        fixture = Fixture(box, release, scenario)
         shutil.rmtree(box.directory / "data")
         box.configure(fixture.config)
         box.run("ctl", "log", "restore", "--from", "control.backup", "--config", "takt.json")
         box.start(fixture.config)
-        return control_plane(fixture)
+        read = READERS.get(scenario)
+        return control_plane(fixture) | (read(fixture) if read else {})
 
 
 def restore_expired_blocks(binary: str, release: str) -> Json:
@@ -223,30 +235,3 @@ def serve_saved_view(binary: str, release: str) -> Json:
             "rate limit": re.findall(r"\brate_limit_bytes: (\S+)", overrides)[:1],
             "status of a suspended tenant": export("idle", [span("rejected/0", 0, failed=False)])[0],
         }
-
-
-@contextmanager
-def remote_write_receiver(fixture: Fixture) -> Iterator[None]:
-    class Handler(BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            body = self.rfile.read(int(self.headers["Content-Length"]))
-            fixture.has_queued_samples |= QUEUED_LABEL.encode() in unsnappy(body)
-            self.send_response(204)
-            self.end_headers()
-
-        def log_message(self, *_: object) -> None:
-            pass
-
-    with HTTPServer((HOST, harness.REMOTE_WRITE), Handler) as server:
-        threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01}).start()
-        try:
-            yield
-        finally:
-            server.shutdown()
-
-
-def unsnappy(block: bytes) -> bytes:
-    """Decompresses a Snappy block, which begins with its uncompressed size as a varint."""
-    digits = next(index for index, byte in enumerate(block) if byte < 128) + 1
-    size = sum((byte & 127) << 7 * index for index, byte in enumerate(block[:digits]))
-    return bytes(pyarrow.decompress(block, size, "snappy"))

@@ -1,6 +1,7 @@
 """The scenario `query-log`: a batch of the query log, and the object of one tenant."""
 
 import json
+from urllib.parse import quote
 
 from fixture import ADMIN, Fixture
 from harness import Json, Sandbox, request, wait_for
@@ -12,13 +13,14 @@ RUNS_JOBS: Json = {"compaction": {"enabled": True, "cycle": "1s"}}
 
 
 def search(query: str) -> None:
-    request("GET", f"/api/search?q={query}", {"X-Scope-OrgID": TENANT})
+    request("GET", f"/api/search?q={quote(query)}", {"X-Scope-OrgID": TENANT})
 
 
 def write(box: Sandbox) -> Json:
     writer = Writer(box, BASE, KEPT_FOR_A_CENTURY)
     writer.start(RUNS_JOBS)
     writer.administer()
+    box.ctl("attribute-rules", "enable", TENANT)
     box.ctl("access-policy", "create", "auditors", "--scopes", "queries:audit", "--realms", f"{{tenant: {TENANT}}}")
     created = json.loads(box.ctl("token", "create", "auditor", "--policy", "auditors"))
     (box.directory / "auditor.token").write_text(created["secret"])
@@ -32,6 +34,7 @@ def write(box: Sandbox) -> Json:
 
     writer.start()
     search("{.batched=1}")
+    search('{.contact="ada@example.com"}')
     search("{invalid")
     box.stop()
     if not list(log.glob("batches/*")):
@@ -42,6 +45,5 @@ def write(box: Sandbox) -> Json:
 def read(fixture: Fixture) -> Json:
     token = (fixture.box.directory / "auditor.token").read_text()
     fields = {"tenant": TENANT, "to": fixture.packed_at * 10**9}
-    queries = fixture.api.call(f"{ADMIN}QueryService/ListQueries", fields, token)["queries"]
-    # The other queries are those of the fixture's own checks.
-    return {"query log": [it for it in queries if it.get("query") in ("{.sorted=1}", "{.batched=1}", "{invalid")]}
+    listed = fixture.api.call(f"{ADMIN}QueryService/ListQueries", fields, token)
+    return {"query log": listed["queries"], "unreadable objects": listed.get("unreadableObjects", 0)}

@@ -59,15 +59,30 @@ def save(release: str, name: str, recorded: object) -> None:
     (RELEASES / release / f"{name}.json").write_text(text + "\n")
 
 
+def further_results(binary: str, release: str, scenario: str) -> dict[str, Json]:
+    """Returns the results of the other steps that use a scenario's fixture, by the name of their file."""
+    match scenario:
+        case "single":
+            return {"backup": restore_backup(binary, release, scenario), "view": serve_saved_view(binary, release)}
+        case "indexed":
+            return {"expired": restore_expired_blocks(binary, release)}
+        case "administration":
+            return {"administration-backup": restore_backup(binary, release, scenario)}
+        case _:
+            return {}
+
+
 def add_scenario(release: str, binary: str, scenario: str) -> None:
     archive = RELEASES / release / f"{scenario}.tar.xz"
     if archive.exists():
         sys.exit(f"`{scenario}` of release {release} is already recorded, and a record is never replaced")
     try:
-        save(release, scenario, record_scenario(binary, release, scenario))
+        results = {scenario: record_scenario(binary, release, scenario)} | further_results(binary, release, scenario)
     except BaseException:
         archive.unlink(missing_ok=True)
         raise
+    for name, recorded in results.items():
+        save(release, name, recorded)
 
 
 def record(release: str, binary: str, checkout: Path, scenarios: list[str]) -> None:
@@ -77,10 +92,6 @@ def record(release: str, binary: str, checkout: Path, scenarios: list[str]) -> N
     save(release, "metrics", sorted(interface.registered_metrics(checkout)))
     for scenario in scenarios:
         add_scenario(release, binary, scenario)
-    if "indexed" in scenarios:
-        save(release, "expired", restore_expired_blocks(binary, release))
-    save(release, "backup", restore_backup(binary, release))
-    save(release, "view", serve_saved_view(binary, release))
 
 
 def main() -> None:

@@ -5,15 +5,21 @@ import time
 from collections.abc import Callable
 
 import accidents
+import administration
+import incidents
 import kafka_loss
 import large_rollup
+import masking
 import problems
 import quarantine
 import query_log
 import resources
 import rollback
 import rollups
+import rules
+import scan_index
 import spooled
+import volume
 from harness import Json, Sandbox, wait_for
 from traffic import ERROR_EVERY, SPANS_PER_TRACE, batch_of, span
 from writer import (
@@ -181,4 +187,10 @@ SCENARIOS: dict[str, Callable[[Sandbox], Json]] = {
     "large-rollup": large_rollup.write,
     "kafka-loss": kafka_loss.write,
     "query-log": query_log.write,
+    "volume": volume.write,
+    "incidents": incidents.write,
+    "rules": rules.write,
+    "masking": masking.write,
+    "administration": administration.write,
+    "scan-index": scan_index.write,
 }

@@ -108,9 +108,26 @@ class Releases(FixtureCase):
     def test_a_large_rollup_and_its_copy_without_attributes(self) -> None:
         self.check_scenario("large-rollup")
 
-    @unittest.skipUnless(any(RELEASES.glob("*/query-log.json")), "no release has a query log yet")
     def test_the_query_log(self) -> None:
         self.check_scenario("query-log")
+
+    def test_volume_samples(self) -> None:
+        self.check_scenario("volume")
+
+    def test_incident_records(self) -> None:
+        self.check_scenario("incidents")
+
+    def test_rules_and_the_state_of_the_ruler(self) -> None:
+        self.check_scenario("rules")
+
+    def test_attribute_rules_hashes_and_unfinished_redactions(self) -> None:
+        self.check_scenario("masking")
+
+    def test_invoice_details_newer_scopes_and_a_grace_period(self) -> None:
+        self.check_scenario("administration")
+
+    def test_a_scan_index(self) -> None:
+        self.check_scenario("scan-index")
 
     def test_expired_blocks_are_restored(self) -> None:
         for release, expected in recorded("expired").items():
@@ -125,9 +142,10 @@ class Releases(FixtureCase):
                 self.assertIn("not yet in a block", box.log()[-1])
 
     def test_a_control_backup(self) -> None:
-        for release, expected in recorded("backup").items():
-            with self.subTest(release):
-                self.assert_none(differences(expected, restore_backup(TAKT, release)))
+        for name, scenario in (("backup", "single"), ("administration-backup", "administration")):
+            for release, expected in recorded(name).items():
+                with self.subTest(release, scenario=scenario):
+                    self.assert_none(differences(expected, restore_backup(TAKT, release, scenario)))
 
     def test_a_saved_view(self) -> None:
         for release, expected in recorded("view").items():
@@ -147,10 +165,11 @@ class Releases(FixtureCase):
         self.assertEqual(missing, ["takt no-such-command", "takt serve --no-such-flag", "takt serve NO_SUCH_VARIABLE"])
 
     def test_no_configuration_key_disappears(self) -> None:
+        # The made-up keys show that the check can fail, also in a section that has secrets.
+        made_up = {interface.UNKNOWN_KEY, f"ruler.{interface.UNKNOWN_KEY}"}
         for release, keys in recorded("configuration").items():
             with self.subTest(release):
-                unknown = interface.unknown_keys(TAKT, [*keys, interface.UNKNOWN_KEY])
-                self.assertEqual(list(unknown), [interface.UNKNOWN_KEY])
+                self.assertEqual(set(interface.unknown_keys(TAKT, [*keys, *made_up])), made_up)
 
     def test_no_registered_metric_disappears(self) -> None:
         registered, source = interface.registered_metrics(ROOT), "".join(interface.sources(ROOT))

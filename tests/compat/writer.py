@@ -51,6 +51,7 @@ CLUSTER: Json = {
 }
 OVER_KAFKA: Json = {"ingest": {"kafka": {"address": f"{HOST}:{harness.KAFKA}"}}}
 QUICK_BLOCKS: Json = {"ingest": {"max_block_age": "2s", "trace_idle": "1s"}}
+NO_COMPACTION: Json = {"compaction": {"enabled": False}}
 COMPACTING: Json = {
     "ingest": {"max_block_age": "300ms", "trace_idle": "100ms"},
     "compaction": {"enabled": True, "cycle": "1s"},
