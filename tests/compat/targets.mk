@@ -12,13 +12,9 @@ test-compat-kafka: $(TEST_PYTHON) $(KAFKA)
 
 # RELEASE.conflicts lists the breaking changes that a later release has already shipped. Never add
 # to it.
-verify-contract: $(NODE) ## Lint api/proto, and check it for breaking changes against every release
+verify-contract: $(NODE) $(TEST_PYTHON) ## Lint api/proto, and check it for breaking changes against every release
 	cd api/proto && $(BUF) lint
-	cd api/proto && for release in released/*.binpb; do \
-		known=$${release%.binpb}.conflicts; test -f $$known || known=/dev/null; \
-		$(BUF) breaking --against $$release 2>&1 | sed -E 's/^[^ ]*:[0-9]+:[0-9]+://; s/ See https:.*//' | diff $$known - \
-			|| { echo "api/proto is incompatible with $$release" >&2; exit 1; }; \
-	done
+	$(TOOLS)/python/bin/python tests/compat/contract.py $(BUF)
 
 release-contract: $(NODE) $(PYTHON) $(KAFKA) ## Record the interface and the stored formats of a release (RELEASE=NAME, BINARY=FILE)
 	@test -n "$(RELEASE)" -a -x "$(BINARY)" || { echo 'make release-contract needs RELEASE=NAME and BINARY=FILE' >&2; exit 1; }

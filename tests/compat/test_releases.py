@@ -10,9 +10,11 @@ import interface
 from fixture import RELEASES, Fixture
 from harness import ROOT, Json, sandbox
 from observe import open_fixture, restore_backup, restore_expired_blocks, serve_saved_view
+from removals import is_removed, removed
 from writer import CLUSTER
 
 TAKT = os.environ["TAKT"]
+ONLY_REMOVED_NAMES = "the names that have disappeared (first) must be exactly those in removed.txt (second)"
 
 
 def recorded(name: str) -> dict[str, Any]:
@@ -45,7 +47,7 @@ class FixtureCase(unittest.TestCase):
 
     def check_fixture(self, release: str, scenario: str, expected: Json, endpoints: set[str]) -> None:
         """Compares the results and metrics, and checks the routes and RPCs in `endpoints`."""
-        metrics = {line for line in expected.pop("interface") if line.startswith("metric ")}
+        metrics = {line for line in expected.pop("interface") if line.startswith("metric ") and not is_removed(line)}
         methods = {line.split()[-1] for line in endpoints if line.startswith("rpc ")}
         # A control plane that was off into a later month defers usage reports for 24 hours. Until then its ledger
         # has only what the release had already posted.
@@ -55,8 +57,10 @@ class FixtureCase(unittest.TestCase):
             return not differences(expected["results"], observed["results"]) and metrics <= set(observed["interface"])
 
         observed = open_fixture(TAKT, release, scenario, is_settled, methods)
-        missing = [f"missing: {line}" for line in sorted((metrics | endpoints) - set(observed["interface"]))]
-        self.assert_none(differences(expected, observed) + missing)
+        absent = (metrics | endpoints) - set(observed["interface"])
+        missing = [f"missing: {line}" for line in sorted(absent) if not is_removed(line)]
+        remaining = [f"in removed.txt, but present: {line}" for line in observed["interface"] if is_removed(line)]
+        self.assert_none(differences(expected, observed) + missing + remaining)
         if max_usage:
             usage = observed["results"]["usage"]
             self.assertTrue(any(usage.values()) and all(usage[key] <= max_usage[key] for key in usage), usage)
@@ -161,18 +165,19 @@ class Releases(FixtureCase):
             for command, names in commands.items():
                 released.setdefault(command, set()).update(names.split())
         # The made-up names show that the check can fail.
-        missing = interface.missing_from_command_line(TAKT, released)
-        self.assertEqual(missing, ["takt no-such-command", "takt serve --no-such-flag", "takt serve NO_SUCH_VARIABLE"])
+        made_up = {"takt no-such-command", "takt serve --no-such-flag", "takt serve NO_SUCH_VARIABLE"}
+        missing = set(interface.missing_from_command_line(TAKT, released))
+        self.assertEqual(missing, made_up | removed("command", "flag"), ONLY_REMOVED_NAMES)
 
     def test_no_configuration_key_disappears(self) -> None:
         # The made-up keys show that the check can fail, also in a section that has secrets.
         made_up = {interface.UNKNOWN_KEY, f"ruler.{interface.UNKNOWN_KEY}"}
-        for release, keys in recorded("configuration").items():
-            with self.subTest(release):
-                self.assertEqual(set(interface.unknown_keys(TAKT, [*keys, *made_up])), made_up)
+        releases = recorded("configuration").values()
+        missing = {key for keys in releases for key in interface.unknown_keys(TAKT, [*keys, *made_up])}
+        self.assertEqual(missing, made_up | removed("key"), ONLY_REMOVED_NAMES)
 
     def test_no_registered_metric_disappears(self) -> None:
         registered, source = interface.registered_metrics(ROOT), "".join(interface.sources(ROOT))
-        for release, names in recorded("metrics").items():
-            with self.subTest(release):
-                self.assert_none([name for name in names if name not in registered and f'"{name}"' not in source])
+        released = {name for names in recorded("metrics").values() for name in names}
+        missing = {name for name in released - registered if f'"{name}"' not in source}
+        self.assertEqual(missing, removed("metric") & released, ONLY_REMOVED_NAMES)

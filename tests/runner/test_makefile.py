@@ -26,10 +26,11 @@ def defined_targets() -> set[str]:
 
 
 class Makefile(unittest.TestCase):
-    def test_every_released_target_still_exists(self) -> None:
+    def test_a_released_target_exists_unless_it_is_listed_as_removed(self) -> None:
         lines = (HERE / "released-targets.txt").read_text().splitlines()
         released = {line for line in lines if not line.startswith("#")}
-        self.assertEqual(released - defined_targets(), set())
+        removed = re.findall(r"^target (.*)", (ROOT / "tests/compat/removed.txt").read_text(), re.MULTILINE)
+        self.assertEqual(released - defined_targets(), set(removed))
 
     def test_help_lists_only_the_everyday_targets(self) -> None:
         everyday = {"run", "demo", "check", "test", "test-all", "verify", "fix", "help", "help-all"}
