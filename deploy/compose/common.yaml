@@ -1,7 +1,7 @@
 # Services shared by the three Compose deployments. See docs/install.md to start one.
 services:
   takt:
-    image: ${TAKT_IMAGE:-takt:0.2.0}
+    image: ${TAKT_IMAGE:-takt:0.4.0}
     # Build the image with `make image`. An image with this name in a registry is not from this project.
     pull_policy: never
     restart: unless-stopped

@@ -26,7 +26,7 @@ import (
 )
 
 // Version is the version of the API that this package was generated from.
-const Version = "0.2.0"
+const Version = "0.4.0"
 
 // adminToken is where a server keeps its admin token unless it is told otherwise.
 const adminToken = "takt-data/control/admin.token"

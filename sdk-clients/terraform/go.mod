@@ -7,7 +7,7 @@ require (
 	github.com/hashicorp/terraform-plugin-go v0.31.0
 	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
-	takt.example/sdk-clients/go v0.2.0
+	takt.example/sdk-clients/go v0.4.0
 )
 
 require (

@@ -1,6 +1,6 @@
 terraform {
   required_providers {
-    takt = { source = "takt.example/takt/takt", version = "0.2.0" }
+    takt = { source = "takt.example/takt/takt", version = "0.4.0" }
   }
 }
 
