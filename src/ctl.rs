@@ -14,13 +14,11 @@ mod explain;
 mod flags;
 mod focus;
 mod from_yaml;
-mod grace_period;
 mod invoices;
 mod licence;
 mod money;
 mod policies;
 mod queries;
-mod renamed;
 mod rules;
 mod schema;
 mod show;
@@ -35,7 +33,6 @@ mod watch;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand as _, value_parser};
-use clap_complete::Shell;
 use futures::TryStreamExt as _;
 use prost_reflect::DynamicMessage;
 use tonic_types::StatusExt as _;
@@ -134,16 +131,6 @@ fn add_subcommands(command: Command) -> Command {
                         .required(true),
                 ),
         )
-        .subcommand(
-            Command::new("completion")
-                .about("Print a shell completion script; the same as `takt completion`")
-                .arg(
-                    Arg::new("shell")
-                        .required(true)
-                        .value_parser(value_parser!(Shell))
-                        .help("Shell to generate the script for"),
-                ),
-        )
 }
 
 impl FromArgMatches for Args {
@@ -188,10 +175,6 @@ async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -
         .context("a subcommand is required; see `--help`")?;
     match noun {
         "explain" => return emit(&explain::explain(&schema, string_arg(inner, "what"))?),
-        "completion" => {
-            let shell = inner.get_one("shell").context("a shell is required")?;
-            return emit(&crate::help::completion_script(*shell));
-        }
         backup::NOUN if let Some((backup::RESTORE, matches)) = inner.subcommand() => {
             return Box::pin(backup::restore(matches, emit)).await;
         }
@@ -280,9 +263,6 @@ async fn run_method(
         return watch::watch(schema, client, &request, ask, emit).await;
     }
     let response = match flags::fields_set_by_flags(verb, matches) {
-        _ if grace_period::is_requested(&request) => {
-            grace_period::delete_tenant(request, |request| client.unary(verb, request)).await?
-        }
         Some(explicit) if !verb.is_read_only() => {
             update::send_command(client, (noun, verb), request, &explicit).await?
         }

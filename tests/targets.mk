@@ -13,7 +13,7 @@ WITH_SERVERS := tests/services/run $(TOOLS)
 DAY ?= $(shell date +%Y%m%d)
 
 .PHONY: build-tests build-programs test-rust test-servers test-random test-programs test-runner \
-	test-applications test-adoption test-smoke smoke-servers model-test differential tempo-test explore
+	test-applications test-smoke smoke-servers model-test differential tempo-test explore
 
 build-tests: native $(CONSOLE)
 	cargo build --locked --workspace --tests
@@ -40,9 +40,6 @@ test-runner: $(TEST_PYTHON)
 
 test-applications: application-tools ## Compare the service report with real Python, Node and Java services (RECORD=DIR)
 	$(TEST_ENV) $(TOOLS)/applications/python/bin/python -m unittest discover --durations 10 tests/applications
-
-# Release 613eef3b had this name for these suites.
-test-adoption: test-sdks test-deploy test-docs test-compat
 
 test-smoke: ## Run one short case each of Kafka, S3, the caches, an SDK, a crash and the simulations
 	@$(SMOKE_SIZES) $(STAGES) --setup build-chaos ci-tools \

@@ -401,9 +401,9 @@ async fn read_rules(client: &AdminClient, scope: Scope) -> Result<EffectiveRules
         bail!("the server cannot read the stored rules; upgrade it: {reason}");
     }
     let mut fields = response.effective.iter();
-    let field = fields.find(|field| field.name == RULES_FIELD).context(
-        "the server does not show attribute rules: it is too old, or the token lacks permission",
-    )?;
+    let field = fields
+        .find(|field| field.name == RULES_FIELD)
+        .context("the token lacks permission to read the attribute rules")?;
     let rules: AttributeRules = field.value.parse().map_err(|why| {
         anyhow!("this `takt` binary cannot read the stored rules; upgrade it: {why}")
     })?;

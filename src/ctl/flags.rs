@@ -6,7 +6,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use super::schema::{AdminSchema, MethodCommand, ServiceCommand, is_recursive};
-use super::{from_yaml, money, policies, renamed, text, warnings};
+use super::{from_yaml, money, policies, text, warnings};
 
 /// Maximum nesting depth at which the fields of a message become separate flags.
 const DEPTH_MAX: usize = 2;
@@ -43,18 +43,6 @@ fn build_method_subcommand(schema: &AdminSchema, verb: &MethodCommand) -> Comman
         if is_positional(verb, &flag) {
             command = command.arg(build_hidden_alias(&flag));
         }
-    }
-    for field in renamed::renamed_fields(&verb.method.input()) {
-        let (old, help) = (
-            field.old,
-            format!("Earlier name of `--{}`", to_flag_name(field.new)),
-        );
-        command = command.arg(
-            Arg::new(old)
-                .long(to_flag_name(old))
-                .value_name("TEXT")
-                .help(help),
-        );
     }
     if verb.is_read_only() {
         command = command.arg(
@@ -248,19 +236,12 @@ pub(super) fn build_request(verb: &MethodCommand, matches: &ArgMatches) -> Resul
             parse_flag_values(flag.field(), &values).with_context(|| format!("--{}", flag.name))?;
         set_at_path(&mut json, &flag.path, value)?;
     }
-    for field in renamed::renamed_fields(&verb.method.input()) {
-        if let (Some(value), Value::Object(fields)) =
-            (matches.get_one::<String>(field.old), &mut json)
-        {
-            fields.insert(field.old.to_owned(), value.clone().into());
-        }
-    }
     policies::normalize_policy_request(verb.method.name(), &mut json)?;
     warnings::print_unit_warnings(&verb.method.input(), &json);
     message_from_json(verb.method.input(), json)
 }
 
-/// Builds a protobuf message from JSON. Accepts the old names of renamed fields, and shorthands such as `2Ki`.
+/// Builds a protobuf message from JSON. Accepts shorthands such as `2Ki`.
 ///
 /// # Errors
 /// Fails if `json` has a field or a value that is invalid for the message.
@@ -269,7 +250,6 @@ pub(super) fn message_from_json(
     mut json: Value,
 ) -> Result<DynamicMessage> {
     let name = descriptor.name().to_owned();
-    renamed::migrate_old_fields(&descriptor, &mut json);
     text::expand_shorthands(&descriptor, &mut json)?;
     DynamicMessage::deserialize(descriptor, json)
         .with_context(|| format!("the request is not a valid `{name}`"))

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind as FieldKind, MessageDescriptor};
 use serde_json::{Map, Value};
 
-use super::{policies, renamed, text};
+use super::{policies, text};
 use crate::input::encoding::read_file_or_stdin;
 use crate::input::scalar;
 use crate::input::yaml::{self, Error, YamlEntry, YamlNode, YamlValue};
@@ -44,15 +44,12 @@ pub(super) fn convert_message(
     Ok(Value::Object(fields))
 }
 
-/// Converts a YAML entry whose key is not a field of the message. Two such keys are accepted: the old name of a renamed
-/// field, and `set` in a file that `get-policy-set` has printed. Fails for any other key.
+/// Converts a YAML entry whose key is not a field of the message. Accepts only `set`, in a file that
+/// `get-policy-set` has printed.
 fn convert_undeclared_field(
     descriptor: &MessageDescriptor,
     pair: &YamlEntry,
 ) -> Result<Value, Error> {
-    if renamed::renamed_fields(descriptor).any(|field| field.old == pair.key) {
-        return Ok(pair.value.to_json());
-    }
     if let Some(set) =
         policies::nested_policy_set_descriptor(descriptor).filter(|_| pair.key == "set")
     {

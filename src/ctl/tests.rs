@@ -14,7 +14,6 @@ use tokio_stream::wrappers::TcpListenerStream;
 
 use super::*;
 
-mod aliases;
 mod attribute_rules;
 mod billing;
 mod files;

@@ -1,9 +1,7 @@
 //! API handlers for the audit log and the list of rejected requests.
 
 use std::future::ready;
-use std::slice::from_ref;
 
-use takt_domain::ResourceKind;
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, AuditError};
 use takt_model::{Revision, UnixNano};
@@ -30,9 +28,7 @@ fn matches_actor(actor: &str, filter: &str) -> bool {
 
 pub(crate) fn register_handlers(methods: &mut HandlerRegistry, refusals: RejectedRequestLog) {
     methods.add_unary(|call, request: wire::ListEntriesRequest| async move {
-        let named = decode_legacy_resource_filter(&request.resources);
-        let resources = named.as_ref().map_or(&request.resources[..], from_ref);
-        let filter = rows::parse_filter(resources, &request.tenant, String::new())?;
+        let filter = rows::parse_filter(&request.resources, &request.tenant, String::new())?;
         let page =
             PageRequest::parse(request.page_size, &request.page_token, parse_revision_token)?;
         let (from, to) = (
@@ -69,18 +65,6 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry, refusals: Rejecte
             total: refusals.total(),
         }))
     });
-}
-
-/// Decodes the resource filter of an old client (release 309f80b). Such a client sends field 6 of the request as the
-/// name of one resource kind, but the field is now a list of enum numbers. Returns the enum number of the named kind,
-/// or `None` if `numbers` does not spell such a name.
-///
-/// Protobuf decodes the name as a packed list with one number for each character. Those character codes are 95 or
-/// higher, far above the enum's numbers, so the two forms cannot be confused.
-fn decode_legacy_resource_filter(numbers: &[i32]) -> Option<i32> {
-    let letter = |number: &i32| u8::try_from(*number).ok().map(char::from);
-    let name: String = numbers.iter().map(letter).collect::<Option<_>>()?;
-    Some(rows::resource_to_wire(ResourceKind::parse(&name)?).into())
 }
 
 /// Parses a page token for a list of log entries. The token is a revision number in decimal.

@@ -9,7 +9,6 @@
 //! `call.rs` and a typical set of handlers such as `tenants.rs`.
 
 mod access;
-mod aliases;
 mod attention;
 mod audit;
 pub mod auth;
@@ -51,7 +50,6 @@ mod v3;
 mod volume;
 mod voters;
 
-pub use aliases::with_legacy_service_names;
 pub use call::{PolicyValidator, QueryValidator};
 pub use decisions::lookups::DecisionReader;
 pub use jobs::criteria::RedactionCriteriaStore;

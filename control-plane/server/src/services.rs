@@ -337,7 +337,7 @@ impl ControlServices {
             None => routes,
         };
         let voters = from_fn(move |request, next| voters.clone().handle_request(request, next));
-        crate::with_legacy_service_names(routes.into_axum_router().layer(voters)).into()
+        routes.into_axum_router().layer(voters).into()
     }
 
     /// Returns a router for requests from this process, which need no socket and are not authenticated. The control log

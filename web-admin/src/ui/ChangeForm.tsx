@@ -30,8 +30,6 @@ type Props<I extends DescMessage, O extends DescMessage> = {
   /** The label of the submit button, which names the action. */
   action: string;
   children?: ReactNode;
-  /** Returns why the change must not be made, given the dry run's response. */
-  findProblem?: (plan: MessageShape<O>) => string | undefined;
   /** Renders further details of the dry run's response. */
   renderDetails?: (plan: MessageShape<O>) => ReactNode;
   /** Called with the server's response after the change succeeds. */
@@ -42,7 +40,7 @@ type Props<I extends DescMessage, O extends DescMessage> = {
 /** A form for a change. It sends dry runs while the user types, so the server previews and validates the change. */
 export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: Props<I, O>) {
   const { title, warning, method, request, ifMatch, action, children } = props;
-  const { findProblem, renderDetails, onDone, onClose } = props;
+  const { renderDetails, onDone, onClose } = props;
   const queries = useQueryClient();
   const [id] = useState(newCommandId);
   const deferredRequest = useDeferredValue(request);
@@ -74,9 +72,8 @@ export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: 
     deferredRequest === request ||
     (!!deferredRequest && !!request && equals(input, create(input, deferredRequest), create(input, request)));
   const isShown = isPreviewCurrent && !plan.isPlaceholderData && !plan.error && sentences.length > 0;
-  const problem = isShown && plan.data ? findProblem?.(plan.data) : undefined;
-  const shownError = request && !mutation.isPending && (last ? ConnectError.from(last).rawMessage : problem);
-  const ready = request !== undefined && isShown && !problem && !mutation.isPending;
+  const shownError = request && !mutation.isPending && last && ConnectError.from(last).rawMessage;
+  const ready = request !== undefined && isShown && !mutation.isPending;
   const submit = () => {
     if (ready) mutation.mutate(withChangeOptions(request, { commandId: id }));
   };

@@ -4,7 +4,6 @@ import { NANOSECONDS } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { TextField } from "../../ui/Dialog";
 import { QuantityField } from "../../ui/QuantityField";
-import { findGracePeriodProblem } from "./gracePeriod";
 import { Leftovers } from "./Leftovers";
 
 type Props = { tenant: Tenant; onClose: () => void };
@@ -20,7 +19,6 @@ export function DeleteTenantForm({ tenant: { tenant, version }, onClose }: Props
       method={TenantService.method.deleteTenant}
       request={typed === tenant && gracePeriodNs !== undefined ? { tenant, gracePeriodNs } : undefined}
       ifMatch={version}
-      findProblem={(plan) => findGracePeriodProblem(gracePeriodNs, plan)}
       action="Delete tenant"
       onClose={onClose}
     >
