@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use prost::Message as _;
 
+mod levels;
 mod methods;
 mod sdk;
 
@@ -62,7 +63,8 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     list_protos(&root, &mut protos)?;
     // Only clients need the enum of error reasons. The server names each reason where it returns the error.
     protos.retain(|proto| !proto.ends_with("reasons.proto"));
-    let mut files = protox::compile(&protos, [&root]).context("the protos do not compile")?;
+    let compiler = compile(&protos, &[&root])?;
+    let mut files = compiler.file_descriptor_set();
     let out = tempfile::tempdir()?;
 
     let mut builder = tonic_prost_build::configure()
@@ -119,9 +121,23 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
         "methods.rs".to_owned(),
         methods::generate(&files)?.into_bytes(),
     );
+    generated.insert(
+        "levels.rs".to_owned(),
+        levels::generate(&compiler.descriptor_pool())?.into_bytes(),
+    );
     generated.insert("descriptors.bin".to_owned(), descriptors);
     generated.extend(sdk::generate(workspace)?);
     Ok(generated)
+}
+
+fn compile(protos: &[PathBuf], roots: &[&Path]) -> Result<protox::Compiler> {
+    let mut compiler = protox::Compiler::new(roots)?;
+    compiler
+        .include_source_info(true)
+        .include_imports(true)
+        .open_files(protos)
+        .context("the protos do not compile")?;
+    Ok(compiler)
 }
 
 /// Regenerates the committed files, and deletes those that are no longer generated.

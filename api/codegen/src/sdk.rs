@@ -26,7 +26,7 @@ pub(crate) fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     for package in ["takt/admin/v1", "takt/reasons/v1"] {
         crate::list_protos(&root.join(package), &mut protos)?;
     }
-    let files = protox::compile(&protos, [&root]).context("the protos do not compile")?;
+    let files = crate::compile(&protos, &[&root])?.file_descriptor_set();
     let messages = messages_by_name(&files);
     let mut with_secrets = messages.clone();
     with_secrets.retain(|_, message| message.field.iter().any(is_secret));

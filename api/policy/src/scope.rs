@@ -96,12 +96,6 @@ impl Scope {
         }
     }
 
-    /// Whether release 0.2.0 does not know the scope.
-    #[must_use]
-    pub fn is_newer_than_0_2(self) -> bool {
-        matches!(self, Self::QueriesAudit | Self::TenantLead)
-    }
-
     /// Whether this scope grants `needed`. `traces:read` includes `metrics:read`.
     #[must_use]
     pub fn allows(self, needed: Self) -> bool {

@@ -61,5 +61,20 @@ pub mod methods {
     include!("gen/methods.rs");
 }
 
+/// The feature levels with which the protos mark new fields and values (`level.proto`).
+pub mod levels {
+    /// A field or value that commands and events may use only from a certain feature level.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub struct LevelMark {
+        /// Full name of the field or enum.
+        pub name: &'static str,
+        /// The marked value of a string field or enum. `None` if the field itself is marked.
+        pub value: Option<&'static str>,
+        pub level: u32,
+    }
+
+    include!("gen/levels.rs");
+}
+
 /// All proto definitions as an encoded `FileDescriptorSet`, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");

@@ -39,7 +39,6 @@ pub use tokens::{
     authenticate,
 };
 
-use crate::nodes::NewFeature;
 use crate::{CommandContext, CommandId, DecideResult, Map, ResourceKey, ResourceKind, State};
 
 /// The access policies, tokens and issuers in the [`State`].
@@ -260,8 +259,6 @@ pub(crate) fn decide(
     command: &Command,
     facts: &CommandContext,
 ) -> DecideResult<Event> {
-    check_scope_support(state, command)?;
-
     let access = &state.access;
     match command {
         Command::CreatePolicy { name, spec } => policies::create_policy(access, name, spec, facts),
@@ -296,22 +293,6 @@ pub(crate) fn decide(
             if_match,
         } => issuers::update_issuer(access, name, spec, *if_match),
         Command::DeleteIssuer { name, if_match } => issuers::delete_issuer(access, name, *if_match),
-    }
-}
-
-/// Fails if `command` adds a scope to a policy while a node is too old to store that scope.
-fn check_scope_support(state: &State, command: &Command) -> Result<(), crate::CommandError> {
-    let (Command::CreatePolicy { name, spec } | Command::UpdatePolicy { name, spec, .. }) = command
-    else {
-        return Ok(());
-    };
-    let current = state.access.policies.get(name);
-    let is_added = |scope: &Scope| current.is_none_or(|it| !it.spec.scopes.contains(scope));
-
-    let mut scopes = spec.scopes.iter().copied();
-    match scopes.find(|scope| scope.is_newer_than_0_2() && is_added(scope)) {
-        Some(scope) => NewFeature::Scope(scope).check_support(state),
-        None => Ok(()),
     }
 }
 

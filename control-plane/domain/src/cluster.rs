@@ -1,5 +1,5 @@
-//! The cluster's ID, and its event format level: the version of the log format that all Raft
-//! members support.
+//! The cluster's ID, and its *feature level*: the version of the log's format that all of its
+//! processes support (ADR 18).
 
 use derive_more::Display;
 use takt_model::{Revision, UnixNano};
@@ -7,11 +7,16 @@ use uuid::Uuid;
 
 use crate::RejectionKind::Conflict;
 use crate::details::rejections;
-use crate::{CommandContext, DecideResult, ResourceKey, ResourceKind, State};
+use crate::nodes::NodeName;
+use crate::{CommandContext, DecideResult, ResourceKey, ResourceKind, State, tenants};
 
 /// The version ("level") of the event format with which a cluster starts. Every Takt release that supports several
 /// voters can read it. Events of a higher level may be written only after a `RaiseLevel` command.
 pub const FIRST_LEVEL: u32 = 8;
+
+/// The feature level from which replicas agree on the whole state. Below it, a replica may lack
+/// fields that an earlier release dropped from its snapshot.
+pub const EXACT_REPLICAS_LEVEL: u32 = 9;
 
 /// ID of a cluster, which keeps the nodes of different clusters apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
@@ -55,7 +60,7 @@ pub enum Command {
 pub enum Event {
     #[display("Cluster {cluster} is bootstrapped")]
     Founded { cluster: ClusterId },
-    #[display("The event format is raised to level {level}, which all members support")]
+    #[display("The feature level is raised to {level}, which all processes support")]
     LevelRaised { level: u32 },
     /// Records only that time has passed. The timestamp is in the batch.
     #[display("The control plane has recorded the current time")]
@@ -96,11 +101,21 @@ pub fn record_time_if_due(state: &State, clock: UnixNano) -> Option<Command> {
         .then_some(Command::RecordTime)
 }
 
+/// Returns a running node that does not support the feature level `level`. Roles do not matter,
+/// because every node acts on the state.
+#[must_use]
+pub fn outdated_node(state: &State, level: u32) -> Option<&NodeName> {
+    let mut nodes = state.nodes.by_name.iter();
+    let found =
+        nodes.find(|(_, node)| node.status.is_member() && node.profile.feature_level < level);
+    found.map(|(name, _)| name)
+}
+
 pub(crate) fn decide(
     state: &State,
     command: &Command,
     facts: &CommandContext,
-) -> DecideResult<Event> {
+) -> DecideResult<crate::Event> {
     let cluster = &state.cluster;
     let event = match *command {
         Command::Bootstrap { id } => match cluster.id {
@@ -113,11 +128,19 @@ pub(crate) fn decide(
             return Err(ClusterError::LevelFalls { asked, current }.into());
         }
         Command::RaiseLevel { level } if level == cluster.level => return Ok(Vec::new()),
-        Command::RaiseLevel { level } => Event::LevelRaised { level },
+        Command::RaiseLevel { level } => return Ok(raise_level(state, level)),
         Command::RecordTime if !state.should_record_current_time(facts.at) => return Ok(Vec::new()),
         Command::RecordTime => Event::TimeNoted,
     };
-    Ok(vec![event])
+    Ok(vec![event.into()])
+}
+
+fn raise_level(state: &State, level: u32) -> Vec<crate::Event> {
+    let mut events = vec![Event::LevelRaised { level }.into()];
+    if state.cluster.level < EXACT_REPLICAS_LEVEL {
+        events.extend(tenants::confirm_suspensions(state).map(Into::into));
+    }
+    events
 }
 
 /// Applies one event to the state. `version` is the revision after the event.

@@ -63,7 +63,7 @@ pub fn decide(
         Command::Ledger(command) => ledger::decide(state, command, context).map(wrap_events),
         Command::Job(command) => jobs::decide(state, command, context).map(wrap_events),
         Command::Node(command) => nodes::decide(state, command).map(wrap_events),
-        Command::Cluster(command) => cluster::decide(state, command, context).map(wrap_events),
+        Command::Cluster(command) => cluster::decide(state, command, context),
         Command::WithSingleTenant {
             command,
             block_format,

@@ -7,7 +7,6 @@
 mod apply;
 mod name;
 mod rules;
-mod upgrade;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +22,6 @@ use crate::{FencingToken, Map, ResourceKey, ResourceKind};
 pub(crate) use apply::apply_event;
 pub use name::{LeaseName, NameError, NodeName, Zone};
 pub(crate) use rules::decide;
-pub use upgrade::{NewFeature, is_outdated};
 
 pub const MAX_NODES: usize = 10_000;
 pub const MAX_LEASES: usize = 100_000;
@@ -61,7 +59,7 @@ pub struct NodeInfo {
     pub zone: Zone,
     /// The version of the process's binary.
     pub build: String,
-    /// The newest version of the control log's event format that the process can read.
+    /// The highest [feature level](crate::cluster) that the process supports.
     pub feature_level: u32,
     /// The `host:port` address at which other nodes reach the process.
     pub address: String,

@@ -14,8 +14,7 @@ use takt_model::{LimitError, Limits, OverridesPatch, Revision, Secret, TenantId,
 
 use crate::{CommandError, DecideResult, ResourceKey, ResourceKind, State, precondition};
 
-pub use attribute_rules::has_attribute_rules;
-use attribute_rules::{check_node_support, hash_secret_event, with_current_hash_secret};
+use attribute_rules::{hash_secret_event, with_current_hash_secret};
 pub use fields::OverrideFields;
 
 /// The level at which a limit is overridden. If several levels set the same limit, the variant declared last wins.
@@ -224,9 +223,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> DecideResult<Event> {
     let current = state.overrides.get(layer).unwrap_or(&untouched);
     precondition::check_version(command.if_match, current.version)?;
 
-    let events = change_layer(state, layer, current, &command.change)?;
-    check_node_support(state, current, &events)?;
-    Ok(events)
+    change_layer(state, layer, current, &command.change)
 }
 
 fn change_layer(

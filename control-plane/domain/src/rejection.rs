@@ -34,11 +34,6 @@ pub enum CommandError {
     OverrideAmbiguous(String),
     #[error("override `{0}` can be set only by an operator, not by the tenant")]
     OverrideNotUserConfigurable(String),
-    #[error("node `{node}` is too old for {feature}; upgrade or stop it, then retry")]
-    NodeOutdated {
-        node: nodes::NodeName,
-        feature: nodes::NewFeature,
-    },
     #[error(transparent)]
     Ring(#[from] ring::RingError),
     #[error(transparent)]
@@ -73,10 +68,6 @@ impl CommandError {
             Self::OverrideNotUserConfigurable(_) => {
                 Invalid.into_field_details("set", "OVERRIDE_NOT_USER_CONFIGURABLE")
             }
-            Self::NodeOutdated { feature, .. } => RejectionDetails {
-                field: feature.request_field(),
-                ..Conflict.into_details("MEMBER_LEVEL")
-            },
             Self::Tenant(rejection) => rejection.details(),
             Self::Ring(rejection) => rejection.details(),
             Self::Policy(rejection) => rejection.details(),

@@ -18,7 +18,7 @@ use crate::details::rejections;
 use crate::{ResourceKey, ResourceKind};
 
 pub(crate) use apply::apply_event;
-pub(crate) use rules::decide;
+pub(crate) use rules::{confirm_suspensions, decide};
 pub use takt_model::BlockFormat;
 
 pub const MAX_DISPLAY_NAME_BYTES: usize = 256;
@@ -63,9 +63,6 @@ pub struct PurgeProgress {
     /// Error message of the last failure. Empty if there was none, or if the purge has progressed since.
     pub last_failure: String,
     /// Reason for the suspension, if the tenant was suspended when it was deleted.
-    ///
-    /// A snapshot of an earlier release lacks this field, so replicas may disagree on it. Only the
-    /// leader's decisions may therefore depend on it, and applying an event must not.
     pub suspension: Option<String>,
 }
 
@@ -193,6 +190,12 @@ pub enum Event {
     PurgeFailed { tenant: TenantId, reason: String },
     #[display("All data of {tenant} is purged; its id stays reserved")]
     Purged { tenant: TenantId },
+    /// Gives all replicas the leader's [`PurgeProgress::suspension`].
+    #[display("If its deletion is cancelled, {tenant} is {}", if suspension.is_some() { "suspended" } else { "active" })]
+    SuspensionConfirmed {
+        tenant: TenantId,
+        suspension: Option<String>,
+    },
 }
 
 impl Event {
@@ -218,6 +221,7 @@ impl Event {
             | Self::Undeleted { tenant }
             | Self::PurgeProgressed { tenant, .. }
             | Self::PurgeFailed { tenant, .. }
+            | Self::SuspensionConfirmed { tenant, .. }
             | Self::Purged { tenant } => tenant,
         }
     }

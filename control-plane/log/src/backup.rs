@@ -20,9 +20,10 @@ use takt_wire::takt::control::log::v1::backup_part::Part;
 use takt_wire::takt::control::log::v1::{self as stored, BackupPart};
 use tokio::sync::mpsc;
 
+use crate::LEVEL;
 use crate::audit::{self, AuditTrailWriter};
 use crate::checkpoints::{oldest_checkpoint, reset_to_snapshot};
-use crate::codec::{self, DecodeError, LEVEL};
+use crate::codec::{self, DecodeError};
 use crate::handle::LogHandle;
 use crate::node::{IN_PROCESS, Settings};
 use crate::store::{

@@ -6,6 +6,7 @@
 mod access;
 mod cluster;
 mod decisions;
+mod digest;
 mod jobs;
 mod ledger;
 mod licences;
@@ -20,12 +21,12 @@ mod state;
 mod tenants;
 
 use takt_domain::access::RealmTenants;
-use takt_domain::cluster::FIRST_LEVEL;
 use takt_domain::{CommandFingerprint, CommandId, Event, EventBatch, MalformedMessage};
 use takt_model::{IdError, Revision, UnixNano};
 use takt_wire::takt::control::log::v1 as stored;
 use uuid::Uuid;
 
+pub(crate) use digest::state_digest;
 pub use mapping::{Row, Stored, field as stored_field};
 pub(crate) use raft::{
     applied_position_from_stored, applied_position_to_stored, decode_entry, entry_from_stored,
@@ -33,11 +34,7 @@ pub(crate) use raft::{
 };
 #[cfg(test)]
 pub(crate) use snapshot::{decode_snapshot, encode_snapshot};
-pub(crate) use snapshot::{hash_to_end, read_snapshot, state_digest, write_snapshot};
-
-/// Newest version (*level*) of the event format that this build can decode. A release that adds event types must
-/// increment it.
-pub const LEVEL: u32 = 8;
+pub(crate) use snapshot::{hash_to_end, read_snapshot, write_snapshot};
 
 /// Error from decoding stored data. A replica must not skip an event that it cannot decode, because its state would
 /// then differ from that of the other replicas.
@@ -149,7 +146,7 @@ fn decode_fingerprint(bytes: &[u8]) -> Result<Option<CommandFingerprint>, Decode
     Ok(Some(CommandFingerprint(bytes)))
 }
 
-fn event_to_stored(event: &Event) -> stored::Event {
+pub(crate) fn event_to_stored(event: &Event) -> stored::Event {
     use stored::event::Event as Kind;
     let event = match event {
         Event::Tenant(event) => event.to_stored(),
@@ -191,23 +188,6 @@ fn event_from_stored(event: stored::Event) -> Result<Event, DecodeError> {
     })
 }
 
-/// Returns the oldest version (*level*) of the event format that includes this event.
-pub(crate) fn required_format_level(event: &Event) -> u32 {
-    match event {
-        Event::Tenant(_)
-        | Event::Override(_)
-        | Event::Ring(_)
-        | Event::Policy(_)
-        | Event::Decision(_)
-        | Event::Access(_)
-        | Event::Licence(_)
-        | Event::Ledger(_)
-        | Event::Job(_)
-        | Event::Node(_)
-        | Event::Cluster(_) => FIRST_LEVEL,
-    }
-}
-
 /// Converts events to their protobuf form, for API responses.
 #[must_use]
 pub fn events_to_wire(events: &[Event]) -> Vec<stored::Event> {
@@ -218,8 +198,8 @@ pub fn events_to_wire(events: &[Event]) -> Vec<stored::Event> {
         .collect()
 }
 
-/// Rewrites the access policy in `event` as users write it: with one list of scopes, and with `*` in each realm (an
-/// access policy's entry for a tenant) that covers all tenants. In the stored form, such a realm has no tenant.
+/// Rewrites the access policy in `event` as users write it, with `*` in each realm (an access policy's
+/// entry for a tenant) that covers all tenants. In the stored form, such a realm has no tenant.
 fn with_public_policy(mut event: stored::Event) -> stored::Event {
     use stored::access_event::Event::{PolicyCreated, PolicyUpdated};
     let Some(stored::event::Event::Access(access)) = &mut event.event else {
@@ -230,9 +210,6 @@ fn with_public_policy(mut event: stored::Event) -> stored::Event {
         Some(PolicyUpdated(updated)) => &mut updated.spec,
         Some(_) | None => return event,
     };
-    if let Some(spec) = spec.as_mut() {
-        spec.scopes.append(&mut spec.newer_scopes);
-    }
     for realm in spec.iter_mut().flat_map(|spec| &mut spec.realms) {
         realm
             .tenant

@@ -260,7 +260,7 @@ mod tests {
     use tonic::transport::Server;
 
     use super::*;
-    use crate::codec::LEVEL;
+    use crate::LEVEL;
     use crate::store::{LogStore, NODE, put_value};
     use crate::{Disk, LogDependencies, LogHandle, Settings, StartMode, open};
 

@@ -13,6 +13,7 @@ use takt_domain::cluster::ClusterId;
 use takt_domain::{CommandId, State};
 use takt_kit::{Tasks, TypeErasedArc};
 use takt_model::{NodeId, Revision, Term, UnixNano};
+use takt_wire::methods::AdminMethod;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -21,6 +22,7 @@ use tonic::transport::Channel;
 use crate::archive::AuditArchive;
 use crate::dial::DialError;
 use crate::digest::StateDigestTracker;
+use crate::level::{LevelError, LevelGuard};
 use crate::machine::{Raft, SharedAppliedState};
 use crate::members::{ClusterStatus, MembershipChangeError, MembershipManager};
 use crate::metrics::Metrics;
@@ -37,6 +39,7 @@ pub struct LogHandle(TypeErasedArc<LogHandleInner>);
 
 pub struct LogHandleInner {
     pub(crate) node: NodeId,
+    pub(crate) guard: LevelGuard,
     pub(crate) raft: Raft,
     pub(crate) members: MembershipManager,
     pub(crate) reader: LinearizableReader,
@@ -103,6 +106,15 @@ pub struct LogStatus {
 }
 
 impl LogHandle {
+    /// Checks that every process of the cluster understands an encoded request of `method`.
+    ///
+    /// # Errors
+    /// Fails if the request has a field that this node does not know, or that is too new for another.
+    pub fn check_request(&self, method: AdminMethod, request: &[u8]) -> Result<(), LevelError> {
+        let state = self.published.state.load();
+        self.guard.check_request(&state, method, request)
+    }
+
     /// Executes a command. Unless it is a dry run, success means that the change is durable and applied on this node.
     ///
     /// # Errors

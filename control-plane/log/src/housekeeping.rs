@@ -1,6 +1,5 @@
 //! Background tasks that maintain the cluster and monitor Raft. The leader keeps three facts in the log up to date: the
-//! cluster ID, the leader's address, and the newest version of the event format that all members
-//! support.
+//! cluster ID, the leader's address, and the highest feature level that all processes support.
 
 use std::convert::Infallible;
 use std::io;
@@ -12,7 +11,7 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
 use takt_domain::CommandId;
-use takt_domain::cluster::{ClusterId, Command};
+use takt_domain::cluster::{ClusterId, Command, outdated_node};
 use takt_kit::Tasks;
 use uuid::Uuid;
 
@@ -113,13 +112,15 @@ fn to_gauge_value(number: u64) -> i64 {
 
 impl LogHandle {
     /// Writes the cluster's ID to the log, if the log has no ID yet and this node is the leader. A cluster with several
-    /// members does this automatically, but a node that runs alone needs this call.
+    /// members does this automatically, but a node that runs alone needs this call. It also raises
+    /// the feature level, so that a new installation supports everything from its first request.
     pub fn record_cluster_id(&self) -> BoxFuture<'_, ()> {
         async move {
             let is_needed =
                 self.local_state().cluster.id.is_none() && self.leader() == Leader::Here;
             if let Some(id) = self.members.identity.cluster().filter(|_| is_needed) {
                 propose_cluster_command(self, id, Command::Bootstrap { id }, None).await;
+                raise_format_level(self).await;
             }
         }
         .boxed()
@@ -134,15 +135,16 @@ fn record_cluster_id_command(members: &MembershipManager) -> Option<(ClusterId, 
     (!known && !members.other_members().is_empty()).then_some((id, Command::Bootstrap { id }))
 }
 
-/// Moves the cluster to the newest version of the event format that every member supports. Does
-/// nothing unless all members respond.
+/// Moves the cluster to the highest feature level that every member and every running node
+/// supports. Does nothing unless all members respond.
 ///
 /// Learners count too: they may be about to become voters, and a node stops at a level that it does
 /// not support. The proposer rejects the command if the members are no longer those that responded.
 async fn raise_format_level(handle: &LogHandle) {
     let members = &handle.members;
-    let committed = members.published.state.load().cluster.level;
-    let Some(id) = members.identity.cluster() else {
+    let state = members.published.state.load_full();
+    let committed = state.cluster.level;
+    let Some(id) = state.cluster.id else {
         return;
     };
     if members.level <= committed {
@@ -157,7 +159,8 @@ async fn raise_format_level(handle: &LogHandle) {
         .map(|member| member.description.as_ref().map(|status| status.level))
         .collect();
     let supported = announced.and_then(|levels| levels.into_iter().min());
-    if let Some(level) = supported.filter(|level| *level > committed) {
+    let is_usable = |level: &u32| *level > committed && outdated_node(&state, *level).is_none();
+    if let Some(level) = supported.filter(is_usable) {
         let command = Command::RaiseLevel { level };
         propose_cluster_command(handle, id, command, Some(surveyed)).await;
     }

@@ -108,7 +108,7 @@ impl From<ProposeError> for MembershipChangeError {
             ProposeError::NoCluster => Self::NoCluster,
             ProposeError::Rejected(_)
             | ProposeError::Reused(_)
-            | ProposeError::Level { .. }
+            | ProposeError::Level(_)
             | ProposeError::Conflict
             | ProposeError::Busy
             | ProposeError::DiskFull

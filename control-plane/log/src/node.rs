@@ -12,6 +12,7 @@ use redb::Durability;
 use takt_domain::cluster::ClusterId;
 use takt_kit::{Clock, Problems, Tasks};
 use takt_model::{ByteSize, NodeId, Revision};
+use takt_wire::levels::{LevelMark, MARKS};
 use tokio::sync::{Notify, mpsc};
 
 use crate::archive;
@@ -20,12 +21,13 @@ use crate::audit::AuditRetention;
 use crate::backfill;
 use crate::calls::{ChannelCache, ClusterPeerClient};
 use crate::checkpoints::LogRetention;
-use crate::codec::{DecodeError, LEVEL};
+use crate::codec::DecodeError;
 use crate::dial::{Dialer, TcpDialer};
 use crate::digest::StateDigestTracker;
 use crate::disk_reserve::{self, DiskSpaceStatus};
 use crate::handle::{LogHandle, LogHandleInner};
 use crate::identity::{ClusterAdmission, ClusterIdentity};
+use crate::level::{LEVEL, LevelGuard};
 use crate::machine::{Raft, StateMachine};
 use crate::members::{MembershipManager, new_cluster_id};
 use crate::metrics::Metrics;
@@ -131,8 +133,10 @@ pub struct LogDependencies {
     pub seed: u64,
     /// Archive that receives audit records before they expire locally.
     pub archive: Option<AuditArchive>,
-    /// Newest event format version that the node claims to support. It is [`LEVEL`], except in tests of upgrades.
+    /// Highest feature level that the node claims to support. It is [`LEVEL`], except in tests of upgrades.
     pub level: u32,
+    /// The fields and values that need a feature level. They are those of the protos, except in tests of upgrades.
+    pub marks: &'static [LevelMark],
     /// Registry of operator-visible problems, to which the log reports a full disk.
     pub problems: Problems,
 }
@@ -148,6 +152,7 @@ impl LogDependencies {
             seed: takt_kit::ids::random_seed(),
             archive: None,
             level: LEVEL,
+            marks: MARKS,
             problems: Problems::default(),
         }
     }
@@ -230,7 +235,9 @@ pub async fn open(
         .set(i64::try_from(settings.queue).unwrap_or(i64::MAX));
     metrics.set_revision(published.state.load().revision);
     let (jobs, inbox) = mpsc::channel(settings.queue);
+    let guard = LevelGuard { marks: deps.marks };
     let proposer = Proposer {
+        guard,
         node: settings.node,
         raft: raft.clone(),
         changing_membership: Arc::clone(&members.changing),
@@ -244,6 +251,7 @@ pub async fn open(
     let reader = new_linearizable_reader(&settings, &members);
     let handle = LogHandle::new(LogHandleInner {
         node: settings.node,
+        guard,
         raft,
         members: members.clone(),
         reader,

@@ -23,8 +23,8 @@ use takt_model::{NodeId, Revision, UnixNano};
 use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::codec::required_format_level;
 use crate::disk_reserve::DiskSpaceStatus;
+use crate::level::{LevelError, LevelGuard};
 use crate::machine::{Raft, SharedAppliedState};
 use crate::metrics::{Metrics, OutcomeLabel};
 use crate::store::LogStore;
@@ -87,12 +87,8 @@ pub enum ProposeError {
          existing members in `control.join`"
     )]
     NoCluster,
-    /// A retry can succeed once every member has been upgraded.
-    #[error(
-        "this change needs event format level {needed}, but the cluster still uses level \
-         {committed}; upgrade all members of the control plane, and remove those that are gone"
-    )]
-    Level { needed: u32, committed: u32 },
+    #[error(transparent)]
+    Level(#[from] LevelError),
     #[error(
         "the control plane's disk is full, so the change was not stored; free some space on the disk of \
          `control.dir` and try again"
@@ -114,6 +110,7 @@ pub(crate) struct QueuedProposal {
 #[derive(Debug)]
 pub(crate) struct Proposer {
     pub(crate) node: NodeId,
+    pub(crate) guard: LevelGuard,
     pub(crate) raft: Raft,
     /// The lock that this node holds while it changes the membership.
     pub(crate) changing_membership: Arc<Mutex<()>>,
@@ -320,7 +317,14 @@ impl Proposer {
                 if required.is_some() && required != membership {
                     return CommandEvaluation::Immediate(Err(ProposeError::Conflict));
                 }
-                evaluate_proposal(&mut state, &mut batches, &job.proposal, at, space)
+                evaluate_proposal(
+                    &mut state,
+                    &mut batches,
+                    &job.proposal,
+                    at,
+                    space,
+                    self.guard,
+                )
             })
             .collect();
         (decisions, batches, state.revision)
@@ -429,6 +433,7 @@ fn evaluate_proposal(
     proposal: &Proposal,
     at: UnixNano,
     space: DiskSpaceStatus,
+    guard: LevelGuard,
 ) -> CommandEvaluation {
     if let Some(result) = previous_command_result(state, proposal) {
         return CommandEvaluation::Immediate(result);
@@ -446,10 +451,8 @@ fn evaluate_proposal(
         Ok(events) => events,
         Err(rejection) => return CommandEvaluation::Immediate(Err(rejection.into())),
     };
-    if let Err(error) =
-        check_event_format_level(&events, state.cluster.level, required_format_level)
-    {
-        return CommandEvaluation::Immediate(Err(error));
+    if let Err(error) = guard.check_events(state, &events) {
+        return CommandEvaluation::Immediate(Err(error.into()));
     }
     let batch = EventBatch {
         command: proposal.id,
@@ -475,19 +478,6 @@ fn evaluate_proposal(
     state.apply(&batch);
     batches.push(batch);
     CommandEvaluation::Propose(events)
-}
-
-/// Fails if an event needs a newer version of the event format than `committed`, the cluster's version. A voter that
-/// cannot decode the event would have to stop. `level_of` returns the version that an event needs.
-fn check_event_format_level(
-    events: &[Event],
-    committed: u32,
-    level_of: impl Fn(&Event) -> u32,
-) -> Result<(), ProposeError> {
-    match events.iter().map(level_of).max() {
-        Some(needed) if needed > committed => Err(ProposeError::Level { needed, committed }),
-        Some(_) | None => Ok(()),
-    }
 }
 
 /// Confirms that this node is still the leader and has applied every change acknowledged so far.
@@ -581,7 +571,8 @@ mod tests {
                 ..State::default()
             };
             let at = state.at.plus(takt_domain::time::DAY);
-            match evaluate_proposal(&mut state, &mut Vec::new(), &proposal, at, space) {
+            let guard = LevelGuard { marks: &[] };
+            match evaluate_proposal(&mut state, &mut Vec::new(), &proposal, at, space, guard) {
                 CommandEvaluation::Propose(_) => None,
                 CommandEvaluation::Immediate(result) => Some(result.err().unwrap()),
             }
@@ -599,22 +590,5 @@ mod tests {
         );
         assert_eq!(routine(DiskSpaceStatus::Low), rejected);
         assert_eq!(lasting(DiskSpaceStatus::Exhausted), rejected);
-    }
-
-    #[test]
-    fn an_event_above_the_level_of_the_cluster_is_not_written() {
-        let events = [cluster::Event::LevelRaised { level: 9 }.into()];
-        assert_eq!(
-            check_event_format_level(&events, 8, required_format_level),
-            Ok(())
-        );
-        assert_eq!(
-            check_event_format_level(&events, 8, |_| 9),
-            Err(ProposeError::Level {
-                needed: 9,
-                committed: 8
-            })
-        );
-        assert_eq!(check_event_format_level(&events, 9, |_| 9), Ok(()));
     }
 }

@@ -72,11 +72,6 @@ fn collect_problems(
             "nodes are lost",
         );
         needs.extend(lost);
-        needs.extend(collapse_long_list(
-            ignored_rules_problems(state),
-            ResourceKind::Node,
-            "nodes store spans without attribute rules",
-        ));
     }
     if may(PermissionVerb::Read, PermissionResource::Ring)? {
         needs.extend(unowned_partition_problems(state, call.now()));
@@ -191,28 +186,6 @@ fn voter_problems(cluster: &ClusterStatus) -> Vec<wire::Need> {
         critical_problem(&subject, what, member.address.as_str())
     });
     leaderless.into_iter().chain(silent).collect()
-}
-
-/// Returns a problem for each running distributor that is too old for the attribute rules.
-fn ignored_rules_problems(state: &State) -> Vec<wire::Need> {
-    if !takt_domain::overrides::has_attribute_rules(state) {
-        return Vec::new();
-    }
-    let outdated = state.nodes.by_name.iter().filter(|(_, node)| {
-        node.status.is_member()
-            && node.profile.roles.contains(&nodes::Role::Distributor)
-            && nodes::is_outdated(node.profile.feature_level)
-    });
-    let problems = outdated.map(|(name, node)| {
-        let subject = ResourceKey::named(ResourceKind::Node, name.to_string());
-        let what = format!("Node {name} stores spans without attribute rules");
-        let why = "It is too old to apply them. Upgrade or stop it, then apply the rules to stored spans with a redaction.";
-        wire::Need {
-            since: node.since.0,
-            ..critical_problem(&subject, what, why)
-        }
-    });
-    problems.collect()
 }
 
 fn lost_node_problems(state: &State) -> Vec<wire::Need> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use takt_domain::{CommandError, RejectionKind, ledger};
 use takt_kit::{ApiError, ErrorCode};
-use takt_log::{PastStateError, ProposeError, ReadError};
+use takt_log::{LevelError, PastStateError, ProposeError, ReadError};
 use tonic::Status;
 
 /// Reason code: the node that handled the request is not, or is no longer, the leader.
@@ -124,6 +124,20 @@ fn rejection_to_api_error(rejection: &CommandError) -> ApiError {
     }
 }
 
+pub(crate) fn level_to_api_error(error: &LevelError) -> ApiError {
+    let text = error.to_string();
+    match error {
+        LevelError::OutdatedNode { .. } | LevelError::UnknownField { .. } => {
+            ApiError::new(ErrorCode::Conflict, "MEMBER_LEVEL", text)
+        }
+        // The level rises within seconds of the last member's upgrade.
+        LevelError::NotRaised { .. } => {
+            ApiError::new(ErrorCode::Unavailable, "CONTROL_LEVEL", text)
+                .with_retry_after(Duration::from_secs(1))
+        }
+    }
+}
+
 fn propose_to_api_error(error: &ProposeError) -> ApiError {
     let text = error.to_string();
     let (soon, second) = (Duration::from_millis(100), Duration::from_secs(1));
@@ -148,7 +162,7 @@ fn propose_to_api_error(error: &ProposeError) -> ApiError {
             later(NOT_LEADER, text, soon)
         }
         ProposeError::NoCluster => later("CONTROL_NO_CLUSTER", text, second),
-        ProposeError::Level { .. } => later("CONTROL_LEVEL", text, second),
+        ProposeError::Level(error) => level_to_api_error(error),
         ProposeError::DiskFull => later("CONTROL_DISK_FULL", text, 5 * second),
         ProposeError::Timeout => later("CONTROL_TIMEOUT", text, soon),
         ProposeError::Stopped => later(STOPPED, text, second),

@@ -3,9 +3,10 @@
 //! A node forwards the original gRPC request to the leader's *peer port*, the port for traffic between nodes. The node
 //! has already authorised the caller, and names the caller in a header. The leader trusts that header, because only
 //! voters may send it on that port. [`LeaderForwarder::handle_peer_request`] receives such requests.
+//!
+//! Both nodes check the request's feature level, because either may be too old to know its fields.
 
 mod command_id;
-mod new_fields;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
+use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::BodyExt as _;
@@ -26,8 +28,8 @@ use tonic::{ConnectError, Status};
 use tonic_types::StatusExt as _;
 use tower::{BoxError, ServiceExt as _};
 
-use crate::errors::{NOT_LEADER, STOPPED};
-use crate::request::{AuditActorName, new_uuid};
+use crate::errors::{NOT_LEADER, STOPPED, level_to_api_error};
+use crate::request::{AuditActorName, new_uuid, single_grpc_message};
 
 pub(crate) use command_id::is_dry_run;
 
@@ -107,7 +109,28 @@ impl LeaderForwarder {
         }
         let actor = request.headers_mut().remove(FORWARDED_FOR);
         set_actor_from_header(&mut request, actor.as_ref());
-        next.run(request).await
+
+        let Some(method) = AdminMethod::of_path(request.uri().path()) else {
+            return next.run(request).await;
+        };
+        let (head, body) = request.into_parts();
+        match self.read_supported_body(method, body).await {
+            Ok(body) => next.run(Request::from_parts(head, body.into())).await,
+            Err(status) => status.into_http(),
+        }
+    }
+
+    /// Reads the body of a request, and checks that every process of the cluster understands it.
+    async fn read_supported_body(&self, method: AdminMethod, body: Body) -> Result<Bytes, Status> {
+        let body = axum::body::to_bytes(body, REQUEST_MAX_BYTES).await;
+        let body = body.map_err(|_| too_large_error())?;
+
+        // The handler has the errors for a compressed or malformed body.
+        if let Some(message) = single_grpc_message(&body) {
+            let checked = self.log.check_request(method, message);
+            checked.map_err(|error| level_to_api_error(&error).to_grpc_status())?;
+        }
+        Ok(body)
     }
 
     async fn wait_for_leader(&self, deadline: Instant) -> Leader {
@@ -131,8 +154,9 @@ impl LeaderForwarder {
             return busy_error().into_http();
         };
         let (head, body) = request.into_parts();
-        let Ok(body) = axum::body::to_bytes(body, REQUEST_MAX_BYTES).await else {
-            return too_large_error().into_http();
+        let body = match self.read_supported_body(method, body).await {
+            Ok(body) => body,
+            Err(status) => return status.into_http(),
         };
         let id = || new_uuid(self.clock.as_ref()).to_string();
         let named = method
@@ -146,12 +170,6 @@ impl LeaderForwarder {
         let retry_until = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
             let leader = self.log.wait_for_leader(retry_until).await;
-            let supported =
-                new_fields::check_node_support(&self.log.local_state(), &leader, method, &body);
-            if let Err(status) = supported {
-                return status.into_http();
-            }
-
             let (response, is_undecided) = match leader {
                 Leader::Here => {
                     let response = next.clone().run(again()).await;
@@ -341,7 +359,6 @@ fn retryable_error(code: ErrorCode, reason: &'static str, text: &str) -> Status 
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use futures::{Stream, StreamExt as _, stream};
 
     use super::*;

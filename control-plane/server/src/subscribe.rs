@@ -6,10 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use takt_domain::nodes::is_outdated;
-use takt_domain::overrides::has_attribute_rules;
 use takt_domain::{CommandId, ResourceKey};
-use takt_kit::{ApiError, ErrorCode};
 use takt_model::Revision;
 use takt_reconcile::NodeHeartbeatTracker;
 use takt_views::{LogPosition, ResourceFilter, Watch};
@@ -33,8 +30,6 @@ pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time without a heartbeat after which the stream ends. Applies only to a node that has sent a heartbeat.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the first settings can wait for a heartbeat. Takt's processes send one immediately.
-const FIRST_HEARTBEAT_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone)]
 pub struct SubscriptionHandler {
@@ -75,7 +70,6 @@ impl ControlService for SubscriptionHandler {
             filter,
             node: begin.node,
             receives_secrets,
-            must_check_version: after.revision.0 == 0 && has_attribute_rules(&log.local_state()),
             watch,
             incoming: Some(incoming),
             last_heartbeat_at: None,
@@ -136,8 +130,6 @@ struct SubscriptionStream {
     filter: ResourceFilter,
     node: String,
     receives_secrets: bool,
-    /// Whether the node has no settings yet, and must not get them if it would ignore attribute rules.
-    must_check_version: bool,
     watch: Watch,
     /// The incoming messages. `None` once the node has closed its side of the stream.
     incoming: Option<Streaming<wire::SubscribeRequest>>,
@@ -152,9 +144,6 @@ struct SubscriptionStream {
 impl SubscriptionStream {
     /// Returns the next message, or `None` when the control plane stops.
     async fn next(&mut self) -> Result<Option<wire::SubscribeResponse>, Status> {
-        if std::mem::take(&mut self.must_check_version) {
-            self.reject_outdated_distributor().await?;
-        }
         loop {
             if let Some(parts) = self.parts.as_mut() {
                 let response =
@@ -187,29 +176,6 @@ impl SubscriptionStream {
                 }
             }
         }
-    }
-
-    /// Fails if the node's first heartbeat shows that it would store spans without attribute rules.
-    /// It then accepts no spans, because it has no settings. A node with saved settings would keep
-    /// using those, so it is admitted and reported instead (ADR 139).
-    async fn reject_outdated_distributor(&mut self) -> Result<(), Status> {
-        let first = timeout(FIRST_HEARTBEAT_WAIT, next_node_message(&mut self.incoming));
-        let Ok(first) = first.await else {
-            return Ok(());
-        };
-        let first = first?;
-
-        if let Some(Said::Heartbeat(heartbeat)) = &first
-            && is_outdated(heartbeat.feature_level)
-            && heartbeat
-                .roles()
-                .any(|role| role == wire::NodeRole::Distributor)
-        {
-            let text =
-                "this process is too old to apply attribute rules; upgrade it, or remove all rules";
-            return Err(ApiError::new(ErrorCode::Conflict, "MEMBER_LEVEL", text).to_grpc_status());
-        }
-        self.handle_message(first)
     }
 
     fn prepare_response(

@@ -30,7 +30,7 @@ pub struct GreetRequest {
     /// The caller's link to the bucket is much slower than that of other processes, so it must get no spans and no work.
     #[prost(bool, tag = "3")]
     pub has_slow_link: bool,
-    /// Absent if the caller divides every tenant's traces among all processes, as earlier releases do.
+    /// The sizes of the pool and of the shards that the caller knows.
     #[prost(message, optional, tag = "4")]
     pub shard_sizes: ::core::option::Option<ShardSizeReport>,
 }

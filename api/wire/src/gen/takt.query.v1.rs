@@ -3,19 +3,17 @@
 pub struct RunRequest {
     #[prost(message, optional, tag = "1")]
     pub part: ::core::option::Option<Part>,
-    #[prost(oneof = "run_request::Question", tags = "2, 3, 4, 5")]
+    #[prost(oneof = "run_request::Question", tags = "2, 3, 5")]
     pub question: ::core::option::Option<run_request::Question>,
 }
 /// Nested message and enum types in `RunRequest`.
 pub mod run_request {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Question {
         #[prost(message, tag = "2")]
         Search(super::SearchQuestion),
         #[prost(message, tag = "3")]
         Metrics(super::MetricsQuestion),
-        #[prost(message, tag = "4")]
-        Tags(super::TagQuestion),
         #[prost(message, tag = "5")]
         List(super::ListQuestion),
     }
@@ -66,6 +64,9 @@ pub struct SearchQuestion {
     /// Only traces that come after this one in the order of the query.
     #[prost(message, optional, tag = "6")]
     pub after: ::core::option::Option<Cursor>,
+    /// Whether a search for root spans names the skipped traces that match. Only release 0.3.0 leaves it unset.
+    #[prost(bool, tag = "7")]
+    pub wants_split_roots: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Cursor {
@@ -74,36 +75,6 @@ pub struct Cursor {
     pub key: u64,
     #[prost(bytes = "vec", tag = "2")]
     pub trace_id: ::prost::alloc::vec::Vec<u8>,
-}
-/// The search that was there before TraceQL; it shows no spans.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TagQuestion {
-    /// All of them must be found in a trace.
-    #[prost(message, repeated, tag = "1")]
-    pub tags: ::prost::alloc::vec::Vec<tag_question::Tag>,
-    /// How long a trace may take, in nanoseconds.
-    #[prost(uint64, optional, tag = "2")]
-    pub min_duration: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "3")]
-    pub max_duration: ::core::option::Option<u64>,
-    /// Traces must overlap this window, in nanoseconds since the Unix epoch.
-    #[prost(uint64, tag = "4")]
-    pub start: u64,
-    #[prost(uint64, tag = "5")]
-    pub end: u64,
-    /// Newest traces wanted.
-    #[prost(uint32, tag = "6")]
-    pub limit: u32,
-}
-/// Nested message and enum types in `TagQuestion`.
-pub mod tag_question {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-    pub struct Tag {
-        #[prost(string, tag = "1")]
-        pub key: ::prost::alloc::string::String,
-        #[prost(string, tag = "2")]
-        pub value: ::prost::alloc::string::String,
-    }
 }
 /// Which tags there are, or which values one has.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -152,18 +123,17 @@ pub struct MetricsQuestion {
     pub exemplars: u32,
     #[prost(uint32, tag = "6")]
     pub max_groups: u32,
-    /// What the caller sees, as a filter in TraceQL, where that is a part of the spans. It is in the query, too; alone it
-    /// decides which row groups are read, and what that takes is not told.
-    #[prost(string, tag = "7")]
-    pub seen: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RunResponse {
     #[prost(message, optional, tag = "1")]
     pub cost: ::core::option::Option<Cost>,
-    /// Whether the querier has left out the marked rows. Earlier releases ignore them.
+    /// Always true, because release 0.3.0 otherwise repeats a job that has marks.
     #[prost(bool, tag = "5")]
     pub applies_marks: bool,
+    /// Whether the process knows `wants_split_roots`. Only release 0.3.0 leaves it unset.
+    #[prost(bool, tag = "6")]
+    pub has_split_roots: bool,
     #[prost(oneof = "run_response::Found", tags = "2, 3, 4")]
     pub found: ::core::option::Option<run_response::Found>,
 }
@@ -188,12 +158,6 @@ pub struct Cost {
     pub spans: u64,
     #[prost(uint64, tag = "3")]
     pub traces: u64,
-    /// Unused.
-    #[prost(uint64, tag = "4")]
-    pub groups: u64,
-    /// Unused.
-    #[prost(uint64, tag = "5")]
-    pub groups_skipped: u64,
     /// Time it had on processors.
     #[prost(uint64, tag = "6")]
     pub cpu_nanoseconds: u64,
@@ -268,6 +232,7 @@ pub mod value {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetricsFound {
     /// One for each metrics query of the expression, from left to right.
+    /// With the `precise` hint an empty one follows, which release 0.3.0 requires.
     #[prost(message, repeated, tag = "1")]
     pub accumulated: ::prost::alloc::vec::Vec<Accumulated>,
 }
@@ -276,7 +241,7 @@ pub struct MetricsFound {
 pub struct Accumulated {
     #[prost(message, repeated, tag = "1")]
     pub groups: ::prost::alloc::vec::Vec<Group>,
-    /// There were more groups than allowed. Also set if there are `undercounts`, which then describe all that is missing.
+    /// There were more groups than allowed. A process of release 0.3.0 also sets it if there are `undercounts`.
     #[prost(bool, tag = "2")]
     pub groups_cut: bool,
     #[prost(message, repeated, tag = "3")]
@@ -742,6 +707,8 @@ pub struct OpenRequest {
     #[prost(bytes = "vec", tag = "4")]
     pub trace_id: ::prost::alloc::vec::Vec<u8>,
     /// The name of another process's journal. If set, the process reads that journal as a standby, instead of its own lanes.
+    /// The response then has one lane, whose term identifies the standby's copy of the journal, or none if the standby cannot
+    /// prove that its copy is complete.
     #[prost(string, tag = "5")]
     pub standby_for: ::prost::alloc::string::String,
     /// Whether the response may include the lanes with which the process stands in for unavailable Kafka samplers.
@@ -766,10 +733,12 @@ pub struct OpenResponse {
     /// sampling has kept it, and earlier spans are still to follow.
     #[prost(bool, tag = "6")]
     pub held_back: bool,
-    /// The response is for `standby_for`, which earlier releases ignore. It has one lane, whose term identifies the standby's
-    /// copy of the journal, or none if the standby cannot prove that its copy is complete.
+    /// Whether the request has `standby_for`. Only release 0.3.0 reads it.
     #[prost(bool, tag = "7")]
     pub is_standby: bool,
+    /// Whether the process accepts a `MaskedRun`. Only release 0.3.0 leaves it unset.
+    #[prost(bool, tag = "8")]
+    pub applies_masks: bool,
 }
 /// A log that the process answers for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -802,7 +771,7 @@ pub struct Segment {
     /// Instead of those, where one trace is wanted.
     #[prost(message, optional, tag = "5")]
     pub spans: ::core::option::Option<Spans>,
-    /// Where the other parts of its traces can be: JSON, like `splitHints` in a block's metadata. Earlier releases leave it empty.
+    /// Where the other parts of its traces can be: JSON, like `splitHints` in a block's metadata.
     #[prost(bytes = "vec", tag = "6")]
     pub split_hints: ::prost::alloc::vec::Vec<u8>,
 }
@@ -831,7 +800,7 @@ pub struct AskRequest {
     pub snapshot: u64,
     #[prost(uint32, tag = "2")]
     pub segment: u32,
-    #[prost(oneof = "ask_request::Ask", tags = "3, 4, 5")]
+    #[prost(oneof = "ask_request::Ask", tags = "3, 4, 5, 6")]
     pub ask: ::core::option::Option<ask_request::Ask>,
 }
 /// Nested message and enum types in `AskRequest`.
@@ -847,7 +816,27 @@ pub mod ask_request {
         /// Their heads.
         #[prost(message, tag = "5")]
         Summarize(super::TraceNumbers),
+        #[prost(message, tag = "6")]
+        MaskedRun(super::MaskedRun),
     }
+}
+/// A job on the spans that a label policy shows. It is not a field of `RunRequest`, so that a process that does not know it
+/// rejects the job instead of evaluating hidden spans.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MaskedRun {
+    #[prost(message, optional, tag = "1")]
+    pub run: ::core::option::Option<RunRequest>,
+    /// A span is visible if any rule shows it.
+    #[prost(message, repeated, tag = "2")]
+    pub rules: ::prost::alloc::vec::Vec<VisibilityRule>,
+}
+/// Shows the spans that match no selector in `deny` and, unless it is empty, a selector in `allow`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VisibilityRule {
+    #[prost(string, repeated, tag = "1")]
+    pub allow: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "2")]
+    pub deny: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TraceNumbers {

@@ -241,11 +241,6 @@ fn lease_jobs(
     if node.is_some_and(|node| node.status == nodes::NodeStatus::Draining) {
         return Ok(Vec::new());
     }
-    // An earlier release cannot read the criteria of a redaction, and would fail the job.
-    let is_outdated = node.is_some_and(|node| nodes::is_outdated(node.profile.feature_level));
-    // It also leaves the query log and the volume profiles out of a redaction or a purge.
-    let leaves_erasure_to_others = is_outdated && has_current_worker(state);
-    let is_erasure = |job: &Job| matches!(job.kind(), JobKind::Redaction | JobKind::TenantPurge);
     let due = state.jobs.waiting().filter(|(_, job)| {
         // The retry time was computed from `since`. If the clock is now earlier than `since`, it was set back, so retry
         // without waiting.
@@ -253,8 +248,6 @@ fn lease_jobs(
         (job.not_before <= now || set_back)
             && (kinds.is_empty() || kinds.contains(&job.kind()))
             && !is_purge_too_early(state, job, now)
-            && !(is_outdated && job.payload.criteria().is_some())
-            && !(leaves_erasure_to_others && is_erasure(job))
     });
     let mut fence = state.jobs.fence;
     Ok(due
@@ -270,17 +263,6 @@ fn lease_jobs(
             }
         })
         .collect())
-}
-
-/// Whether a worker that is not outdated accepts jobs. Without Kafka, the ingesters are the workers.
-fn has_current_worker(state: &State) -> bool {
-    let is_worker =
-        |role: &nodes::Role| matches!(role, nodes::Role::Worker | nodes::Role::Ingester);
-    state.nodes.by_name.values().any(|node| {
-        node.status == nodes::NodeStatus::Joined
-            && node.profile.roles.iter().any(is_worker)
-            && !nodes::is_outdated(node.profile.feature_level)
-    })
 }
 
 fn complete(

@@ -1,4 +1,4 @@
-//! The additional checks and events for a change of attribute rules (ADR 139).
+//! Creates and keeps the secret with which attribute rules hash values (ADR 139).
 
 use std::collections::BTreeMap;
 
@@ -6,35 +6,7 @@ use takt_model::Secret;
 use takt_model::attribute_rules::{AttributeRules, HASH_SECRET_FIELD, RULES_FIELD};
 
 use super::{Event, LayerOverrides, OverrideLayer, override_set_event};
-use crate::nodes::NewFeature;
-use crate::{CommandError, State};
-
-/// Whether the defaults or any tenant's overrides have attribute rules.
-#[must_use]
-pub fn has_attribute_rules(state: &State) -> bool {
-    let layers = state.overrides.values();
-    let mut lists = layers.filter_map(|layer| layer.fields.get(RULES_FIELD));
-    lists.any(|list| list != "[]")
-}
-
-/// Fails if `events` add or change a rule while a process would ignore it. Rules can always be
-/// removed.
-pub(super) fn check_node_support(
-    state: &State,
-    current: &LayerOverrides,
-    events: &[Event],
-) -> Result<(), CommandError> {
-    let Some(new) = new_rules(events) else {
-        return Ok(());
-    };
-    let old = current.fields.get(RULES_FIELD).unwrap_or_default();
-    let old: AttributeRules = old.parse().unwrap_or_default();
-    let mut rules = new.as_slice().iter();
-    if rules.all(|rule| old.as_slice().contains(rule)) {
-        return Ok(());
-    }
-    NewFeature::AttributeRules.check_support(state)
-}
+use crate::State;
 
 /// Returns the event that stores `secret`, if `events` set a rule that hashes and `layer` has no
 /// secret of its own or from the defaults.

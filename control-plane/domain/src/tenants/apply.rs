@@ -73,6 +73,11 @@ pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, versio
                 purge.last_failure.clone_from(reason);
             }
         }
+        Event::SuspensionConfirmed { suspension, .. } => {
+            if let TenantStatus::Deleting(purge) = &mut found.status {
+                purge.suspension.clone_from(suspension);
+            }
+        }
         Event::Purged { .. } => {
             *found = Tenant {
                 status: TenantStatus::Deleted,

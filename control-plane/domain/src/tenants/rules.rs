@@ -266,6 +266,20 @@ fn undelete(
     Ok(events)
 }
 
+/// Returns events that make all replicas agree on the suspension of each tenant that is being
+/// deleted. A replica lacks it if a release before 0.3.0 wrote its snapshot.
+pub(crate) fn confirm_suspensions(state: &State) -> impl Iterator<Item = Event> {
+    state.tenants.iter().filter_map(|(tenant, found)| {
+        let TenantStatus::Deleting(purge) = &found.status else {
+            return None;
+        };
+        Some(Event::SuspensionConfirmed {
+            tenant: tenant.clone(),
+            suspension: purge.suspension.clone(),
+        })
+    })
+}
+
 fn record_purge_progress(
     state: &State,
     tenant: &TenantId,

@@ -140,26 +140,3 @@ impl Stored<u32> for BillingPeriod {
         period.ok_or_else(|| illegal(format!("`{number}` is not a valid billing period number")))
     }
 }
-
-/// Clears the fields for the details of invoices, which release 0.2.0 does not store.
-pub(super) fn clear_invoice_details(ledger: &mut stored::Ledger) {
-    let lists = ledger.cards.iter_mut().flat_map(|card| &mut card.lists);
-    for list in lists.filter_map(|dated| dated.list.as_mut()) {
-        list.issuer.clear();
-        list.payment_days = None;
-    }
-
-    for book in &mut ledger.books {
-        for terms in book.terms.iter_mut().filter_map(|it| it.terms.as_mut()) {
-            terms.recipient.clear();
-            terms.cost_centre.clear();
-            terms.payment_days = None;
-        }
-        for bill in book.invoices.iter_mut().filter_map(|it| it.bill.as_mut()) {
-            bill.issuer.clear();
-            bill.recipient.clear();
-            bill.cost_centre.clear();
-            bill.payment_days = None;
-        }
-    }
-}

@@ -11,7 +11,6 @@ use sha2::{Digest as _, Sha256};
 use takt_domain::State;
 use takt_wire::takt::control::log::v1 as stored;
 
-use super::ledger::clear_invoice_details;
 use super::state::{StateDecoder, split_state};
 use super::{DecodeError, applied_position_from_stored, applied_position_to_stored};
 use crate::types::AppliedRaftPosition;
@@ -19,32 +18,6 @@ use crate::types::AppliedRaftPosition;
 const VERSION: u32 = 1;
 /// Field number of `Snapshot.state`.
 const STATE: u32 = 5;
-
-/// Returns the SHA-256 digest of a state, which replicas compare to detect divergence.
-///
-/// The digest excludes the fingerprints of recent commands (hashes of the caller and the request). Older versions do
-/// not store them, so during an upgrade they would make equal states look different. The same applies to the
-/// suspension of a deleted tenant, the newer scopes, and the details of invoices.
-pub(crate) fn state_digest(state: &State) -> [u8; 32] {
-    let mut digest = Sha256::new();
-    for mut part in split_state(state) {
-        for command in &mut part.seen {
-            command.fingerprint.clear();
-        }
-        for purge in part.tenants.iter_mut().filter_map(|it| it.purge.as_mut()) {
-            purge.suspension = None;
-        }
-        let policies = part.access.iter_mut().flat_map(|it| &mut it.policies);
-        for spec in policies.filter_map(|policy| policy.spec.as_mut()) {
-            spec.newer_scopes.clear();
-        }
-        if let Some(ledger) = &mut part.ledger {
-            clear_invoice_details(ledger);
-        }
-        digest.update(part.encode_to_vec());
-    }
-    digest.finalize().into()
-}
 
 /// The bytes before and after the encoded state in a snapshot.
 #[derive(Debug)]
@@ -261,8 +234,7 @@ pub(crate) fn encode_snapshot(state: &State, applied: &AppliedRaftPosition) -> V
     [frame.before, bytes, frame.after].concat()
 }
 
-/// Decodes a snapshot in tests. Accepts one format level above `LEVEL`, because an example event raises the level.
 #[cfg(test)]
 pub(crate) fn decode_snapshot(bytes: &[u8]) -> Result<(State, AppliedRaftPosition), DecodeError> {
-    read_snapshot(bytes, super::LEVEL + 1)
+    read_snapshot(bytes, crate::LEVEL)
 }

@@ -64,6 +64,7 @@ events! {
     PurgeProgressed = TenantPurgeProgressed { tenant, blocks, bytes }
     PurgeFailed = TenantPurgeFailed { tenant, reason }
     Purged = TenantPurged { tenant }
+    SuspensionConfirmed = TenantSuspensionConfirmed { tenant, suspension }
 }
 
 message! { PurgeProgress = TenantPurge { deleted_at, blocks, bytes, last_failure, suspension } }

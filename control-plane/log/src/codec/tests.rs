@@ -16,11 +16,11 @@ use crate::types::AppliedRaftPosition;
 mod access;
 mod cluster;
 mod decisions;
+mod digest;
 mod first;
 mod jobs;
 mod ledger;
 mod licences;
-mod newer_fields;
 mod nodes;
 mod overrides;
 mod policies;
@@ -48,6 +48,7 @@ fn corpus() -> Vec<(&'static str, Event)> {
         cluster::noted(),
         ledger::taken_back(),
         policies::dismissed(),
+        tenants::suspension_confirmed(),
     ]
     .concat()
 }
@@ -169,9 +170,10 @@ fn of_level_8() -> State {
             ledger::taken_back(),
             cluster::noted(),
             policies::dismissed(),
+            tenants::suspension_confirmed(),
         ];
         let came_later = later.iter().flatten().any(|(later, _)| *later == name);
-        if required_format_level(&event) <= 8 && !again && !takes_away && !came_later {
+        if !again && !takes_away && !came_later {
             fold(&mut state, number, vec![event]);
         }
     }
@@ -202,52 +204,6 @@ fn what_events_of_level_8_come_to_has_the_digest_it_always_had() {
     let bytes = std::fs::read(released("snapshot-level-8")).unwrap();
     let snapshot = stored::Snapshot::decode(bytes.as_slice()).unwrap();
     assert_eq!(snapshot.checksum, state_digest(&of_level_8()));
-}
-
-/// During an upgrade, some replicas receive batches from an older version, which drops the fields it does not know.
-#[test]
-fn replicas_agree_whether_they_know_who_asked_or_not() {
-    let (mut knows, mut does_not) = (State::default(), State::default());
-    for (number, (_, event)) in corpus().into_iter().take(4).enumerate() {
-        let mut batch = batch_of(vec![event]);
-        batch.command = CommandId(Uuid::from_u128(number as u128));
-        batch.decided_at = knows.revision;
-        let without = batch.clone();
-        batch.fingerprint = Some(CommandFingerprint([7; 16]));
-        for _ in 0..2 {
-            assert_eq!(knows.apply(&batch), does_not.apply(&without));
-        }
-    }
-    assert_ne!(knows, does_not);
-    assert_eq!(state_digest(&knows), state_digest(&does_not));
-}
-
-/// A snapshot of an earlier release lacks the suspension of a deleted tenant.
-#[test]
-fn the_suspension_of_a_deleted_tenant_is_in_snapshots_but_not_in_the_digest() {
-    use takt_domain::tenants::Event as TenantEvent;
-
-    let tenant = || TenantId::new("shop").unwrap();
-    let deleted_after = |second: TenantEvent| {
-        let created = TenantEvent::Created {
-            tenant: tenant(),
-            display_name: String::new(),
-        };
-        let events = [created, second, TenantEvent::Deleted { tenant: tenant() }];
-        let mut state = State::default();
-        fold(&mut state, 1, events.map(Event::from).to_vec());
-        state
-    };
-    let active = deleted_after(TenantEvent::Resumed { tenant: tenant() });
-    let suspended = deleted_after(TenantEvent::Suspended {
-        tenant: tenant(),
-        reason: String::new(),
-    });
-
-    assert_ne!(active, suspended);
-    assert_eq!(state_digest(&active), state_digest(&suspended));
-    let snapshot = encode_snapshot(&suspended, &AppliedRaftPosition::default());
-    assert_eq!(decode_snapshot(&snapshot).unwrap().0, suspended);
 }
 
 #[test]

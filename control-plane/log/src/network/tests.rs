@@ -11,7 +11,7 @@ use takt_wire::takt::control::raft::v1 as wire;
 use uuid::Uuid;
 
 use super::{append_request_from_wire, append_request_to_wire, messages, snapshot_stream};
-use crate::codec::LEVEL;
+use crate::LEVEL;
 use crate::store::{CHUNK_BYTES, Disk, LogStore, Snapshot, SnapshotWriter};
 use crate::types::{AppliedRaftPosition, Entry, LeaderId, TypeConfig, Vote};
 

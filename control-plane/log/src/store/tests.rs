@@ -13,9 +13,9 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::{Disk, LogStore};
+use crate::LEVEL;
 use crate::audit::AuditRetention;
 use crate::checkpoints::LogRetention;
-use crate::codec::LEVEL;
 use crate::digest::StateDigestTracker;
 use crate::machine::StateMachine;
 use crate::snapshot_schedule::SnapshotSchedule;

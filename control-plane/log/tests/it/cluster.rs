@@ -206,29 +206,38 @@ async fn the_cluster_tells_who_is_in_it() {
 
 #[tokio::test(start_paused = true)]
 async fn the_level_rises_when_every_member_understands_it_and_keeps_older_nodes_out() {
+    const OLD: u32 = takt_log::LEVEL;
+    const NEW: u32 = OLD + 1;
+
     let newer = |node| Place {
-        level: Some(9),
+        level: Some(NEW),
         ..Place::new(node)
     };
     let mut nodes = cluster_of([newer(1), newer(2), Place::new(3)]).await;
     write(&nodes, 1).await;
     let third = nodes.pop().unwrap();
     let level = |at: usize| nodes[at].log.local_state().cluster.level;
-    eventually("level 8", || async { level(0) == 8 && level(1) == 8 }).await;
+    eventually("the old level", || async {
+        level(0) == OLD && level(1) == OLD
+    })
+    .await;
 
     let mut place = third.stop().await;
-    place.level = Some(9);
+    place.level = Some(NEW);
     let third = place.start(&[]).await;
-    eventually("level 9", || async { level(0) == 9 && level(1) == 9 }).await;
+    eventually("the new level", || async {
+        level(0) == NEW && level(1) == NEW
+    })
+    .await;
     third.log.read_state().await.unwrap();
-    assert_eq!(third.log.local_state().cluster.level, 9);
+    assert_eq!(third.log.local_state().cluster.level, NEW);
 
     let mut place = third.stop().await;
-    place.level = Some(8);
+    place.level = Some(OLD);
     match place.try_start(&[]).await {
         Err(OpenError::Level {
-            announced: 8,
-            committed: 9,
+            announced: OLD,
+            committed: NEW,
         }) => {}
         Err(other) => panic!("{other}"),
         Ok(_) => panic!("an older node started"),
@@ -238,8 +247,8 @@ async fn the_level_rises_when_every_member_understands_it_and_keeps_older_nodes_
     assert!(matches!(
         nodes[first].log.add_member(&older.place.address).await,
         Err(MembershipChangeError::Level {
-            announced: 8,
-            committed: 9,
+            announced: OLD,
+            committed: NEW,
             ..
         })
     ));

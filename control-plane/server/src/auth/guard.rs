@@ -36,7 +36,9 @@ use super::authoriser::{
 };
 use super::caller::{Caller, GrantExtent, Principal, Role};
 use super::rejected_requests::{RejectedRequest, RejectedRequestLog};
-use super::request_tenant::{MethodRuleError, RequestProtoSchemas};
+use super::request_tenant::{
+    MethodRuleError, check_rule_fields, decode_request, tenant_for_audit, tenant_for_authorisation,
+};
 use super::rules::{
     MethodAccessRule, PermissionResource, PermissionVerb, RequiredAccess, permission_rule, rule_for,
 };
@@ -71,7 +73,6 @@ struct AuthGuardInner {
     clock: Arc<dyn Clock>,
     authenticator: ApiAuthenticator,
     authoriser: Box<dyn Authoriser>,
-    requests: RequestProtoSchemas,
     refusals: RejectedRequestLog,
     sign_ins: SignInFlow,
 }
@@ -135,6 +136,8 @@ impl AuthGuard {
         tasks: &Tasks,
         registry: &mut Registry,
     ) -> Result<Self, AuthGuardInitError> {
+        check_rule_fields()?;
+
         let uses = TokenUseRecorder::default();
         let store = {
             let log = log.clone();
@@ -158,7 +161,6 @@ impl AuthGuard {
             },
             clock,
             authoriser: Box::new(CachingAuthoriser::new(CasbinAuthoriser::new().await?)),
-            requests: RequestProtoSchemas::load()?,
             refusals: RejectedRequestLog::register(registry),
         })))
     }
@@ -306,7 +308,7 @@ impl AuthGuard {
             }
         };
         let rule = rule_for(call.method);
-        let frame = if self.0.requests.is_client_streaming(call.method) {
+        let frame = if takt_log::method_descriptor(call.method).is_client_streaming() {
             None
         } else {
             let (parts, body) = request.into_parts();
@@ -377,9 +379,8 @@ impl AuthGuard {
         frame: Option<&Bytes>,
         call: &mut RequestAuditDetails,
     ) -> Result<VisibleTenants, (Status, &'static str)> {
-        let about =
-            frame.and_then(|frame| self.0.requests.tenant_for_authorisation(call.method, frame));
-        let named = || self.0.requests.tenant_for_audit(call.method, frame?);
+        let about = frame.and_then(|frame| tenant_for_authorisation(call.method, frame));
+        let named = || tenant_for_audit(call.method, frame?);
         let is_of_tenant = about.is_some();
         call.tenant = about.clone().or_else(named);
         if rule.required_access != RequiredAccess::Authorised
@@ -522,7 +523,7 @@ impl AuthGuard {
         response: Response,
     ) -> Response {
         let unread = status.code() == tonic::Code::Internal
-            && frame.is_some_and(|frame| self.0.requests.decode(call.method, frame).is_none());
+            && frame.is_some_and(|frame| decode_request(call.method, frame).is_none());
         if unread {
             let (status, reason) = malformed_request_error();
             return self.reject(call, status, reason);

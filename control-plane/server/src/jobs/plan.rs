@@ -1,7 +1,6 @@
 //! Handlers that create a single job: a redaction that a user requests, or work that a node finds to be due.
 
 use takt_domain::jobs::{Event, JobId, JobParams, NewJob};
-use takt_domain::nodes::NewFeature;
 use takt_domain::overrides::effective_limits;
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::stored_field;
@@ -14,7 +13,7 @@ use tonic::Status;
 use super::criteria::plan_jobs;
 use super::{ATTEMPTS, find};
 use crate::call::{AdminCallContext, ChangeResult, HandlerRegistry};
-use crate::errors::{command_rejection_status, invalid_argument, invalid_field};
+use crate::errors::{invalid_argument, invalid_field};
 use crate::request::parse_tenant;
 
 /// Maximum number of attempts of a redaction job. The traces to redact may be in data that is still being written, so
@@ -65,8 +64,6 @@ async fn redact_traces(
     })
 }
 
-/// Handles a method of its own, because an earlier release would ignore a new field of
-/// `RedactTraces` and delete the traces.
 async fn redact_attributes(
     call: AdminCallContext,
     request: admin::RedactAttributesRequest,
@@ -74,8 +71,6 @@ async fn redact_attributes(
     check_redaction(&call, &request.query)?;
     let tenant = parse_tenant(&request.tenant)?;
     let state = call.forbid_if_match()?.read_state().await?;
-    let supported = NewFeature::AttributeRules.check_support(&state);
-    supported.map_err(|error| command_rejection_status(&error))?;
     let limits = effective_limits(&state, &call.shared.base_limits, &tenant);
     let rules = requested_rules(&request, &limits)?;
 

@@ -5,6 +5,8 @@
     reason = "helpers of tests stop at the first surprise"
 )]
 
+mod levels;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -15,7 +17,6 @@ use prometheus_client::registry::Registry;
 use takt_domain::CommandId;
 use takt_domain::ledger::rate_card::{BillingTerms, RateCardPrices};
 use takt_domain::ledger::{self, BillingPeriod, CLOSE_AFTER, CardName, FINAL_AFTER};
-use takt_domain::nodes::{self, NodeInfo, NodeName, Role, Zone};
 use takt_domain::tenants::{self, TenantFieldChanges};
 use takt_domain::time::DAY;
 use takt_http::Peer;
@@ -29,15 +30,14 @@ use takt_server::auth::AuthGuard;
 use takt_server::{ControlServices, VoterAllowlist};
 use takt_test_network::{Host, Link};
 use takt_views::Views;
+use takt_wire::levels::{LevelMark, MARKS};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::access_policy_service_client::AccessPolicyServiceClient;
-use takt_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
 use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
 use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
 use takt_wire::takt::admin::v1::session_service_client::SessionServiceClient;
 use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
 use takt_wire::takt::admin::v1::token_service_client::TokenServiceClient;
-use takt_wire::takt::control::log::v1 as stored;
 use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
 use takt_wire::takt::control::v1::{PostUsageRequest, UsageRange};
 use tokio::time::Instant;
@@ -63,113 +63,6 @@ async fn a_change_is_carried_out_whichever_node_is_asked() {
     let refused = again.unwrap_err();
     let details = refused.get_error_details();
     assert_eq!(details.error_info().unwrap().reason, "TENANT_EXISTS");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_grace_period_is_rejected_while_a_node_is_too_old() {
-    let nodes = cluster(3).await;
-    let follower = follower(&nodes).await;
-    for tenant in ["a", "b"] {
-        let mut tenants = follower.tenants();
-        tenants.create_tenant(create(tenant)).await.unwrap();
-    }
-    let delete = async |node: &Node, tenant: &str, grace_period_ns| {
-        node.log.read_state().await.unwrap();
-        let request = wire::DeleteTenantRequest {
-            tenant: tenant.into(),
-            grace_period_ns,
-            ..wire::DeleteTenantRequest::default()
-        };
-        node.tenants().delete_tenant(request).await
-    };
-
-    report_feature_level(&nodes, 0).await;
-    for node in &nodes {
-        let error = delete(node, "a", 1).await.unwrap_err();
-        assert!(error.message().contains("`old` is too old"), "{error}");
-    }
-    delete(follower, "b", 0).await.unwrap();
-
-    report_feature_level(&nodes, takt_log::LEVEL).await;
-    delete(follower, "a", 1).await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_query_of_a_redaction_is_not_forwarded_while_a_node_is_too_old() {
-    let nodes = cluster(3).await;
-    let follower = follower(&nodes).await;
-    let redact = async |query: &str, trace_ids: Vec<String>| {
-        follower.log.read_state().await.unwrap();
-        let request = wire::RedactTracesRequest {
-            change: Some(wire::Change {
-                dry_run: true,
-                ..wire::Change::default()
-            }),
-            tenant: "a".into(),
-            query: query.into(),
-            trace_ids,
-            ..wire::RedactTracesRequest::default()
-        };
-        let mut jobs = wire::job_service_client::JobServiceClient::new(follower.routes.clone());
-        jobs.redact_traces(request).await
-    };
-
-    report_feature_level(&nodes, 0).await;
-    let error = redact("{ true }", Vec::new()).await.unwrap_err();
-    assert!(error.message().contains("`old` is too old"), "{error}");
-    redact("", vec!["1".into()]).await.unwrap();
-
-    report_feature_level(&nodes, takt_log::LEVEL).await;
-    redact("{ true }", Vec::new()).await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn new_scopes_and_invoice_details_are_rejected_while_a_node_is_too_old() {
-    let nodes = cluster(3).await;
-    let follower = follower(&nodes).await;
-    let try_all = async || {
-        follower.log.read_state().await.unwrap();
-        let mut policies = AccessPolicyServiceClient::new(follower.routes.clone());
-        let mut billing = BillingServiceClient::new(follower.routes.clone());
-        let prices = wire::UpdateRateCardRequest {
-            card: "standard".into(),
-            currency: "EUR".into(),
-            from: "2023-11".into(),
-            list: Some(stored::PriceList {
-                payment_days: Some(30),
-                ..stored::PriceList::default()
-            }),
-            change: None,
-        };
-        let terms = wire::SetTermsRequest {
-            tenant: "a".into(),
-            from: "2023-11".into(),
-            terms: Some(stored::Terms {
-                card: "standard".into(),
-                cost_centre: "4711".into(),
-                ..stored::Terms::default()
-            }),
-            change: None,
-        };
-        let lead = create_policy("lead", "tenant:lead", "a");
-        let auditor = create_policy("auditor", "queries:audit", "a");
-        [
-            policies.create_access_policy(lead).await.err(),
-            policies.create_access_policy(auditor).await.err(),
-            billing.update_rate_card(prices).await.err(),
-            billing.set_terms(terms).await.err(),
-        ]
-    };
-    follower.tenants().create_tenant(create("a")).await.unwrap();
-
-    report_feature_level(&nodes, 0).await;
-    for error in try_all().await {
-        let error = error.unwrap();
-        assert!(error.message().contains("`old` is too old"), "{error}");
-    }
-    report_feature_level(&nodes, takt_log::LEVEL).await;
-    let errors = try_all().await;
-    assert!(errors.iter().all(Option::is_none), "{errors:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -230,31 +123,6 @@ fn create_policy(name: &str, scope: &str, tenant: &str) -> wire::CreateAccessPol
         spec: Some(spec),
         change: None,
     }
-}
-
-/// Registers the node `old` with the role that a voter reports in a cluster without Kafka.
-async fn report_feature_level(cluster: &[Node], feature_level: u32) {
-    let command = nodes::Command::Join {
-        node: NodeName::new("old").unwrap(),
-        incarnation: u64::from(feature_level) + 1,
-        profile: NodeInfo {
-            roles: [Role::Ingester].into(),
-            zone: Zone::new("a").unwrap(),
-            build: "0.2.0".into(),
-            feature_level,
-            address: "localhost:9095".into(),
-        },
-    };
-    let proposal = Proposal {
-        id: CommandId(takt_kit::ids::random_uuid()),
-        actor: "test".into(),
-        fingerprint: None,
-        command: command.into(),
-        dry_run: false,
-    };
-    let is_leader = |node: &&Node| node.log.leader() == takt_log::Leader::Here;
-    let leader = cluster.iter().find(is_leader).unwrap();
-    leader.log.propose(proposal).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -609,8 +477,24 @@ struct Node {
     _dir: tempfile::TempDir,
 }
 
+/// The version of Takt that a node runs.
+#[derive(Clone, Copy)]
+struct Build {
+    level: u32,
+    marks: &'static [LevelMark],
+}
+
+const THIS_BUILD: Build = Build {
+    level: takt_log::LEVEL,
+    marks: MARKS,
+};
+
 impl Node {
     async fn start(node: u64, join: &[&str]) -> Self {
+        Self::start_build(THIS_BUILD, node, join).await
+    }
+
+    async fn start_build(build: Build, node: u64, join: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let tasks = Tasks::default();
         let clock = Arc::new(ManualClock::new(UnixNano(1_700_000_000_000_000_000)));
@@ -630,6 +514,8 @@ impl Node {
             LogDependencies {
                 dial: Arc::new(host.clone()),
                 seed: node,
+                level: build.level,
+                marks: build.marks,
                 ..LogDependencies::new(clock.clone())
             },
             &tasks,
@@ -693,8 +579,14 @@ impl Node {
     }
 }
 
-async fn cluster(count: u64) -> Vec<Node> {
-    let first = Node::start(1, &[]).await;
+async fn cluster(count: usize) -> Vec<Node> {
+    cluster_of(&vec![THIS_BUILD; count]).await
+}
+
+/// Starts a voter of each build. The first is the leader.
+async fn cluster_of(builds: &[Build]) -> Vec<Node> {
+    let count = builds.len() as u64;
+    let first = Node::start_build(builds[0], 1, &[]).await;
     let founded = first
         .cluster()
         .bootstrap_cluster(wire::BootstrapClusterRequest {})
@@ -710,8 +602,8 @@ async fn cluster(count: u64) -> Vec<Node> {
     );
     let at = first.address.clone();
     let mut nodes = vec![first];
-    for node in 2..=count {
-        nodes.push(Node::start(node, &[&at]).await);
+    for (node, build) in (2..).zip(&builds[1..]) {
+        nodes.push(Node::start_build(*build, node, &[&at]).await);
     }
     for node in &nodes {
         eventually("all voters", || async {

@@ -663,64 +663,6 @@ impl Voter {
     }
 }
 
-#[tokio::test]
-async fn an_old_distributor_gets_no_first_settings_while_there_are_attribute_rules() {
-    use control::control_service_client::ControlServiceClient;
-    use control::subscribe_request::Said;
-
-    let plane = Voter::founded().await;
-    let distributor = |feature_level| control::Heartbeat {
-        roles: vec![control::NodeRole::Distributor.into()],
-        feature_level,
-        ..heartbeat("old")
-    };
-    let first_settings = async |heartbeat, after| {
-        let begin = control::Begin {
-            after,
-            ..control::Begin::default()
-        };
-        let messages = [Said::Begin(begin), Said::Heartbeat(heartbeat)];
-        let messages = messages.map(|said| control::SubscribeRequest { said: Some(said) });
-        let mut client = ControlServiceClient::new(plane.routes.clone());
-        let updates = client.subscribe(tokio_stream::iter(messages)).await?;
-        updates.into_inner().message().await
-    };
-
-    let rules = r#"[{"name":"email","action":"mask","detect":"email"}]"#;
-    let set_rules = wire::ChangeOverridesRequest {
-        scope: Some(wire::Scope {
-            scope: Some(wire::scope::Scope::Defaults(true)),
-        }),
-        set: [("ingestion.attribute_rules".to_owned(), rules.to_owned())].into(),
-        ..wire::ChangeOverridesRequest::default()
-    };
-    let mut overrides =
-        wire::overrides_service_client::OverridesServiceClient::new(plane.routes.clone());
-    overrides.change_overrides(set_rules).await.unwrap();
-
-    let rejection = first_settings(distributor(0), None).await.unwrap_err();
-    assert!(rejection.message().contains("too old"), "{rejection}");
-    let current = control::Heartbeat {
-        node: "new".into(),
-        ..distributor(8)
-    };
-    assert!(first_settings(current, None).await.unwrap().is_some());
-
-    // With saved settings it would accept spans in any case, so it may join, and is reported.
-    let saved = control::Position {
-        revision: 1,
-        command: vec![9; 16],
-    };
-    first_settings(distributor(0), Some(saved)).await.unwrap();
-    plane.beat(distributor(0)).await;
-    eventually("the old node is reported", async || {
-        let needs = crate::needs(&plane.routes).await;
-        needs.contains(&"Node old stores spans without attribute rules".to_owned())
-    })
-    .await;
-    plane.stop().await;
-}
-
 fn heartbeat(node: &str) -> control::Heartbeat {
     control::Heartbeat {
         node: node.into(),

@@ -2813,8 +2813,7 @@ pub struct Node {
     /// Version of the node's binary.
     #[prost(string, tag = "6")]
     pub build: ::prost::alloc::string::String,
-    /// Highest feature level that the node supports. A feature level is a version number for the event types in the
-    /// control log.
+    /// Highest feature level that the node supports. A feature level is a version of the control log's format.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
     /// Address at which other nodes reach this node.
@@ -4082,8 +4081,8 @@ pub struct Cluster {
     /// Node ID of the leader. Absent while there is no leader.
     #[prost(uint64, optional, tag = "4")]
     pub leader: ::core::option::Option<u64>,
-    /// Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
-    /// that need a higher level, because some members might not support them.
+    /// Feature level of the cluster: the version of the control log's format that all of its processes support. Takt
+    /// rejects changes that need a higher level.
     #[prost(uint32, tag = "5")]
     pub level: u32,
     /// Members, sorted by node ID.

@@ -121,7 +121,7 @@ pub struct AccessPolicySpec {
     pub redaction_reveal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "10")]
     pub stamps: ::prost::alloc::vec::Vec<AccessStamp>,
-    /// Scopes that release 0.2.0 does not know. It would stop on finding them in `scopes`. API responses list them there.
+    /// More scopes, in policies that an earlier release stored. Takt reads this field, but lists all scopes in `scopes`.
     #[prost(string, repeated, tag = "11")]
     pub newer_scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -4199,10 +4199,18 @@ impl PartitionStanding {
         }
     }
 }
+/// A value of a string field, and the feature level that introduces it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NameLevel {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub level: u32,
+}
 /// Facts after the first release; the first ones stand in `Event` itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantEvent {
-    #[prost(oneof = "tenant_event::Event", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "tenant_event::Event", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub event: ::core::option::Option<tenant_event::Event>,
 }
 /// Nested message and enum types in `TenantEvent`.
@@ -4225,6 +4233,8 @@ pub mod tenant_event {
         PurgeFailed(super::TenantPurgeFailed),
         #[prost(message, tag = "8")]
         Purged(super::TenantPurged),
+        #[prost(message, tag = "9")]
+        SuspensionConfirmed(super::TenantSuspensionConfirmed),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4284,6 +4294,15 @@ pub struct TenantPurgeFailed {
 pub struct TenantPurged {
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
+}
+/// States the suspension that undeleting the tenant would restore. Below feature level 9, replicas can disagree on it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantSuspensionConfirmed {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Reason for the suspension. Absent if the tenant was active when it was deleted.
+    #[prost(string, optional, tag = "2")]
+    pub suspension: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantCreated {
@@ -4587,8 +4606,7 @@ pub struct Snapshot {
     /// The layout of `state`; readers refuse layouts they do not know.
     #[prost(uint32, tag = "1")]
     pub version: u32,
-    /// Which set of events the writer knew; readers that know fewer refuse. 7 is the first seven events, and
-    /// each release that adds events raises it by one.
+    /// Feature level of the cluster. A reader rejects a level that it does not support.
     #[prost(uint32, tag = "2")]
     pub level: u32,
     #[prost(uint64, tag = "3")]
@@ -4698,7 +4716,7 @@ pub struct SeenCommand {
     pub command_id: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// As in its batch. Versions that do not know it lose it, so replicas do not compare it.
+    /// As in its batch.
     #[prost(bytes = "vec", tag = "3")]
     pub fingerprint: ::prost::alloc::vec::Vec<u8>,
 }

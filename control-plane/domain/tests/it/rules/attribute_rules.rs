@@ -1,21 +1,17 @@
-//! Tests the checks and events that a change of attribute rules adds to the overrides.
+//! Tests the secret with which attribute rules hash values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_domain::nodes::{self, NewFeature, NodeInfo, NodeName, Role};
 use takt_domain::overrides::{self, OverridesCommand};
 use takt_domain::{CommandError, Event, OverrideLayer};
 use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
 use takt_model::{Revision, TenantId};
 
 use crate::rules::given::given;
-use crate::rules::nodes::profile;
 use crate::rules::tenants::created;
 
 const MASK: &str = r#"[{"name":"a","action":"mask","keys":["a"]}]"#;
 const HASH: &str = r#"[{"name":"b","action":"hash","keys":["b"]}]"#;
-const BOTH: &str =
-    r#"[{"name":"a","action":"mask","keys":["a"]},{"name":"b","action":"hash","keys":["b"]}]"#;
 
 fn shop() -> OverrideLayer {
     OverrideLayer::Tenant(TenantId::new("shop").unwrap())
@@ -52,38 +48,6 @@ fn roll_back_to(rules: &str) -> overrides::Command {
         fields: [(RULES_FIELD.to_owned(), rules.to_owned())].into(),
         to: Revision(1),
     })
-}
-
-fn old_node(role: Role) -> Event {
-    Event::Node(nodes::Event::Joined {
-        node: NodeName::new("old").unwrap(),
-        incarnation: 1,
-        profile: NodeInfo {
-            feature_level: 0,
-            ..profile("a", role)
-        },
-    })
-}
-
-#[test]
-fn an_old_process_blocks_new_rules_but_not_their_removal() {
-    let cluster = |role| {
-        let rules = stored(shop(), RULES_FIELD, MASK);
-        given([created("shop"), rules, old_node(role)])
-    };
-    let too_old = CommandError::NodeOutdated {
-        node: NodeName::new("old").unwrap(),
-        feature: NewFeature::AttributeRules,
-    };
-    for command in [set(RULES_FIELD, BOTH), roll_back_to(HASH)] {
-        for role in [Role::Distributor, Role::Ingester] {
-            cluster(role).when(command.clone()).refused(too_old.clone());
-        }
-    }
-
-    cluster(Role::Distributor)
-        .when(set(RULES_FIELD, "[]"))
-        .then([stored(shop(), RULES_FIELD, "[]")]);
 }
 
 #[test]

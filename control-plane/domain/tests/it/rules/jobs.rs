@@ -7,13 +7,13 @@ use takt_domain::jobs::{
     Command, Event, JobCommandError, JobId, JobKind, JobOutcome, JobParams, JobProgress, JobStatus,
     MAX_BATCH, MAX_OPEN_PER_TENANT, NewJob,
 };
-use takt_domain::nodes::{self, NodeInfo, Role};
+use takt_domain::nodes::Role;
 use takt_domain::{Event as Any, FencingToken, tenants};
 use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use uuid::Uuid;
 
 use crate::rules::given::{ASKED, Given, given};
-use crate::rules::nodes::{after, drained, joined_in, name, profile};
+use crate::rules::nodes::{after, drained, joined_in, name};
 
 const NOTHING: [Event; 0] = [];
 const TTL: Duration = Duration::from_secs(60);
@@ -255,64 +255,6 @@ fn a_worker_that_is_draining_gets_nothing_new() {
     ])
     .when(lease("w", &[], 1))
     .nothing();
-}
-
-#[test]
-fn an_old_worker_gets_no_redaction_whose_criteria_are_in_the_store() {
-    let mut job = redaction("a", 0, Vec::new(), false);
-    if let JobParams::Redaction { query, .. } = &mut job.payload {
-        *query = format!("@rules/{}", Uuid::nil());
-    }
-    for (feature_level, unleased) in [(0, 1), (8, 0)] {
-        let joined = nodes::Event::Joined {
-            node: name("w"),
-            incarnation: 1,
-            profile: NodeInfo {
-                feature_level,
-                ..profile("a", Role::Worker)
-            },
-        };
-        let leased = Event::Leased {
-            job: id(1),
-            worker: name("w"),
-            fence: FencingToken(1),
-            expires_at: after(60),
-            attempt: 1,
-        };
-        given::<Any>([joined.into(), planned(id(1), job.clone(), 1).into()])
-            .when(lease("w", &[], 1))
-            .then((unleased == 0).then_some(leased))
-            .state(|state| assert_eq!(state.jobs.waiting().count(), unleased));
-    }
-}
-
-#[test]
-fn an_old_worker_gets_a_redaction_only_if_there_is_no_new_worker() {
-    let job = redaction("a", 0, vec![TraceId([1; 16])], false);
-    let joined = |node, role, feature_level| nodes::Event::Joined {
-        node: name(node),
-        incarnation: 1,
-        profile: NodeInfo {
-            feature_level,
-            ..profile("a", role)
-        },
-    };
-    for role_of_new in [Role::Worker, Role::Ingester, Role::Querier] {
-        let leased = Event::Leased {
-            job: id(1),
-            worker: name("old"),
-            fence: FencingToken(1),
-            expires_at: after(60),
-            attempt: 1,
-        };
-        given::<Any>([
-            joined("old", Role::Worker, 0).into(),
-            joined("new", role_of_new, 8).into(),
-            planned(id(1), job.clone(), 1).into(),
-        ])
-        .when(lease("old", &[], 1))
-        .then((role_of_new == Role::Querier).then_some(leased));
-    }
 }
 
 #[test]

@@ -10,16 +10,12 @@ use takt_wire::takt::control::log::v1::access_matcher::Value as StoredValue;
 use crate::codec::DecodeError;
 use crate::codec::mapping::{Stored, field, illegal, message, names, required};
 
-/// Stores the scopes that release 0.2.0 does not know in a field that it skips. After a rollback, the
-/// policy then has fewer rights, instead of making the log unreadable.
 impl Stored<stored::AccessPolicySpec> for PolicySpec {
     fn to_stored(&self) -> stored::AccessPolicySpec {
-        let (newer, older): (Vec<Scope>, Vec<Scope>) =
-            self.scopes.iter().partition(|it| it.is_newer_than_0_2());
         stored::AccessPolicySpec {
             display_name: self.display_name.to_stored(),
-            scopes: older.to_stored(),
-            newer_scopes: newer.to_stored(),
+            scopes: self.scopes.to_stored(),
+            newer_scopes: Vec::new(),
             realms: self.realms.to_stored(),
             networks: self.networks.to_stored(),
             expires_at: self.expires_at.to_stored(),

@@ -6,7 +6,8 @@ use takt_domain::cluster::{ClusterId, Event};
 use takt_wire::takt::control::log::v1::Snapshot;
 use uuid::Uuid;
 
-use super::super::{LEVEL, encode_snapshot};
+use super::super::encode_snapshot;
+use crate::LEVEL;
 use crate::types::AppliedRaftPosition;
 
 pub(super) fn corpus() -> Vec<(&'static str, takt_domain::Event)> {

@@ -66,3 +66,12 @@ pub(super) fn corpus() -> Vec<(&'static str, Event)> {
         .map(|(name, event)| (name, event.into()))
         .collect()
 }
+
+/// Returns the example of the event that feature level 9 adds.
+pub(super) fn suspension_confirmed() -> Vec<(&'static str, Event)> {
+    let event = TenantEvent::SuspensionConfirmed {
+        tenant: TenantId::new("team-1").unwrap(),
+        suspension: Some("unpaid".into()),
+    };
+    vec![("tenants-0009-suspension-confirmed", event.into())]
+}

@@ -7,8 +7,8 @@ use takt_model::{Revision, TenantId, UnixNano};
 use uuid::Uuid;
 
 use super::*;
+use crate::LEVEL;
 use crate::checkpoints;
-use crate::codec::LEVEL;
 use crate::store::Disk;
 
 fn store() -> (tempfile::TempDir, LogStore) {

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use takt_domain::cluster::Command;
+use takt_domain::nodes::{NodeInfo, NodeName, Role, Zone};
 use takt_log::{MembershipChangeError, Proposal};
 use takt_model::NodeId;
 use takt_test_network::Link;
 use tokio::time::sleep;
 
-use super::nodes::{Node, Place, cluster_of, create, eventually, voters, write};
+use super::nodes::{Node, Place, cluster_of, create, eventually, propose, voters, write};
 
-const OLD: u32 = 8;
-const NEW: u32 = 9;
+const OLD: u32 = takt_log::LEVEL;
+const NEW: u32 = OLD + 1;
 /// Time in which the leader tries several times to raise the level.
 const SEVERAL_SURVEYS: Duration = Duration::from_secs(5);
 /// Time in which all work that is due finishes, and no timeout expires.
@@ -114,7 +115,8 @@ async fn a_learner_that_returns_with_an_older_version_is_not_promoted_and_stops(
 async fn an_older_node_that_asks_to_join_after_the_level_has_risen_stays_outside() {
     let nodes = cluster_of([place(1, NEW)]).await;
     let leader = &nodes[0];
-    eventually("the new level", || async { level(leader) == NEW }).await;
+    leader.log.record_cluster_id().await;
+    assert_eq!(level(leader), NEW);
 
     let older = place(2, OLD).start(&[&leader.place.address]).await;
     eventually("a second request", || async { leader.join_requests() >= 2 }).await;
@@ -122,6 +124,36 @@ async fn an_older_node_that_asks_to_join_after_the_level_has_risen_stays_outside
     assert!(leader.log.other_members().is_empty());
     assert!(!older.log.is_cluster_member());
     write(&nodes, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_node_outside_the_control_plane_keeps_the_level_from_rising() {
+    let (mut nodes, third) = cluster_with_a_stopped_voter().await;
+    let querier = |incarnation: u64, feature_level| {
+        let join = takt_domain::nodes::Command::Join {
+            node: NodeName::new("querier").unwrap(),
+            incarnation,
+            profile: NodeInfo {
+                roles: [Role::Querier].into(),
+                zone: Zone::new("a").unwrap(),
+                build: "test".into(),
+                feature_level,
+                address: "localhost:9095".into(),
+            },
+        };
+        Proposal {
+            command: join.into(),
+            ..create(incarnation)
+        }
+    };
+    propose(&nodes, &querier(1, OLD)).await;
+
+    nodes.push(restart(third, NEW).await);
+    sleep(SEVERAL_SURVEYS).await;
+    assert_eq!(level(&nodes[0]), OLD);
+
+    propose(&nodes, &querier(2, NEW)).await;
+    eventually("the new level", || async { level(&nodes[0]) == NEW }).await;
 }
 
 fn place(node: u64, level: u32) -> Place {
@@ -152,6 +184,7 @@ fn raise_level() -> Proposal {
 /// and its third voter, which is stopped.
 async fn cluster_with_a_stopped_voter() -> (Vec<Node>, Place) {
     let mut nodes = cluster_of([place(1, NEW), place(2, NEW), place(3, OLD)]).await;
+    eventually("the old level", || async { level(&nodes[0]) == OLD }).await;
     let third = nodes.pop().unwrap().stop().await;
     (nodes, third)
 }

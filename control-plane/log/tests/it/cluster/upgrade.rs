@@ -12,8 +12,8 @@ use takt_model::{NodeId, Revision};
 
 use super::nodes::{Node, Place, cluster_of, create, eventually, leader, tenant};
 
-const OLD: u32 = 8;
-const NEW: u32 = 9;
+const OLD: u32 = takt_log::LEVEL;
+const NEW: u32 = OLD + 1;
 
 #[tokio::test(start_paused = true)]
 async fn a_build_with_a_new_level_comes_and_goes_while_commands_flow() {
@@ -23,6 +23,8 @@ async fn a_build_with_a_new_level_comes_and_goes_while_commands_flow() {
         ..Place::new(node)
     });
     let mut cluster = Cluster::of(cluster_of(places).await);
+    let at_old_level = || async { cluster.levels().iter().all(|level| *level == OLD) };
+    eventually("the old level", at_old_level).await;
 
     cluster.restart(1, NEW).await;
     cluster.restart(2, NEW).await;

@@ -29,6 +29,7 @@ import takt.control.log.v1.cluster_pb2
 import takt.control.log.v1.decisions_pb2
 import takt.control.log.v1.jobs_pb2
 import takt.control.log.v1.ledger_pb2
+import takt.control.log.v1.level_pb2
 import takt.control.log.v1.licences_pb2
 import takt.control.log.v1.log_pb2
 import takt.control.log.v1.nodes_pb2

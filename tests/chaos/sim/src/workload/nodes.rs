@@ -64,7 +64,7 @@ fn random_profile(rng: &mut SmallRng) -> NodeInfo {
         roles: BTreeSet::from([Role::Ingester, Role::Worker]),
         zone: random_zone(rng),
         build: "1.0".into(),
-        feature_level: 1,
+        feature_level: u32::MAX,
         address: "worker:7000".into(),
     }
 }

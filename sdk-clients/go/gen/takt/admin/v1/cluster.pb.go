@@ -88,8 +88,8 @@ type Cluster struct {
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	// Node ID of the leader. Absent while there is no leader.
 	Leader *uint64 `protobuf:"varint,4,opt,name=leader,proto3,oneof" json:"leader,omitempty"`
-	// Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
-	// that need a higher level, because some members might not support them.
+	// Feature level of the cluster: the version of the control log's format that all of its processes support. Takt
+	// rejects changes that need a higher level.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	// Members, sorted by node ID.
 	Members       []*ClusterMember `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`

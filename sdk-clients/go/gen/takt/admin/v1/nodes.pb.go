@@ -97,8 +97,7 @@ type Node struct {
 	Zone string `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
 	// Version of the node's binary.
 	Build string `protobuf:"bytes,6,opt,name=build,proto3" json:"build,omitempty"`
-	// Highest feature level that the node supports. A feature level is a version number for the event types in the
-	// control log.
+	// Highest feature level that the node supports. A feature level is a version of the control log's format.
 	FeatureLevel uint32 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	// Address at which other nodes reach this node.
 	Address string `protobuf:"bytes,8,opt,name=address,proto3" json:"address,omitempty"`

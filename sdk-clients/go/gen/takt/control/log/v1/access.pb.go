@@ -972,7 +972,7 @@ type AccessPolicySpec struct {
 	RedactionMode   AccessRedactionMode `protobuf:"varint,8,opt,name=redaction_mode,json=redactionMode,proto3,enum=takt.control.log.v1.AccessRedactionMode" json:"redaction_mode,omitempty"`
 	RedactionReveal []string            `protobuf:"bytes,9,rep,name=redaction_reveal,json=redactionReveal,proto3" json:"redaction_reveal,omitempty"`
 	Stamps          []*AccessStamp      `protobuf:"bytes,10,rep,name=stamps,proto3" json:"stamps,omitempty"`
-	// Scopes that release 0.2.0 does not know. It would stop on finding them in `scopes`. API responses list them there.
+	// More scopes, in policies that an earlier release stored. Takt reads this field, but lists all scopes in `scopes`.
 	NewerScopes   []string `protobuf:"bytes,11,rep,name=newer_scopes,json=newerScopes,proto3" json:"newer_scopes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

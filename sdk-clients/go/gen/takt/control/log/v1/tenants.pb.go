@@ -144,6 +144,7 @@ type TenantEvent struct {
 	//	*TenantEvent_PurgeProgressed
 	//	*TenantEvent_PurgeFailed
 	//	*TenantEvent_Purged
+	//	*TenantEvent_SuspensionConfirmed
 	Event         isTenantEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -258,6 +259,15 @@ func (x *TenantEvent) GetPurged() *TenantPurged {
 	return nil
 }
 
+func (x *TenantEvent) GetSuspensionConfirmed() *TenantSuspensionConfirmed {
+	if x != nil {
+		if x, ok := x.Event.(*TenantEvent_SuspensionConfirmed); ok {
+			return x.SuspensionConfirmed
+		}
+	}
+	return nil
+}
+
 type isTenantEvent_Event interface {
 	isTenantEvent_Event()
 }
@@ -294,6 +304,10 @@ type TenantEvent_Purged struct {
 	Purged *TenantPurged `protobuf:"bytes,8,opt,name=purged,proto3,oneof"`
 }
 
+type TenantEvent_SuspensionConfirmed struct {
+	SuspensionConfirmed *TenantSuspensionConfirmed `protobuf:"bytes,9,opt,name=suspension_confirmed,json=suspensionConfirmed,proto3,oneof"`
+}
+
 func (*TenantEvent_LabelSet) isTenantEvent_Event() {}
 
 func (*TenantEvent_LabelCleared) isTenantEvent_Event() {}
@@ -309,6 +323,8 @@ func (*TenantEvent_PurgeProgressed) isTenantEvent_Event() {}
 func (*TenantEvent_PurgeFailed) isTenantEvent_Event() {}
 
 func (*TenantEvent_Purged) isTenantEvent_Event() {}
+
+func (*TenantEvent_SuspensionConfirmed) isTenantEvent_Event() {}
 
 type TenantLabelSet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -728,6 +744,60 @@ func (x *TenantPurged) GetTenant() string {
 	return ""
 }
 
+// States the suspension that undeleting the tenant would restore. Below feature level 9, replicas can disagree on it.
+type TenantSuspensionConfirmed struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Reason for the suspension. Absent if the tenant was active when it was deleted.
+	Suspension    *string `protobuf:"bytes,2,opt,name=suspension,proto3,oneof" json:"suspension,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantSuspensionConfirmed) Reset() {
+	*x = TenantSuspensionConfirmed{}
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantSuspensionConfirmed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantSuspensionConfirmed) ProtoMessage() {}
+
+func (x *TenantSuspensionConfirmed) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantSuspensionConfirmed.ProtoReflect.Descriptor instead.
+func (*TenantSuspensionConfirmed) Descriptor() ([]byte, []int) {
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TenantSuspensionConfirmed) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TenantSuspensionConfirmed) GetSuspension() string {
+	if x != nil && x.Suspension != nil {
+		return *x.Suspension
+	}
+	return ""
+}
+
 type TenantCreated struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -738,7 +808,7 @@ type TenantCreated struct {
 
 func (x *TenantCreated) Reset() {
 	*x = TenantCreated{}
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[9]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +820,7 @@ func (x *TenantCreated) String() string {
 func (*TenantCreated) ProtoMessage() {}
 
 func (x *TenantCreated) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[9]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +833,7 @@ func (x *TenantCreated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantCreated.ProtoReflect.Descriptor instead.
 func (*TenantCreated) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{9}
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TenantCreated) GetTenant() string {
@@ -790,7 +860,7 @@ type TenantRenamed struct {
 
 func (x *TenantRenamed) Reset() {
 	*x = TenantRenamed{}
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[10]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +872,7 @@ func (x *TenantRenamed) String() string {
 func (*TenantRenamed) ProtoMessage() {}
 
 func (x *TenantRenamed) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[10]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +885,7 @@ func (x *TenantRenamed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantRenamed.ProtoReflect.Descriptor instead.
 func (*TenantRenamed) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{10}
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TenantRenamed) GetTenant() string {
@@ -842,7 +912,7 @@ type TenantSuspended struct {
 
 func (x *TenantSuspended) Reset() {
 	*x = TenantSuspended{}
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[11]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +924,7 @@ func (x *TenantSuspended) String() string {
 func (*TenantSuspended) ProtoMessage() {}
 
 func (x *TenantSuspended) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[11]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +937,7 @@ func (x *TenantSuspended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantSuspended.ProtoReflect.Descriptor instead.
 func (*TenantSuspended) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{11}
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TenantSuspended) GetTenant() string {
@@ -893,7 +963,7 @@ type TenantResumed struct {
 
 func (x *TenantResumed) Reset() {
 	*x = TenantResumed{}
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[12]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +975,7 @@ func (x *TenantResumed) String() string {
 func (*TenantResumed) ProtoMessage() {}
 
 func (x *TenantResumed) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[12]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +988,7 @@ func (x *TenantResumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantResumed.ProtoReflect.Descriptor instead.
 func (*TenantResumed) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{12}
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TenantResumed) GetTenant() string {
@@ -937,7 +1007,7 @@ type TenantDeleted struct {
 
 func (x *TenantDeleted) Reset() {
 	*x = TenantDeleted{}
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[13]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -949,7 +1019,7 @@ func (x *TenantDeleted) String() string {
 func (*TenantDeleted) ProtoMessage() {}
 
 func (x *TenantDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[13]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -962,7 +1032,7 @@ func (x *TenantDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantDeleted.ProtoReflect.Descriptor instead.
 func (*TenantDeleted) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{13}
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TenantDeleted) GetTenant() string {
@@ -992,7 +1062,7 @@ type Tenant struct {
 
 func (x *Tenant) Reset() {
 	*x = Tenant{}
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[14]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1074,7 @@ func (x *Tenant) String() string {
 func (*Tenant) ProtoMessage() {}
 
 func (x *Tenant) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[14]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1087,7 @@ func (x *Tenant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tenant.ProtoReflect.Descriptor instead.
 func (*Tenant) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{14}
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Tenant) GetTenant() string {
@@ -1105,7 +1175,7 @@ type TenantPurge struct {
 
 func (x *TenantPurge) Reset() {
 	*x = TenantPurge{}
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[15]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1187,7 @@ func (x *TenantPurge) String() string {
 func (*TenantPurge) ProtoMessage() {}
 
 func (x *TenantPurge) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[15]
+	mi := &file_takt_control_log_v1_tenants_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1200,7 @@ func (x *TenantPurge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantPurge.ProtoReflect.Descriptor instead.
 func (*TenantPurge) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{15}
+	return file_takt_control_log_v1_tenants_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TenantPurge) GetDeletedAt() uint64 {
@@ -1172,7 +1242,7 @@ var File_takt_control_log_v1_tenants_proto protoreflect.FileDescriptor
 
 const file_takt_control_log_v1_tenants_proto_rawDesc = "" +
 	"\n" +
-	"!takt/control/log/v1/tenants.proto\x12\x13takt.control.log.v1\"\x83\x05\n" +
+	"!takt/control/log/v1/tenants.proto\x12\x13takt.control.log.v1\x1a\x1ftakt/control/log/v1/level.proto\"\xee\x05\n" +
 	"\vTenantEvent\x12B\n" +
 	"\tlabel_set\x18\x01 \x01(\v2#.takt.control.log.v1.TenantLabelSetH\x00R\blabelSet\x12N\n" +
 	"\rlabel_cleared\x18\x02 \x01(\v2'.takt.control.log.v1.TenantLabelClearedH\x00R\flabelCleared\x12^\n" +
@@ -1181,7 +1251,8 @@ const file_takt_control_log_v1_tenants_proto_rawDesc = "" +
 	"\tundeleted\x18\x05 \x01(\v2$.takt.control.log.v1.TenantUndeletedH\x00R\tundeleted\x12W\n" +
 	"\x10purge_progressed\x18\x06 \x01(\v2*.takt.control.log.v1.TenantPurgeProgressedH\x00R\x0fpurgeProgressed\x12K\n" +
 	"\fpurge_failed\x18\a \x01(\v2&.takt.control.log.v1.TenantPurgeFailedH\x00R\vpurgeFailed\x12;\n" +
-	"\x06purged\x18\b \x01(\v2!.takt.control.log.v1.TenantPurgedH\x00R\x06purgedB\a\n" +
+	"\x06purged\x18\b \x01(\v2!.takt.control.log.v1.TenantPurgedH\x00R\x06purged\x12i\n" +
+	"\x14suspension_confirmed\x18\t \x01(\v2..takt.control.log.v1.TenantSuspensionConfirmedB\x04\x88\xb5\x18\tH\x00R\x13suspensionConfirmedB\a\n" +
 	"\x05event\"P\n" +
 	"\x0eTenantLabelSet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
@@ -1206,7 +1277,13 @@ const file_takt_control_log_v1_tenants_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"&\n" +
 	"\fTenantPurged\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"J\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"g\n" +
+	"\x19TenantSuspensionConfirmed\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12#\n" +
+	"\n" +
+	"suspension\x18\x02 \x01(\tH\x00R\n" +
+	"suspension\x88\x01\x01B\r\n" +
+	"\v_suspension\"J\n" +
 	"\rTenantCreated\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\"J\n" +
@@ -1272,27 +1349,28 @@ func file_takt_control_log_v1_tenants_proto_rawDescGZIP() []byte {
 }
 
 var file_takt_control_log_v1_tenants_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_takt_control_log_v1_tenants_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_takt_control_log_v1_tenants_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_takt_control_log_v1_tenants_proto_goTypes = []any{
-	(BlockFormat)(0),                // 0: takt.control.log.v1.BlockFormat
-	(TenantStanding)(0),             // 1: takt.control.log.v1.TenantStanding
-	(*TenantEvent)(nil),             // 2: takt.control.log.v1.TenantEvent
-	(*TenantLabelSet)(nil),          // 3: takt.control.log.v1.TenantLabelSet
-	(*TenantLabelCleared)(nil),      // 4: takt.control.log.v1.TenantLabelCleared
-	(*TenantBlockFormatChosen)(nil), // 5: takt.control.log.v1.TenantBlockFormatChosen
-	(*TenantCellAssigned)(nil),      // 6: takt.control.log.v1.TenantCellAssigned
-	(*TenantUndeleted)(nil),         // 7: takt.control.log.v1.TenantUndeleted
-	(*TenantPurgeProgressed)(nil),   // 8: takt.control.log.v1.TenantPurgeProgressed
-	(*TenantPurgeFailed)(nil),       // 9: takt.control.log.v1.TenantPurgeFailed
-	(*TenantPurged)(nil),            // 10: takt.control.log.v1.TenantPurged
-	(*TenantCreated)(nil),           // 11: takt.control.log.v1.TenantCreated
-	(*TenantRenamed)(nil),           // 12: takt.control.log.v1.TenantRenamed
-	(*TenantSuspended)(nil),         // 13: takt.control.log.v1.TenantSuspended
-	(*TenantResumed)(nil),           // 14: takt.control.log.v1.TenantResumed
-	(*TenantDeleted)(nil),           // 15: takt.control.log.v1.TenantDeleted
-	(*Tenant)(nil),                  // 16: takt.control.log.v1.Tenant
-	(*TenantPurge)(nil),             // 17: takt.control.log.v1.TenantPurge
-	nil,                             // 18: takt.control.log.v1.Tenant.LabelsEntry
+	(BlockFormat)(0),                  // 0: takt.control.log.v1.BlockFormat
+	(TenantStanding)(0),               // 1: takt.control.log.v1.TenantStanding
+	(*TenantEvent)(nil),               // 2: takt.control.log.v1.TenantEvent
+	(*TenantLabelSet)(nil),            // 3: takt.control.log.v1.TenantLabelSet
+	(*TenantLabelCleared)(nil),        // 4: takt.control.log.v1.TenantLabelCleared
+	(*TenantBlockFormatChosen)(nil),   // 5: takt.control.log.v1.TenantBlockFormatChosen
+	(*TenantCellAssigned)(nil),        // 6: takt.control.log.v1.TenantCellAssigned
+	(*TenantUndeleted)(nil),           // 7: takt.control.log.v1.TenantUndeleted
+	(*TenantPurgeProgressed)(nil),     // 8: takt.control.log.v1.TenantPurgeProgressed
+	(*TenantPurgeFailed)(nil),         // 9: takt.control.log.v1.TenantPurgeFailed
+	(*TenantPurged)(nil),              // 10: takt.control.log.v1.TenantPurged
+	(*TenantSuspensionConfirmed)(nil), // 11: takt.control.log.v1.TenantSuspensionConfirmed
+	(*TenantCreated)(nil),             // 12: takt.control.log.v1.TenantCreated
+	(*TenantRenamed)(nil),             // 13: takt.control.log.v1.TenantRenamed
+	(*TenantSuspended)(nil),           // 14: takt.control.log.v1.TenantSuspended
+	(*TenantResumed)(nil),             // 15: takt.control.log.v1.TenantResumed
+	(*TenantDeleted)(nil),             // 16: takt.control.log.v1.TenantDeleted
+	(*Tenant)(nil),                    // 17: takt.control.log.v1.Tenant
+	(*TenantPurge)(nil),               // 18: takt.control.log.v1.TenantPurge
+	nil,                               // 19: takt.control.log.v1.Tenant.LabelsEntry
 }
 var file_takt_control_log_v1_tenants_proto_depIdxs = []int32{
 	3,  // 0: takt.control.log.v1.TenantEvent.label_set:type_name -> takt.control.log.v1.TenantLabelSet
@@ -1303,16 +1381,17 @@ var file_takt_control_log_v1_tenants_proto_depIdxs = []int32{
 	8,  // 5: takt.control.log.v1.TenantEvent.purge_progressed:type_name -> takt.control.log.v1.TenantPurgeProgressed
 	9,  // 6: takt.control.log.v1.TenantEvent.purge_failed:type_name -> takt.control.log.v1.TenantPurgeFailed
 	10, // 7: takt.control.log.v1.TenantEvent.purged:type_name -> takt.control.log.v1.TenantPurged
-	0,  // 8: takt.control.log.v1.TenantBlockFormatChosen.block_format:type_name -> takt.control.log.v1.BlockFormat
-	1,  // 9: takt.control.log.v1.Tenant.standing:type_name -> takt.control.log.v1.TenantStanding
-	18, // 10: takt.control.log.v1.Tenant.labels:type_name -> takt.control.log.v1.Tenant.LabelsEntry
-	0,  // 11: takt.control.log.v1.Tenant.block_format:type_name -> takt.control.log.v1.BlockFormat
-	17, // 12: takt.control.log.v1.Tenant.purge:type_name -> takt.control.log.v1.TenantPurge
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 8: takt.control.log.v1.TenantEvent.suspension_confirmed:type_name -> takt.control.log.v1.TenantSuspensionConfirmed
+	0,  // 9: takt.control.log.v1.TenantBlockFormatChosen.block_format:type_name -> takt.control.log.v1.BlockFormat
+	1,  // 10: takt.control.log.v1.Tenant.standing:type_name -> takt.control.log.v1.TenantStanding
+	19, // 11: takt.control.log.v1.Tenant.labels:type_name -> takt.control.log.v1.Tenant.LabelsEntry
+	0,  // 12: takt.control.log.v1.Tenant.block_format:type_name -> takt.control.log.v1.BlockFormat
+	18, // 13: takt.control.log.v1.Tenant.purge:type_name -> takt.control.log.v1.TenantPurge
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_takt_control_log_v1_tenants_proto_init() }
@@ -1320,6 +1399,7 @@ func file_takt_control_log_v1_tenants_proto_init() {
 	if File_takt_control_log_v1_tenants_proto != nil {
 		return
 	}
+	file_takt_control_log_v1_level_proto_init()
 	file_takt_control_log_v1_tenants_proto_msgTypes[0].OneofWrappers = []any{
 		(*TenantEvent_LabelSet)(nil),
 		(*TenantEvent_LabelCleared)(nil),
@@ -1329,15 +1409,17 @@ func file_takt_control_log_v1_tenants_proto_init() {
 		(*TenantEvent_PurgeProgressed)(nil),
 		(*TenantEvent_PurgeFailed)(nil),
 		(*TenantEvent_Purged)(nil),
+		(*TenantEvent_SuspensionConfirmed)(nil),
 	}
-	file_takt_control_log_v1_tenants_proto_msgTypes[15].OneofWrappers = []any{}
+	file_takt_control_log_v1_tenants_proto_msgTypes[9].OneofWrappers = []any{}
+	file_takt_control_log_v1_tenants_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_control_log_v1_tenants_proto_rawDesc), len(file_takt_control_log_v1_tenants_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -22,53 +22,58 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.control.log.v1 import level_pb2 as takt_dot_control_dot_log_dot_v1_dot_level__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!takt/control/log/v1/tenants.proto\x12\x13takt.control.log.v1\"\x99\x04\n\x0bTenantEvent\x12\x38\n\tlabel_set\x18\x01 \x01(\x0b\x32#.takt.control.log.v1.TenantLabelSetH\x00\x12@\n\rlabel_cleared\x18\x02 \x01(\x0b\x32\'.takt.control.log.v1.TenantLabelClearedH\x00\x12K\n\x13\x62lock_format_chosen\x18\x03 \x01(\x0b\x32,.takt.control.log.v1.TenantBlockFormatChosenH\x00\x12@\n\rcell_assigned\x18\x04 \x01(\x0b\x32\'.takt.control.log.v1.TenantCellAssignedH\x00\x12\x39\n\tundeleted\x18\x05 \x01(\x0b\x32$.takt.control.log.v1.TenantUndeletedH\x00\x12\x46\n\x10purge_progressed\x18\x06 \x01(\x0b\x32*.takt.control.log.v1.TenantPurgeProgressedH\x00\x12>\n\x0cpurge_failed\x18\x07 \x01(\x0b\x32&.takt.control.log.v1.TenantPurgeFailedH\x00\x12\x33\n\x06purged\x18\x08 \x01(\x0b\x32!.takt.control.log.v1.TenantPurgedH\x00\x42\x07\n\x05\x65vent\"<\n\x0eTenantLabelSet\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\r\n\x05value\x18\x03 \x01(\t\"1\n\x12TenantLabelCleared\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\"a\n\x17TenantBlockFormatChosen\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x36\n\x0c\x62lock_format\x18\x02 \x01(\x0e\x32 .takt.control.log.v1.BlockFormat\"2\n\x12TenantCellAssigned\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0c\n\x04\x63\x65ll\x18\x02 \x01(\t\"!\n\x0fTenantUndeleted\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"F\n\x15TenantPurgeProgressed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0e\n\x06\x62locks\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\"3\n\x11TenantPurgeFailed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"\x1e\n\x0cTenantPurged\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"5\n\rTenantCreated\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\"5\n\rTenantRenamed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\"1\n\x0fTenantSuspended\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"\x1f\n\rTenantResumed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"\x1f\n\rTenantDeleted\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"\x81\x03\n\x06Tenant\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12\x35\n\x08standing\x18\x03 \x01(\x0e\x32#.takt.control.log.v1.TenantStanding\x12\x16\n\x0esuspend_reason\x18\x04 \x01(\t\x12\x12\n\ncreated_at\x18\x05 \x01(\x06\x12\x0f\n\x07version\x18\x06 \x01(\x04\x12\x37\n\x06labels\x18\x07 \x03(\x0b\x32\'.takt.control.log.v1.Tenant.LabelsEntry\x12\x36\n\x0c\x62lock_format\x18\x08 \x01(\x0e\x32 .takt.control.log.v1.BlockFormat\x12\x0c\n\x04\x63\x65ll\x18\t \x01(\t\x12/\n\x05purge\x18\n \x01(\x0b\x32 .takt.control.log.v1.TenantPurge\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"~\n\x0bTenantPurge\x12\x12\n\ndeleted_at\x18\x01 \x01(\x06\x12\x0e\n\x06\x62locks\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12\x14\n\x0clast_failure\x18\x04 \x01(\t\x12\x17\n\nsuspension\x18\x05 \x01(\tH\x00\x88\x01\x01\x42\r\n\x0b_suspension*|\n\x0b\x42lockFormat\x12\x1c\n\x18\x42LOCK_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n\x13\x42LOCK_FORMAT_NATIVE\x10\x01\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET4\x10\x02\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET5\x10\x03*\xa5\x01\n\x0eTenantStanding\x12\x1f\n\x1bTENANT_STANDING_UNSPECIFIED\x10\x00\x12\x1a\n\x16TENANT_STANDING_ACTIVE\x10\x01\x12\x1d\n\x19TENANT_STANDING_SUSPENDED\x10\x02\x12\x1b\n\x17TENANT_STANDING_DELETED\x10\x03\x12\x1a\n\x16TENANT_STANDING_PURGED\x10\x04\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!takt/control/log/v1/tenants.proto\x12\x13takt.control.log.v1\x1a\x1ftakt/control/log/v1/level.proto\"\xef\x04\n\x0bTenantEvent\x12\x38\n\tlabel_set\x18\x01 \x01(\x0b\x32#.takt.control.log.v1.TenantLabelSetH\x00\x12@\n\rlabel_cleared\x18\x02 \x01(\x0b\x32\'.takt.control.log.v1.TenantLabelClearedH\x00\x12K\n\x13\x62lock_format_chosen\x18\x03 \x01(\x0b\x32,.takt.control.log.v1.TenantBlockFormatChosenH\x00\x12@\n\rcell_assigned\x18\x04 \x01(\x0b\x32\'.takt.control.log.v1.TenantCellAssignedH\x00\x12\x39\n\tundeleted\x18\x05 \x01(\x0b\x32$.takt.control.log.v1.TenantUndeletedH\x00\x12\x46\n\x10purge_progressed\x18\x06 \x01(\x0b\x32*.takt.control.log.v1.TenantPurgeProgressedH\x00\x12>\n\x0cpurge_failed\x18\x07 \x01(\x0b\x32&.takt.control.log.v1.TenantPurgeFailedH\x00\x12\x33\n\x06purged\x18\x08 \x01(\x0b\x32!.takt.control.log.v1.TenantPurgedH\x00\x12T\n\x14suspension_confirmed\x18\t \x01(\x0b\x32..takt.control.log.v1.TenantSuspensionConfirmedB\x04\x88\xb5\x18\tH\x00\x42\x07\n\x05\x65vent\"<\n\x0eTenantLabelSet\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\r\n\x05value\x18\x03 \x01(\t\"1\n\x12TenantLabelCleared\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\"a\n\x17TenantBlockFormatChosen\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x36\n\x0c\x62lock_format\x18\x02 \x01(\x0e\x32 .takt.control.log.v1.BlockFormat\"2\n\x12TenantCellAssigned\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0c\n\x04\x63\x65ll\x18\x02 \x01(\t\"!\n\x0fTenantUndeleted\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"F\n\x15TenantPurgeProgressed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0e\n\x06\x62locks\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\"3\n\x11TenantPurgeFailed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"\x1e\n\x0cTenantPurged\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"S\n\x19TenantSuspensionConfirmed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x17\n\nsuspension\x18\x02 \x01(\tH\x00\x88\x01\x01\x42\r\n\x0b_suspension\"5\n\rTenantCreated\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\"5\n\rTenantRenamed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\"1\n\x0fTenantSuspended\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"\x1f\n\rTenantResumed\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"\x1f\n\rTenantDeleted\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"\x81\x03\n\x06Tenant\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12\x35\n\x08standing\x18\x03 \x01(\x0e\x32#.takt.control.log.v1.TenantStanding\x12\x16\n\x0esuspend_reason\x18\x04 \x01(\t\x12\x12\n\ncreated_at\x18\x05 \x01(\x06\x12\x0f\n\x07version\x18\x06 \x01(\x04\x12\x37\n\x06labels\x18\x07 \x03(\x0b\x32\'.takt.control.log.v1.Tenant.LabelsEntry\x12\x36\n\x0c\x62lock_format\x18\x08 \x01(\x0e\x32 .takt.control.log.v1.BlockFormat\x12\x0c\n\x04\x63\x65ll\x18\t \x01(\t\x12/\n\x05purge\x18\n \x01(\x0b\x32 .takt.control.log.v1.TenantPurge\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"~\n\x0bTenantPurge\x12\x12\n\ndeleted_at\x18\x01 \x01(\x06\x12\x0e\n\x06\x62locks\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12\x14\n\x0clast_failure\x18\x04 \x01(\t\x12\x17\n\nsuspension\x18\x05 \x01(\tH\x00\x88\x01\x01\x42\r\n\x0b_suspension*|\n\x0b\x42lockFormat\x12\x1c\n\x18\x42LOCK_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n\x13\x42LOCK_FORMAT_NATIVE\x10\x01\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET4\x10\x02\x12\x1a\n\x16\x42LOCK_FORMAT_VPARQUET5\x10\x03*\xa5\x01\n\x0eTenantStanding\x12\x1f\n\x1bTENANT_STANDING_UNSPECIFIED\x10\x00\x12\x1a\n\x16TENANT_STANDING_ACTIVE\x10\x01\x12\x1d\n\x19TENANT_STANDING_SUSPENDED\x10\x02\x12\x1b\n\x17TENANT_STANDING_DELETED\x10\x03\x12\x1a\n\x16TENANT_STANDING_PURGED\x10\x04\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.control.log.v1.tenants_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_TENANTEVENT'].fields_by_name['suspension_confirmed']._loaded_options = None
+  _globals['_TENANTEVENT'].fields_by_name['suspension_confirmed']._serialized_options = b'\210\265\030\t'
   _globals['_TENANT_LABELSENTRY']._loaded_options = None
   _globals['_TENANT_LABELSENTRY']._serialized_options = b'8\001'
-  _globals['_BLOCKFORMAT']._serialized_start=1797
-  _globals['_BLOCKFORMAT']._serialized_end=1921
-  _globals['_TENANTSTANDING']._serialized_start=1924
-  _globals['_TENANTSTANDING']._serialized_end=2089
-  _globals['_TENANTEVENT']._serialized_start=59
-  _globals['_TENANTEVENT']._serialized_end=596
-  _globals['_TENANTLABELSET']._serialized_start=598
-  _globals['_TENANTLABELSET']._serialized_end=658
-  _globals['_TENANTLABELCLEARED']._serialized_start=660
-  _globals['_TENANTLABELCLEARED']._serialized_end=709
-  _globals['_TENANTBLOCKFORMATCHOSEN']._serialized_start=711
-  _globals['_TENANTBLOCKFORMATCHOSEN']._serialized_end=808
-  _globals['_TENANTCELLASSIGNED']._serialized_start=810
-  _globals['_TENANTCELLASSIGNED']._serialized_end=860
-  _globals['_TENANTUNDELETED']._serialized_start=862
-  _globals['_TENANTUNDELETED']._serialized_end=895
-  _globals['_TENANTPURGEPROGRESSED']._serialized_start=897
-  _globals['_TENANTPURGEPROGRESSED']._serialized_end=967
-  _globals['_TENANTPURGEFAILED']._serialized_start=969
-  _globals['_TENANTPURGEFAILED']._serialized_end=1020
-  _globals['_TENANTPURGED']._serialized_start=1022
-  _globals['_TENANTPURGED']._serialized_end=1052
-  _globals['_TENANTCREATED']._serialized_start=1054
-  _globals['_TENANTCREATED']._serialized_end=1107
-  _globals['_TENANTRENAMED']._serialized_start=1109
-  _globals['_TENANTRENAMED']._serialized_end=1162
-  _globals['_TENANTSUSPENDED']._serialized_start=1164
-  _globals['_TENANTSUSPENDED']._serialized_end=1213
-  _globals['_TENANTRESUMED']._serialized_start=1215
-  _globals['_TENANTRESUMED']._serialized_end=1246
-  _globals['_TENANTDELETED']._serialized_start=1248
-  _globals['_TENANTDELETED']._serialized_end=1279
-  _globals['_TENANT']._serialized_start=1282
-  _globals['_TENANT']._serialized_end=1667
-  _globals['_TENANT_LABELSENTRY']._serialized_start=1622
-  _globals['_TENANT_LABELSENTRY']._serialized_end=1667
-  _globals['_TENANTPURGE']._serialized_start=1669
-  _globals['_TENANTPURGE']._serialized_end=1795
+  _globals['_BLOCKFORMAT']._serialized_start=2001
+  _globals['_BLOCKFORMAT']._serialized_end=2125
+  _globals['_TENANTSTANDING']._serialized_start=2128
+  _globals['_TENANTSTANDING']._serialized_end=2293
+  _globals['_TENANTEVENT']._serialized_start=92
+  _globals['_TENANTEVENT']._serialized_end=715
+  _globals['_TENANTLABELSET']._serialized_start=717
+  _globals['_TENANTLABELSET']._serialized_end=777
+  _globals['_TENANTLABELCLEARED']._serialized_start=779
+  _globals['_TENANTLABELCLEARED']._serialized_end=828
+  _globals['_TENANTBLOCKFORMATCHOSEN']._serialized_start=830
+  _globals['_TENANTBLOCKFORMATCHOSEN']._serialized_end=927
+  _globals['_TENANTCELLASSIGNED']._serialized_start=929
+  _globals['_TENANTCELLASSIGNED']._serialized_end=979
+  _globals['_TENANTUNDELETED']._serialized_start=981
+  _globals['_TENANTUNDELETED']._serialized_end=1014
+  _globals['_TENANTPURGEPROGRESSED']._serialized_start=1016
+  _globals['_TENANTPURGEPROGRESSED']._serialized_end=1086
+  _globals['_TENANTPURGEFAILED']._serialized_start=1088
+  _globals['_TENANTPURGEFAILED']._serialized_end=1139
+  _globals['_TENANTPURGED']._serialized_start=1141
+  _globals['_TENANTPURGED']._serialized_end=1171
+  _globals['_TENANTSUSPENSIONCONFIRMED']._serialized_start=1173
+  _globals['_TENANTSUSPENSIONCONFIRMED']._serialized_end=1256
+  _globals['_TENANTCREATED']._serialized_start=1258
+  _globals['_TENANTCREATED']._serialized_end=1311
+  _globals['_TENANTRENAMED']._serialized_start=1313
+  _globals['_TENANTRENAMED']._serialized_end=1366
+  _globals['_TENANTSUSPENDED']._serialized_start=1368
+  _globals['_TENANTSUSPENDED']._serialized_end=1417
+  _globals['_TENANTRESUMED']._serialized_start=1419
+  _globals['_TENANTRESUMED']._serialized_end=1450
+  _globals['_TENANTDELETED']._serialized_start=1452
+  _globals['_TENANTDELETED']._serialized_end=1483
+  _globals['_TENANT']._serialized_start=1486
+  _globals['_TENANT']._serialized_end=1871
+  _globals['_TENANT_LABELSENTRY']._serialized_start=1826
+  _globals['_TENANT_LABELSENTRY']._serialized_end=1871
+  _globals['_TENANTPURGE']._serialized_start=1873
+  _globals['_TENANTPURGE']._serialized_end=1999
 # @@protoc_insertion_point(module_scope)

@@ -1,3 +1,4 @@
+from takt.control.log.v1 import level_pb2 as _level_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -32,7 +33,7 @@ TENANT_STANDING_DELETED: TenantStanding
 TENANT_STANDING_PURGED: TenantStanding
 
 class TenantEvent(_message.Message):
-    __slots__ = ("label_set", "label_cleared", "block_format_chosen", "cell_assigned", "undeleted", "purge_progressed", "purge_failed", "purged")
+    __slots__ = ("label_set", "label_cleared", "block_format_chosen", "cell_assigned", "undeleted", "purge_progressed", "purge_failed", "purged", "suspension_confirmed")
     LABEL_SET_FIELD_NUMBER: _ClassVar[int]
     LABEL_CLEARED_FIELD_NUMBER: _ClassVar[int]
     BLOCK_FORMAT_CHOSEN_FIELD_NUMBER: _ClassVar[int]
@@ -41,6 +42,7 @@ class TenantEvent(_message.Message):
     PURGE_PROGRESSED_FIELD_NUMBER: _ClassVar[int]
     PURGE_FAILED_FIELD_NUMBER: _ClassVar[int]
     PURGED_FIELD_NUMBER: _ClassVar[int]
+    SUSPENSION_CONFIRMED_FIELD_NUMBER: _ClassVar[int]
     label_set: TenantLabelSet
     label_cleared: TenantLabelCleared
     block_format_chosen: TenantBlockFormatChosen
@@ -49,7 +51,8 @@ class TenantEvent(_message.Message):
     purge_progressed: TenantPurgeProgressed
     purge_failed: TenantPurgeFailed
     purged: TenantPurged
-    def __init__(self, label_set: _Optional[_Union[TenantLabelSet, _Mapping]] = ..., label_cleared: _Optional[_Union[TenantLabelCleared, _Mapping]] = ..., block_format_chosen: _Optional[_Union[TenantBlockFormatChosen, _Mapping]] = ..., cell_assigned: _Optional[_Union[TenantCellAssigned, _Mapping]] = ..., undeleted: _Optional[_Union[TenantUndeleted, _Mapping]] = ..., purge_progressed: _Optional[_Union[TenantPurgeProgressed, _Mapping]] = ..., purge_failed: _Optional[_Union[TenantPurgeFailed, _Mapping]] = ..., purged: _Optional[_Union[TenantPurged, _Mapping]] = ...) -> None: ...
+    suspension_confirmed: TenantSuspensionConfirmed
+    def __init__(self, label_set: _Optional[_Union[TenantLabelSet, _Mapping]] = ..., label_cleared: _Optional[_Union[TenantLabelCleared, _Mapping]] = ..., block_format_chosen: _Optional[_Union[TenantBlockFormatChosen, _Mapping]] = ..., cell_assigned: _Optional[_Union[TenantCellAssigned, _Mapping]] = ..., undeleted: _Optional[_Union[TenantUndeleted, _Mapping]] = ..., purge_progressed: _Optional[_Union[TenantPurgeProgressed, _Mapping]] = ..., purge_failed: _Optional[_Union[TenantPurgeFailed, _Mapping]] = ..., purged: _Optional[_Union[TenantPurged, _Mapping]] = ..., suspension_confirmed: _Optional[_Union[TenantSuspensionConfirmed, _Mapping]] = ...) -> None: ...
 
 class TenantLabelSet(_message.Message):
     __slots__ = ("tenant", "key", "value")
@@ -114,6 +117,14 @@ class TenantPurged(_message.Message):
     TENANT_FIELD_NUMBER: _ClassVar[int]
     tenant: str
     def __init__(self, tenant: _Optional[str] = ...) -> None: ...
+
+class TenantSuspensionConfirmed(_message.Message):
+    __slots__ = ("tenant", "suspension")
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    SUSPENSION_FIELD_NUMBER: _ClassVar[int]
+    tenant: str
+    suspension: str
+    def __init__(self, tenant: _Optional[str] = ..., suspension: _Optional[str] = ...) -> None: ...
 
 class TenantCreated(_message.Message):
     __slots__ = ("tenant", "display_name")

@@ -47,8 +47,8 @@ export type Cluster = Message<"takt.admin.v1.Cluster"> & {
   leader?: bigint | undefined;
 
   /**
-   * Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
-   * that need a higher level, because some members might not support them.
+   * Feature level of the cluster: the version of the control log's format that all of its processes support. Takt
+   * rejects changes that need a higher level.
    *
    * @generated from field: uint32 level = 5;
    */

@@ -64,8 +64,7 @@ export type Node = Message<"takt.admin.v1.Node"> & {
   build: string;
 
   /**
-   * Highest feature level that the node supports. A feature level is a version number for the event types in the
-   * control log.
+   * Highest feature level that the node supports. A feature level is a version of the control log's format.
    *
    * @generated from field: uint32 feature_level = 7;
    */

@@ -355,7 +355,7 @@ export type AccessPolicySpec = Message<"takt.control.log.v1.AccessPolicySpec"> &
   stamps: AccessStamp[];
 
   /**
-   * Scopes that release 0.2.0 does not know. It would stop on finding them in `scopes`. API responses list them there.
+   * More scopes, in policies that an earlier release stored. Takt reads this field, but lists all scopes in `scopes`.
    *
    * @generated from field: repeated string newer_scopes = 11;
    */

@@ -6,13 +6,14 @@
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
+import { file_takt_control_log_v1_level } from "./level_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file takt/control/log/v1/tenants.proto.
  */
 export const file_takt_control_log_v1_tenants: GenFile = /*@__PURE__*/
-  fileDesc("CiF0YWt0L2NvbnRyb2wvbG9nL3YxL3RlbmFudHMucHJvdG8SE3Rha3QuY29udHJvbC5sb2cudjEimQQKC1RlbmFudEV2ZW50EjgKCWxhYmVsX3NldBgBIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50TGFiZWxTZXRIABJACg1sYWJlbF9jbGVhcmVkGAIgASgLMicudGFrdC5jb250cm9sLmxvZy52MS5UZW5hbnRMYWJlbENsZWFyZWRIABJLChNibG9ja19mb3JtYXRfY2hvc2VuGAMgASgLMiwudGFrdC5jb250cm9sLmxvZy52MS5UZW5hbnRCbG9ja0Zvcm1hdENob3NlbkgAEkAKDWNlbGxfYXNzaWduZWQYBCABKAsyJy50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudENlbGxBc3NpZ25lZEgAEjkKCXVuZGVsZXRlZBgFIAEoCzIkLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50VW5kZWxldGVkSAASRgoQcHVyZ2VfcHJvZ3Jlc3NlZBgGIAEoCzIqLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50UHVyZ2VQcm9ncmVzc2VkSAASPgoMcHVyZ2VfZmFpbGVkGAcgASgLMiYudGFrdC5jb250cm9sLmxvZy52MS5UZW5hbnRQdXJnZUZhaWxlZEgAEjMKBnB1cmdlZBgIIAEoCzIhLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50UHVyZ2VkSABCBwoFZXZlbnQiPAoOVGVuYW50TGFiZWxTZXQSDgoGdGVuYW50GAEgASgJEgsKA2tleRgCIAEoCRINCgV2YWx1ZRgDIAEoCSIxChJUZW5hbnRMYWJlbENsZWFyZWQSDgoGdGVuYW50GAEgASgJEgsKA2tleRgCIAEoCSJhChdUZW5hbnRCbG9ja0Zvcm1hdENob3NlbhIOCgZ0ZW5hbnQYASABKAkSNgoMYmxvY2tfZm9ybWF0GAIgASgOMiAudGFrdC5jb250cm9sLmxvZy52MS5CbG9ja0Zvcm1hdCIyChJUZW5hbnRDZWxsQXNzaWduZWQSDgoGdGVuYW50GAEgASgJEgwKBGNlbGwYAiABKAkiIQoPVGVuYW50VW5kZWxldGVkEg4KBnRlbmFudBgBIAEoCSJGChVUZW5hbnRQdXJnZVByb2dyZXNzZWQSDgoGdGVuYW50GAEgASgJEg4KBmJsb2NrcxgCIAEoBBINCgVieXRlcxgDIAEoBCIzChFUZW5hbnRQdXJnZUZhaWxlZBIOCgZ0ZW5hbnQYASABKAkSDgoGcmVhc29uGAIgASgJIh4KDFRlbmFudFB1cmdlZBIOCgZ0ZW5hbnQYASABKAkiNQoNVGVuYW50Q3JlYXRlZBIOCgZ0ZW5hbnQYASABKAkSFAoMZGlzcGxheV9uYW1lGAIgASgJIjUKDVRlbmFudFJlbmFtZWQSDgoGdGVuYW50GAEgASgJEhQKDGRpc3BsYXlfbmFtZRgCIAEoCSIxCg9UZW5hbnRTdXNwZW5kZWQSDgoGdGVuYW50GAEgASgJEg4KBnJlYXNvbhgCIAEoCSIfCg1UZW5hbnRSZXN1bWVkEg4KBnRlbmFudBgBIAEoCSIfCg1UZW5hbnREZWxldGVkEg4KBnRlbmFudBgBIAEoCSKBAwoGVGVuYW50Eg4KBnRlbmFudBgBIAEoCRIUCgxkaXNwbGF5X25hbWUYAiABKAkSNQoIc3RhbmRpbmcYAyABKA4yIy50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudFN0YW5kaW5nEhYKDnN1c3BlbmRfcmVhc29uGAQgASgJEhIKCmNyZWF0ZWRfYXQYBSABKAYSDwoHdmVyc2lvbhgGIAEoBBI3CgZsYWJlbHMYByADKAsyJy50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudC5MYWJlbHNFbnRyeRI2CgxibG9ja19mb3JtYXQYCCABKA4yIC50YWt0LmNvbnRyb2wubG9nLnYxLkJsb2NrRm9ybWF0EgwKBGNlbGwYCSABKAkSLwoFcHVyZ2UYCiABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudFB1cmdlGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEifgoLVGVuYW50UHVyZ2USEgoKZGVsZXRlZF9hdBgBIAEoBhIOCgZibG9ja3MYAiABKAQSDQoFYnl0ZXMYAyABKAQSFAoMbGFzdF9mYWlsdXJlGAQgASgJEhcKCnN1c3BlbnNpb24YBSABKAlIAIgBAUINCgtfc3VzcGVuc2lvbip8CgtCbG9ja0Zvcm1hdBIcChhCTE9DS19GT1JNQVRfVU5TUEVDSUZJRUQQABIXChNCTE9DS19GT1JNQVRfTkFUSVZFEAESGgoWQkxPQ0tfRk9STUFUX1ZQQVJRVUVUNBACEhoKFkJMT0NLX0ZPUk1BVF9WUEFSUVVFVDUQAyqlAQoOVGVuYW50U3RhbmRpbmcSHwobVEVOQU5UX1NUQU5ESU5HX1VOU1BFQ0lGSUVEEAASGgoWVEVOQU5UX1NUQU5ESU5HX0FDVElWRRABEh0KGVRFTkFOVF9TVEFORElOR19TVVNQRU5ERUQQAhIbChdURU5BTlRfU1RBTkRJTkdfREVMRVRFRBADEhoKFlRFTkFOVF9TVEFORElOR19QVVJHRUQQBGIGcHJvdG8z");
+  fileDesc("CiF0YWt0L2NvbnRyb2wvbG9nL3YxL3RlbmFudHMucHJvdG8SE3Rha3QuY29udHJvbC5sb2cudjEi7wQKC1RlbmFudEV2ZW50EjgKCWxhYmVsX3NldBgBIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50TGFiZWxTZXRIABJACg1sYWJlbF9jbGVhcmVkGAIgASgLMicudGFrdC5jb250cm9sLmxvZy52MS5UZW5hbnRMYWJlbENsZWFyZWRIABJLChNibG9ja19mb3JtYXRfY2hvc2VuGAMgASgLMiwudGFrdC5jb250cm9sLmxvZy52MS5UZW5hbnRCbG9ja0Zvcm1hdENob3NlbkgAEkAKDWNlbGxfYXNzaWduZWQYBCABKAsyJy50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudENlbGxBc3NpZ25lZEgAEjkKCXVuZGVsZXRlZBgFIAEoCzIkLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50VW5kZWxldGVkSAASRgoQcHVyZ2VfcHJvZ3Jlc3NlZBgGIAEoCzIqLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50UHVyZ2VQcm9ncmVzc2VkSAASPgoMcHVyZ2VfZmFpbGVkGAcgASgLMiYudGFrdC5jb250cm9sLmxvZy52MS5UZW5hbnRQdXJnZUZhaWxlZEgAEjMKBnB1cmdlZBgIIAEoCzIhLnRha3QuY29udHJvbC5sb2cudjEuVGVuYW50UHVyZ2VkSAASVAoUc3VzcGVuc2lvbl9jb25maXJtZWQYCSABKAsyLi50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudFN1c3BlbnNpb25Db25maXJtZWRCBIi1GAlIAEIHCgVldmVudCI8Cg5UZW5hbnRMYWJlbFNldBIOCgZ0ZW5hbnQYASABKAkSCwoDa2V5GAIgASgJEg0KBXZhbHVlGAMgASgJIjEKElRlbmFudExhYmVsQ2xlYXJlZBIOCgZ0ZW5hbnQYASABKAkSCwoDa2V5GAIgASgJImEKF1RlbmFudEJsb2NrRm9ybWF0Q2hvc2VuEg4KBnRlbmFudBgBIAEoCRI2CgxibG9ja19mb3JtYXQYAiABKA4yIC50YWt0LmNvbnRyb2wubG9nLnYxLkJsb2NrRm9ybWF0IjIKElRlbmFudENlbGxBc3NpZ25lZBIOCgZ0ZW5hbnQYASABKAkSDAoEY2VsbBgCIAEoCSIhCg9UZW5hbnRVbmRlbGV0ZWQSDgoGdGVuYW50GAEgASgJIkYKFVRlbmFudFB1cmdlUHJvZ3Jlc3NlZBIOCgZ0ZW5hbnQYASABKAkSDgoGYmxvY2tzGAIgASgEEg0KBWJ5dGVzGAMgASgEIjMKEVRlbmFudFB1cmdlRmFpbGVkEg4KBnRlbmFudBgBIAEoCRIOCgZyZWFzb24YAiABKAkiHgoMVGVuYW50UHVyZ2VkEg4KBnRlbmFudBgBIAEoCSJTChlUZW5hbnRTdXNwZW5zaW9uQ29uZmlybWVkEg4KBnRlbmFudBgBIAEoCRIXCgpzdXNwZW5zaW9uGAIgASgJSACIAQFCDQoLX3N1c3BlbnNpb24iNQoNVGVuYW50Q3JlYXRlZBIOCgZ0ZW5hbnQYASABKAkSFAoMZGlzcGxheV9uYW1lGAIgASgJIjUKDVRlbmFudFJlbmFtZWQSDgoGdGVuYW50GAEgASgJEhQKDGRpc3BsYXlfbmFtZRgCIAEoCSIxCg9UZW5hbnRTdXNwZW5kZWQSDgoGdGVuYW50GAEgASgJEg4KBnJlYXNvbhgCIAEoCSIfCg1UZW5hbnRSZXN1bWVkEg4KBnRlbmFudBgBIAEoCSIfCg1UZW5hbnREZWxldGVkEg4KBnRlbmFudBgBIAEoCSKBAwoGVGVuYW50Eg4KBnRlbmFudBgBIAEoCRIUCgxkaXNwbGF5X25hbWUYAiABKAkSNQoIc3RhbmRpbmcYAyABKA4yIy50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudFN0YW5kaW5nEhYKDnN1c3BlbmRfcmVhc29uGAQgASgJEhIKCmNyZWF0ZWRfYXQYBSABKAYSDwoHdmVyc2lvbhgGIAEoBBI3CgZsYWJlbHMYByADKAsyJy50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudC5MYWJlbHNFbnRyeRI2CgxibG9ja19mb3JtYXQYCCABKA4yIC50YWt0LmNvbnRyb2wubG9nLnYxLkJsb2NrRm9ybWF0EgwKBGNlbGwYCSABKAkSLwoFcHVyZ2UYCiABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLlRlbmFudFB1cmdlGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEifgoLVGVuYW50UHVyZ2USEgoKZGVsZXRlZF9hdBgBIAEoBhIOCgZibG9ja3MYAiABKAQSDQoFYnl0ZXMYAyABKAQSFAoMbGFzdF9mYWlsdXJlGAQgASgJEhcKCnN1c3BlbnNpb24YBSABKAlIAIgBAUINCgtfc3VzcGVuc2lvbip8CgtCbG9ja0Zvcm1hdBIcChhCTE9DS19GT1JNQVRfVU5TUEVDSUZJRUQQABIXChNCTE9DS19GT1JNQVRfTkFUSVZFEAESGgoWQkxPQ0tfRk9STUFUX1ZQQVJRVUVUNBACEhoKFkJMT0NLX0ZPUk1BVF9WUEFSUVVFVDUQAyqlAQoOVGVuYW50U3RhbmRpbmcSHwobVEVOQU5UX1NUQU5ESU5HX1VOU1BFQ0lGSUVEEAASGgoWVEVOQU5UX1NUQU5ESU5HX0FDVElWRRABEh0KGVRFTkFOVF9TVEFORElOR19TVVNQRU5ERUQQAhIbChdURU5BTlRfU1RBTkRJTkdfREVMRVRFRBADEhoKFlRFTkFOVF9TVEFORElOR19QVVJHRUQQBGIGcHJvdG8z", [file_takt_control_log_v1_level]);
 
 /**
  * Facts after the first release; the first ones stand in `Event` itself.
@@ -71,6 +72,12 @@ export type TenantEvent = Message<"takt.control.log.v1.TenantEvent"> & {
      */
     value: TenantPurged;
     case: "purged";
+  } | {
+    /**
+     * @generated from field: takt.control.log.v1.TenantSuspensionConfirmed suspension_confirmed = 9;
+     */
+    value: TenantSuspensionConfirmed;
+    case: "suspensionConfirmed";
   } | { case: undefined; value?: undefined };
 };
 
@@ -262,6 +269,32 @@ export const TenantPurgedSchema: GenMessage<TenantPurged> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_tenants, 8);
 
 /**
+ * States the suspension that undeleting the tenant would restore. Below feature level 9, replicas can disagree on it.
+ *
+ * @generated from message takt.control.log.v1.TenantSuspensionConfirmed
+ */
+export type TenantSuspensionConfirmed = Message<"takt.control.log.v1.TenantSuspensionConfirmed"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * Reason for the suspension. Absent if the tenant was active when it was deleted.
+   *
+   * @generated from field: optional string suspension = 2;
+   */
+  suspension?: string | undefined;
+};
+
+/**
+ * Describes the message takt.control.log.v1.TenantSuspensionConfirmed.
+ * Use `create(TenantSuspensionConfirmedSchema)` to create a new message.
+ */
+export const TenantSuspensionConfirmedSchema: GenMessage<TenantSuspensionConfirmed> = /*@__PURE__*/
+  messageDesc(file_takt_control_log_v1_tenants, 9);
+
+/**
  * @generated from message takt.control.log.v1.TenantCreated
  */
 export type TenantCreated = Message<"takt.control.log.v1.TenantCreated"> & {
@@ -281,7 +314,7 @@ export type TenantCreated = Message<"takt.control.log.v1.TenantCreated"> & {
  * Use `create(TenantCreatedSchema)` to create a new message.
  */
 export const TenantCreatedSchema: GenMessage<TenantCreated> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_tenants, 9);
+  messageDesc(file_takt_control_log_v1_tenants, 10);
 
 /**
  * @generated from message takt.control.log.v1.TenantRenamed
@@ -303,7 +336,7 @@ export type TenantRenamed = Message<"takt.control.log.v1.TenantRenamed"> & {
  * Use `create(TenantRenamedSchema)` to create a new message.
  */
 export const TenantRenamedSchema: GenMessage<TenantRenamed> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_tenants, 10);
+  messageDesc(file_takt_control_log_v1_tenants, 11);
 
 /**
  * @generated from message takt.control.log.v1.TenantSuspended
@@ -325,7 +358,7 @@ export type TenantSuspended = Message<"takt.control.log.v1.TenantSuspended"> & {
  * Use `create(TenantSuspendedSchema)` to create a new message.
  */
 export const TenantSuspendedSchema: GenMessage<TenantSuspended> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_tenants, 11);
+  messageDesc(file_takt_control_log_v1_tenants, 12);
 
 /**
  * @generated from message takt.control.log.v1.TenantResumed
@@ -342,7 +375,7 @@ export type TenantResumed = Message<"takt.control.log.v1.TenantResumed"> & {
  * Use `create(TenantResumedSchema)` to create a new message.
  */
 export const TenantResumedSchema: GenMessage<TenantResumed> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_tenants, 12);
+  messageDesc(file_takt_control_log_v1_tenants, 13);
 
 /**
  * @generated from message takt.control.log.v1.TenantDeleted
@@ -359,7 +392,7 @@ export type TenantDeleted = Message<"takt.control.log.v1.TenantDeleted"> & {
  * Use `create(TenantDeletedSchema)` to create a new message.
  */
 export const TenantDeletedSchema: GenMessage<TenantDeleted> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_tenants, 13);
+  messageDesc(file_takt_control_log_v1_tenants, 14);
 
 /**
  * @generated from message takt.control.log.v1.Tenant
@@ -425,7 +458,7 @@ export type Tenant = Message<"takt.control.log.v1.Tenant"> & {
  * Use `create(TenantSchema)` to create a new message.
  */
 export const TenantSchema: GenMessage<Tenant> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_tenants, 14);
+  messageDesc(file_takt_control_log_v1_tenants, 15);
 
 /**
  * @generated from message takt.control.log.v1.TenantPurge
@@ -466,7 +499,7 @@ export type TenantPurge = Message<"takt.control.log.v1.TenantPurge"> & {
  * Use `create(TenantPurgeSchema)` to create a new message.
  */
 export const TenantPurgeSchema: GenMessage<TenantPurge> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_tenants, 15);
+  messageDesc(file_takt_control_log_v1_tenants, 16);
 
 /**
  * @generated from enum takt.control.log.v1.BlockFormat
