@@ -96,25 +96,32 @@ class Kubelet:
         assert all(pod.set["podManagementPolicy"] == "Parallel" for pod in pods)
         at_once(self.start, pods)
 
-    def upgrade(self, release):
-        """All StatefulSets at once, and in each one pod after the other from the last, as Helm and Kubernetes do."""
+    def upgrade(self, release, skipped=None):
+        """All StatefulSets at once, and in each one pod after the other from the last, as Helm and Kubernetes do.
+
+        The pod with the name `skipped` stays as it is.
+        """
 
         def roll(name):
             pods = release.pods(name)
             for pod in reversed(pods[pods[0].set["updateStrategy"]["rollingUpdate"]["partition"] :]):
-                if self.ready[pod.name].set["template"] != pod.set["template"]:
+                if pod.name != skipped and self.ready[pod.name].set["template"] != pod.set["template"]:
                     self.stop(pod.name)
                     self.start(pod)
 
         at_once(roll, release.all("StatefulSet"))
 
-    def start(self, pod):
+    def mount(self, pod):
+        """Lays out the pod's volumes, and returns its arguments."""
+
         def on_loopback(text):
             text = text.replace("${POD_NAME}.", f"{pod.name}.").replace("0.0.0.0:", f"{pod.host}:")
             return re.sub(r"([-.\w]+\.svc):(\d+)", lambda it: f"{self.hosts[it[1]]}:{int(it[2]) + SHIFT}", text)
 
-        arguments = pod.mount(Path(tempfile.mkdtemp(dir=self.root)), self.root, self.secrets, on_loopback)
-        command = [self.images[pod.container["image"]], *arguments]
+        return pod.mount(Path(tempfile.mkdtemp(dir=self.root)), self.root, self.secrets, on_loopback)
+
+    def start(self, pod):
+        command = [self.images[pod.container["image"]], *self.mount(pod)]
         process = self.running[pod.name] = self.spawn(pod.name, command, pod.environment(self.secrets))
 
         def passes(probe):

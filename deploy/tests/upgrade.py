@@ -1,7 +1,7 @@
 """An upgrade and back while spans flow, with what the chart renders.
 
-`BEFORE=BINARY` is the former release. Without it that is the same program as `TAKT`, since there is no release yet:
-then the rollout is tried, and not whether two versions understand each other.
+`BEFORE=BINARY` is the previous release. Without it that is the same program as `TAKT`: then the rollout is tried, and
+not whether two versions understand each other.
 """
 
 import collections
@@ -10,6 +10,7 @@ import itertools
 import json
 import os
 import random
+import shutil
 import subprocess
 import sys
 import threading
@@ -19,7 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlencode
 
 from chart import TAKT, TOOLS, Release
-from kubelet import Kubelet, ask, until
+from kubelet import Kubelet, ask, at_once, until
 
 BEFORE = os.environ.get("BEFORE") or TAKT
 SPANS_A_REQUEST = 10
@@ -48,10 +49,20 @@ class Upgrade(unittest.TestCase):
         return {"s3": {"endpoint": address, "insecure": True, "forcepathstyle": True}}
 
     def there_and_back(self, example, values, steps=({},)):
-        """Each way is one `helm upgrade` for each of `steps`, which are values besides `values`."""
+        """Upgrades all but one pod and rolls back, and then does the same with all pods.
+
+        Each way is one `helm upgrade` for each of `steps`, which are values besides `values`.
+        """
 
         def release(tag, step):
             return Release(example, values | step | {"rollout": ROLLOUT, "image": {"tag": tag}})
+
+        def roll_out(tag, skipped=None):
+            old = {process for name, process in self.kubelet.running.items() if name != skipped}
+            for step in steps:
+                self.kubelet.upgrade(release(tag, step), skipped)
+            self.assertFalse(old & set(self.kubelet.running.values()), "pods were not replaced")
+            self.flow(sending)
 
         installed = release("before", {})
         self.services = installed.all("Service")
@@ -61,13 +72,24 @@ class Upgrade(unittest.TestCase):
         with ThreadPoolExecutor(2) as pool:
             sending, asking = pool.submit(self.send, enough), pool.submit(self.keep_asking, enough)
             try:
-                for tag in ("after", "before"):
-                    self.flow(sending)
-                    old = set(self.kubelet.running.values())
-                    for step in steps:
-                        self.kubelet.upgrade(release(tag, step))
-                    self.assertFalse(old & set(self.kubelet.running.values()), "pods were not replaced")
                 self.flow(sending)
+                level, backup = self.feature_level(), self.kubelet.root / "control.backup"
+                if len(pods := installed.every_pod()) > 1 and BEFORE != TAKT:
+                    roll_out("after", skipped=pods[0].name)
+                    self.assertEqual(self.feature_level(), level)
+                    roll_out("before", skipped=pods[0].name)
+
+                self.ctl("log", "backup", "--to", backup)
+                roll_out("after")
+                supported = max(it["featureLevel"] for it in json.loads(self.ctl("node", "list"))["nodes"])
+                until("the feature level is the highest", lambda: self.feature_level() == supported)
+                self.flow(sending)
+
+                if supported == level:
+                    roll_out("before")
+                else:
+                    self.roll_back_with(backup, installed)
+                    self.flow(sending)
             finally:
                 enough.set()
         sending.result()
@@ -77,14 +99,33 @@ class Upgrade(unittest.TestCase):
         seen = f"{len(self.acknowledged)} spans, {self.repeated} requests sent again, answers {dict(self.answers)}"
         print(f"{example}, {which}: {seen}", file=sys.stderr)
 
-    def token(self):
+    def roll_back_with(self, backup, release):
+        """Follows docs/compatibility.md for a rollback after the feature level has risen."""
+        kubelet, pods = self.kubelet, release.every_pod()
+        members = [pod for pod in pods if pod.has(self.services["takt-admin"]["spec"]["selector"])]
+        at_once(kubelet.stop, list(kubelet.ready))
+
+        binary = TAKT
+        if len(pods) == 1:
+            binary = BEFORE
+            shutil.rmtree(kubelet.root / f"data-{pods[0].name}" / "control")
+        arguments = kubelet.mount(members[0])
+        config = arguments[arguments.index("--config") + 1]
+        restore = [binary, "ctl", "log", "restore", "--from", backup, "--config", config]
+        subprocess.run(restore, env=members[0].environment(kubelet.secrets), check=True, stdout=subprocess.DEVNULL)
+
+        at_once(kubelet.start, pods)
+
+    def feature_level(self):
+        return json.loads(self.ctl("cluster", "get"))["cluster"]["level"]
+
+    def ctl(self, *arguments):
         admin = self.kubelet.endpoints(self.services["takt-admin"], 3200)[0]
         environment = {"TAKT_ENDPOINT": f"http://{admin}", "TAKT_TOKEN_FILE": self.kubelet.root / "secrets/admin/token"}
+        return subprocess.check_output([BEFORE, "ctl", *arguments, "-o", "json"], env=environment)
 
-        def ctl(*arguments):
-            return subprocess.check_output([BEFORE, "ctl", *arguments, "-o", "json"], env=environment)
-
-        ctl(
+    def token(self):
+        self.ctl(
             "access-policy",
             "create",
             "test",
@@ -95,7 +136,7 @@ class Upgrade(unittest.TestCase):
             "--realms",
             '{tenant: "*"}',
         )
-        return json.loads(ctl("token", "create", "test", "--policy", "test"))["secret"]
+        return json.loads(self.ctl("token", "create", "test", "--policy", "test"))["secret"]
 
     def send(self, enough):
         """As an exporter does: a request is sent again until it is acknowledged. Each trace is in two of them."""
