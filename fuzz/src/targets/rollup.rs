@@ -23,6 +23,7 @@ use super::{Effect, FuzzTarget, hash_effect};
 /// Size of a frame's signature, version and two lengths.
 const HEADER: usize = 8 + 4 + 8 + 8;
 const CHECKSUM: usize = 4;
+const VERSION: u32 = 2;
 
 pub(super) fn target(golden: &Path) -> anyhow::Result<FuzzTarget> {
     let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
@@ -90,7 +91,7 @@ fn run(input: &[u8]) -> Effect {
 }
 
 fn read_summary(input: &[u8]) -> Effect {
-    let stored = encode_frame(b"TAKTRUS\n", 2, input);
+    let stored = encode_frame(b"TAKTRUS\n", input);
     let by_hour = |_, minute: u32| Some(minute / 60);
 
     match decode_service_summary(&stored, |_| true, by_hour) {
@@ -104,10 +105,9 @@ fn read_rollup(input: &[u8]) -> Effect {
     let Some((head, (chunk, rest))) = parts else {
         return 0;
     };
-    std::hint::black_box(RollupReader::open(&encode_frame(b"TAKTRUP\n", 1, head)).is_ok());
     let detail = [&crc32fast::hash(head).to_le_bytes(), rest].concat();
-    let detail = encode_frame(b"TAKTRUD\n", 2, &detail);
-    let [head, chunk] = [head, chunk].map(|it| encode_frame(b"TAKTRUP\n", 2, it));
+    let detail = encode_frame(b"TAKTRUD\n", &detail);
+    let [head, chunk] = [head, chunk].map(|it| encode_frame(b"TAKTRUP\n", it));
     let read = |reader: RollupReader| reader.read_series(|_| true, |_| Some(&chunk), Some(&detail));
     let rollup = match RollupReader::open(&head).and_then(read) {
         Ok(rollup) => rollup,
@@ -129,10 +129,10 @@ fn read_rollup(input: &[u8]) -> Effect {
     ))
 }
 
-fn encode_frame(magic: &[u8], version: u32, payload: &[u8]) -> Vec<u8> {
+fn encode_frame(magic: &[u8], payload: &[u8]) -> Vec<u8> {
     let compressed = zstd::bulk::compress(payload, 1).unwrap_or_default();
     let mut out = magic.to_vec();
-    out.extend_from_slice(&version.to_le_bytes());
+    out.extend_from_slice(&VERSION.to_le_bytes());
     out.extend_from_slice(&(payload.len() as u64).to_le_bytes());
     out.extend_from_slice(&(compressed.len() as u64).to_le_bytes());
     out.extend_from_slice(&compressed);

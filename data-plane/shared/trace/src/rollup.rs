@@ -58,9 +58,6 @@ pub struct Rollup {
 pub enum RollupDetailLevel {
     #[default]
     Full,
-    /// The activity is empty, and [`SpanGroupRollup::parts`] has only durations. Version 1 of the stored format has
-    /// only this much detail.
-    Durations,
     /// [`Rollup::activity`] and [`SpanGroupRollup::parts`] are empty.
     None,
 }

@@ -29,7 +29,6 @@ pub(crate) use self::calls::CallFailureEffect;
 pub use self::calls::{CallOutcome, ServiceCall};
 pub use self::error_description::ErrorDescription;
 pub use self::failures::FailureOrigin;
-pub(crate) use self::messages::mask_pattern;
 pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids, uuid_length};
 pub use self::node::{Node, NodeKind, NodeTable, ServiceName, UNKNOWN_SERVICE};
 pub use self::own_time::HandledRequest;

@@ -178,7 +178,7 @@ pub struct NativeMeta {
     /// Size of the `index` object in bytes.
     pub index_size: u64,
     /// Size in bytes of the page index and footer at the end of `data.parquet`. A striped block reuses this key for the size of its
-    /// [stripe list](BlockMeta::stripe_list_range), because release e206c8d0 would drop an unknown key from the tenant's index.
+    /// [stripe list](BlockMeta::stripe_list_range).
     /// In a vParquet block, it is 0 unless the block has Takt's page checksums (ADR 72).
     pub tail_size: u64,
     /// CRC-32 of the whole `data.parquet`. Absent in blocks from early releases.
@@ -231,7 +231,7 @@ pub struct NativeMeta {
     /// Set if this is the metadata of one stripe. All sizes, counts and times are then those of the stripe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stripe: Option<Box<StripeLocation>>,
-    /// Set if the block has one stripe and was written in memory. Earlier releases ignore it, and may drop it from the catalogue.
+    /// Set if the block has one stripe and was written in memory. Absent in blocks from earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_stripe: Option<Box<OnlyStripe>>,
 }

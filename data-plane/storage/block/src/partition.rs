@@ -19,7 +19,7 @@ pub use self::marks::{
 pub use self::run::{FetchedPostingBuckets, Posting, PostingRunWriter, SortedPostingRun};
 pub use self::splits::{SplitTrace, StripeId, decode_split_traces, encode_split_traces};
 use crate::Extent;
-use crate::rollup::RollupLocations;
+use crate::rollup::RollupSet;
 
 pub type PartitionId = Uuid;
 
@@ -27,7 +27,7 @@ pub type PartitionId = Uuid;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IndexPartition {
-    /// The format version. Release 613eef3b stored none, so its partitions read as version 0. They have the layout of version 1.
+    /// The format version, or 0 if the entry has none.
     #[serde(default)]
     pub version: u32,
     /// The partition's ID. It is a version 7 UUID, so it contains the creation time.
@@ -42,11 +42,8 @@ pub struct IndexPartition {
     /// Maps the hash of an attribute value, or of a linked trace id, to the stripes that have it.
     pub values: SortedPostingRun,
     pub compared: ComparisonCoverage,
-    /// Whether `rootless_coverage` differs from `All`. Release 0.2.0 reads and writes only this.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_unchecked_traces: bool,
-    /// The result of looking up the rootless traces, if only the hints were followed. Read it
-    /// through [`Self::effective_rootless_coverage`].
+    /// The result of looking up the rootless traces, if only the hints were followed. Otherwise the
+    /// comparison covers them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rootless_coverage: Option<RootlessCoverage>,
     /// The locations of each block's lists of split traces. Includes blocks of other partitions that share traces with this one.
@@ -60,9 +57,10 @@ pub struct IndexedBlock {
     pub block: BlockId,
     pub stripes: u32,
     pub traces: u64,
-    #[serde(flatten)]
-    pub rollups: RollupLocations,
-    /// The location of the list of the block's [rootless traces](crate::SplitHints::rootless), if it has any. Absent in version 0.
+    /// Absent if the rollups were outdated, until the index job rebuilds them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollups: Option<RollupSet>,
+    /// The location of the list of the block's [rootless traces](crate::SplitHints::rootless), if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rootless: Option<Extent>,
     /// The range of times and policy versions of the block's sampling decisions, if it has any.
@@ -71,6 +69,14 @@ pub struct IndexedBlock {
     /// Whether the block was removed from the catalogue. If it is restored, it is indexed again, because newer partitions ignored it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
+}
+
+impl IndexedBlock {
+    /// Whether the index job has to rebuild the block's rollups before queries can use them.
+    #[must_use]
+    pub fn has_outdated_rollups(&self) -> bool {
+        self.rollups.as_ref().is_none_or(RollupSet::is_outdated)
+    }
 }
 
 /// How thoroughly a partition was compared with the older partitions to find split traces.
@@ -111,7 +117,8 @@ pub struct SplitTraceLists {
     /// The locations of the [corrections](crate::rollup::SplitTraceCorrection) whose traces have parts in the block.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub corrections: Vec<Extent>,
-    /// The time range that covers all parts of the listed traces. Absent in partitions of version 0.
+    /// The time range that covers all parts of the listed traces. Absent only in
+    /// [outdated](IndexPartition::is_outdated) partitions.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -137,16 +144,20 @@ impl IndexPartition {
     /// The partition format version that this build writes. Partitions with a later version are ignored.
     pub const VERSION: u32 = 1;
 
-    /// Returns how thoroughly the partition's rootless traces were looked up in the others.
+    /// Whether the partition has an earlier version, or does not say how its rootless traces were
+    /// looked up. Its blocks then count as not indexed, and the index job removes it.
     #[must_use]
-    pub fn effective_rootless_coverage(&self) -> RootlessCoverage {
-        match self.rootless_coverage {
-            _ if self.compared != ComparisonCoverage::Overlapping => RootlessCoverage::All,
-            Some(coverage) => coverage,
-            None if self.has_unchecked_traces || self.version == 0 => RootlessCoverage::Incomplete,
-            // Release 0.2.0 did not look up the traces that begin with a server span.
-            None => RootlessCoverage::Sampled,
-        }
+    pub fn is_outdated(&self) -> bool {
+        self.version < Self::VERSION
+            || (self.compared == ComparisonCoverage::Overlapping
+                && self.rootless_coverage.is_none())
+    }
+
+    /// Whether the corrections may follow the rules of outdated rollups, and so must not be used.
+    /// The rebuild of those rollups replaces them.
+    #[must_use]
+    pub fn has_outdated_corrections(&self) -> bool {
+        self.blocks.iter().any(IndexedBlock::has_outdated_rollups)
     }
 
     /// Converts the stripe number of a posting, which counts across all indexed blocks, to a stripe ID. Returns `None` for a removed block.

@@ -13,7 +13,6 @@ mod set;
 mod summary;
 #[cfg(test)]
 mod tests;
-mod version_1;
 
 use std::ops::Range;
 
@@ -23,13 +22,13 @@ use takt_trace::span_groups::SpanGroupKey;
 
 pub use self::correction::SplitTraceCorrection;
 use self::counts::{Chunk, Series};
-use self::frame::{COUNTS, DETAIL, DecodedFrame, FRAME_CRC, first_frame};
-pub use self::set::{RollupLocations, RollupSet, RollupTier};
+use self::frame::{COUNTS, DETAIL, FRAME_CRC, first_frame};
+pub use self::set::{RollupSet, RollupTier};
 pub use self::summary::{ServiceSummaryWriter, decode_service_summary};
 use crate::codec::{ByteReader, ByteWriter};
 use crate::{Error, Extent};
 
-/// The format version that this build writes, for both parts.
+/// The format version that this build reads and writes, for both parts.
 const VERSION: u32 = 2;
 
 type Cell = (SpanGroupKey, SpanGroupRollup);
@@ -70,12 +69,11 @@ pub fn chunk_within(counts: &[u8], chunk: Extent) -> Option<&[u8]> {
 /// Decodes the series of a rollup that a query needs.
 #[derive(Debug)]
 pub struct RollupReader {
-    version: u32,
     /// The size of the head's frame.
     head_bytes: u64,
     /// The checksum of the head's payload.
     checksum: u32,
-    /// The rollup without its cells. Version 1 has only a head, so it is decoded whole.
+    /// The rollup without its cells.
     rollup: Rollup,
     series: Vec<Series>,
     chunks: Vec<Chunk>,
@@ -88,13 +86,9 @@ impl RollupReader {
     /// As [`decode`].
     pub fn open(counts: &[u8]) -> Result<Self, Error> {
         let head = first_frame(counts);
-        let DecodedFrame { version, payload } = COUNTS.decode_frame(head)?;
-        let (rollup, series, chunks) = match version {
-            1 => (version_1::read_counts(&payload)?, Vec::new(), Vec::new()),
-            _ => counts::read_head(&payload)?,
-        };
+        let payload = COUNTS.decode_frame(head)?;
+        let (rollup, series, chunks) = counts::read_head(&payload)?;
         Ok(Self {
-            version,
             head_bytes: head.len() as u64,
             checksum: crc32fast::hash(&payload),
             rollup,
@@ -145,9 +139,9 @@ impl RollupReader {
         detail: Option<&[u8]>,
     ) -> Result<Rollup, Error> {
         for (extent, positions) in self.wanted_chunks(&is_wanted) {
-            let frame = COUNTS.decode_frame(chunk(extent).unwrap_or_default())?;
+            let payload = COUNTS.decode_frame(chunk(extent).unwrap_or_default())?;
             let series = positions.map(|at| (&self.series[at as usize], is_wanted(at)));
-            counts::read_chunk(&frame.payload, series, &mut self.rollup)?;
+            counts::read_chunk(&payload, series, &mut self.rollup)?;
         }
         match detail {
             Some(detail) => self.with_detail(is_wanted, detail),
@@ -169,17 +163,14 @@ impl RollupReader {
         is_wanted: impl Fn(u32) -> bool,
         detail: &[u8],
     ) -> Result<Rollup, Error> {
-        let DecodedFrame { version, payload } = DETAIL.decode_frame(detail)?;
+        let payload = DETAIL.decode_frame(detail)?;
         let mut input = ByteReader::new(DETAIL.name, &payload);
-        if (version, u32::from_le_bytes(input.read_array()?)) != (self.version, self.checksum) {
+        if u32::from_le_bytes(input.read_array()?) != self.checksum {
             return Err(input.corruption_error("it belongs to another rollup"));
         }
         let series = (0..).zip(&self.series);
         let series = series.map(|(at, it)| is_wanted(at).then_some(it));
-        match version {
-            1 => version_1::read_detail(&mut input, &mut self.rollup)?,
-            _ => detail::read_detail(input, series, &mut self.rollup)?,
-        }
+        detail::read_detail(input, series, &mut self.rollup)?;
         Ok(self.rollup)
     }
 }

@@ -27,8 +27,7 @@ pub struct SplitHints {
     pub first_outlier: Option<UnixNano>,
     /// The traces that have no root span. Their missing parent may have run at any time.
     pub rootless: TraceFilter,
-    /// False in the hints of release 0.2.0, whose `rootless` omits the traces that begin with a
-    /// server span.
+    /// Unset in [outdated](Self::is_outdated) hints.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_all_rootless: bool,
 }
@@ -99,14 +98,11 @@ impl SplitHints {
         }
     }
 
-    /// Returns the traces that may have no root span, given `all` traces that the hints describe.
+    /// Whether `rootless` omits some traces. The search must then treat the stripe like one without
+    /// hints.
     #[must_use]
-    pub fn possibly_rootless<'a>(&'a self, all: &'a TraceFilter) -> &'a TraceFilter {
-        if self.has_all_rootless {
-            &self.rootless
-        } else {
-            all
-        }
+    pub fn is_outdated(&self) -> bool {
+        !self.has_all_rootless
     }
 
     /// Returns the periods in which traces ran, not counting the outliers.
@@ -129,23 +125,4 @@ pub(crate) fn future_starts(spans: &SpanColumns) -> Option<TimeRange> {
         start: UnixNano(*start),
         end: UnixNano(*start),
     }))
-}
-
-#[cfg(test)]
-mod tests {
-    use takt_model::TraceId;
-
-    use super::*;
-
-    #[test]
-    fn any_trace_may_be_rootless_if_an_earlier_release_wrote_the_hints() {
-        let all = TraceFilter::from_ids(&[TraceId([1; 16])]);
-        let parse = |json: &str| serde_json::from_str::<SplitHints>(json).unwrap();
-
-        let released = parse(r#"{"periods":[],"outliers":"","rootless":""}"#);
-        assert_eq!(released.possibly_rootless(&all), &all);
-
-        let current = parse(&serde_json::to_string(&SplitHints::default()).unwrap());
-        assert_eq!(current.possibly_rootless(&all), &TraceFilter::default());
-    }
 }

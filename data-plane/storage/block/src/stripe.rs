@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::extent::{decompress, from_compressed_json};
-use crate::rollup::RollupLocations;
+use crate::rollup::RollupSet;
 use crate::{BlockMeta, Error, Extent, SamplingDecisionIndex, SplitHints, TraceFilter};
 
 /// Where the parts of a stripe are stored. The extents are in the block's `index` object.
@@ -32,8 +32,8 @@ pub struct StripeLocation {
     /// stripe's index. Absent in blocks from earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<Extent>,
-    #[serde(flatten)]
-    pub rollups: RollupLocations,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollups: Option<RollupSet>,
 }
 
 #[derive(Serialize, Deserialize)]

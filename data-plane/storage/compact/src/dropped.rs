@@ -13,7 +13,7 @@ use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, Catalogue, TenantBlocks, decision_counts};
 
 use crate::CompactorContext;
-use crate::index::{IndexStep, plan_empty_partition_removal, remove_partitions};
+use crate::index::{IndexStep, plan_partition_removal, remove_partitions};
 use crate::plan::{MergePolicy, retention_start};
 use crate::planner::TENANTS_AT_ONCE;
 
@@ -153,8 +153,8 @@ impl DroppedTraceStore {
             catalogue.clean_up(tenant, parts.settings.grace).await?;
         }
         // Remove empty partitions last, so that a failure here does not keep expired traces in the store.
-        if let Some(IndexStep::Remove(empty)) = plan_empty_partition_removal(&blocks) {
-            remove_partitions(catalogue, tenant, empty).await?;
+        if let Some(IndexStep::Remove(unused)) = plan_partition_removal(&blocks) {
+            remove_partitions(catalogue, tenant, unused).await?;
         }
         Ok(())
     }

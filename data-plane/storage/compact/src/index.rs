@@ -19,7 +19,7 @@ use takt_store::{BlockDisposal, Catalogue, Error, PartitionChange, RowGroupSpans
 
 pub(crate) use self::builder::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
 pub use self::plan::{IndexStep, next_step, plan_rollup_rebuild};
-pub(crate) use self::plan::{plan_empty_partition_removal, plan_partition_merge};
+pub(crate) use self::plan::{plan_partition_merge, plan_partition_removal};
 use self::rollups::{BlockRollupBuilder, StripeCounts, max_summary_bytes};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;

@@ -1,6 +1,7 @@
 //! Tests of striped merges and partitions, over a store in memory and with tiny sizes.
 
 mod interruptions;
+mod outdated;
 mod partitions;
 mod rootless;
 mod sampled;

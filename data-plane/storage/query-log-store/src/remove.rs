@@ -235,7 +235,7 @@ impl QueryLogStore {
         Ok(ExpiredObjects(objects))
     }
 
-    /// Lists what a purge by an earlier release has left behind.
+    /// Lists the objects of deleted tenants. A purge by release 0.2.0 left them in the store.
     async fn list_objects_of_purged_tenants(&self) -> Result<Vec<LogObject>, Error> {
         let is_purged = |name: &str| {
             let view = self.view.load();

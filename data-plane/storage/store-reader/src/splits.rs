@@ -139,7 +139,8 @@ impl StoreReader {
     pub async fn read_new_traces(&self, stripe: &Arc<BlockMeta>) -> Result<NewTraces, Error> {
         let stripe = self.load_meta_with_filter(stripe).await?;
         let filter = self.read_trace_filter(&stripe).await?;
-        let hints = stripe.takt.split_hints.clone().unwrap_or_else(|| {
+        let stored = stripe.takt.split_hints.clone();
+        let hints = stored.filter(|it| !it.is_outdated()).unwrap_or_else(|| {
             let times = stripe.time_ranges().chain(stripe.future_starts());
             // Treat all traces as rootless, except in Tempo's blocks, which are compared only with stripes that are close in time.
             let rootless = (!stripe.is_written_by_tempo()).then(|| filter.clone());

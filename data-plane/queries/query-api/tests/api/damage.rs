@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use takt_block::Extent;
-use takt_block::partition::{IndexPartition, SortedPostingRun};
+use takt_block::partition::{IndexPartition, SortedPostingRun, SplitTraceLists};
 use takt_compact::index::IndexStep;
 use takt_model::TenantId;
 use takt_query::Settings;
@@ -143,7 +143,7 @@ impl PartitionDamage {
         let rollups = partition
             .blocks
             .iter()
-            .flat_map(|it| it.rollups.as_set().tiers.clone());
+            .flat_map(|it| it.rollups.clone().unwrap().tiers);
         match self {
             Self::Deleted => std::fs::remove_file(path).unwrap(),
             Self::Truncated => {
@@ -204,6 +204,39 @@ async fn a_damaged_partition_changes_no_result_and_is_rebuilt() {
         assert_eq!(process.damaged_partitions(), 0, "{case}");
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    fixture.close().await;
+}
+
+/// Outdated rollups and corrections can contain credentials. The damage shows whether a query reads them.
+#[tokio::test]
+async fn outdated_rollups_and_their_corrections_are_not_read() {
+    let (fixture, maintenance) = Box::pin(striped()).await;
+    let observe = async || {
+        let process = fixture.start_process(Settings::default());
+        let report = Box::pin(process.get("/api/services?start=3600&end=7200&points=1")).await;
+        let report = report.json();
+        assert_eq!(report["status"], "COMPLETE", "{report}");
+        let counts = ["services", "edges"].map(|key| report[key].clone());
+        (counts, process.damaged_partitions())
+    };
+    let (expected, _) = observe().await;
+
+    // This partition also has corrections for the first block, whose rollups stay current.
+    let partition = Arc::clone(&maintenance.blocks().await.partitions.all()[1]);
+    let path = fixture.object_path(&format!("takt/partitions/{}", partition.id));
+    let corrections = SplitTraceLists::correction_extents(&partition.splits);
+    flip_bit_in_each(&path, corrections.into_iter().map(Some));
+    assert_eq!(observe().await, (expected.clone(), 1));
+
+    PartitionDamage::RollupDetails.apply(&path, &partition);
+    for file in std::fs::read_dir(fixture.object_path("takt/changes")).unwrap() {
+        let file = file.unwrap().path();
+        let change = std::fs::read_to_string(&file).unwrap();
+        if change.contains(&partition.id.to_string()) {
+            std::fs::write(file, change.replace(r#""revision":2,"#, "")).unwrap();
+        }
+    }
+    assert_eq!(observe().await, (expected, 0));
     fixture.close().await;
 }
 

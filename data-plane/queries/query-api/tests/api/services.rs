@@ -83,7 +83,7 @@ pub(crate) async fn roll_up(fixture: &Fixture) {
     let blocks = maintenance.blocks().await;
     for meta in &blocks.metas {
         let (_, indexed) = blocks.partitions.find_for_block(meta.block).unwrap();
-        assert!(indexed.rollups.as_set().tiers[0].detail.is_some());
+        assert!(indexed.rollups.as_ref().unwrap().tiers[0].detail.is_some());
     }
 }
 
@@ -474,26 +474,27 @@ async fn precise_percentiles_are_close_to_the_true_values() {
     fixture.close().await;
 }
 
-/// A querier that ignores the `precise` hint, as earlier releases do.
-struct OldQuerier(QuerierService);
+/// A querier that checks its responses as a frontend of release 0.3.0 does for the `precise` hint.
+struct MarkerCheck(QuerierService);
 
 #[tonic::async_trait]
-impl proto::querier_service_server::QuerierService for OldQuerier {
+impl proto::querier_service_server::QuerierService for MarkerCheck {
     async fn run(
         &self,
-        mut request: tonic::Request<proto::RunRequest>,
+        request: tonic::Request<proto::RunRequest>,
     ) -> Result<tonic::Response<proto::RunResponse>, tonic::Status> {
-        if let Some(proto::run_request::Question::Metrics(metrics)) =
-            &mut request.get_mut().question
-        {
-            metrics.query = metrics.query.replace("precise", "unknown");
+        let response = self.0.run(request).await?;
+        match &response.get_ref().found {
+            Some(proto::run_response::Found::Metrics(it)) if it.accumulated.len() == 2 => {
+                Ok(response)
+            }
+            _ => Err(tonic::Status::invalid_argument("the marker is missing")),
         }
-        self.0.run(request).await
     }
 }
 
 #[tokio::test]
-async fn precise_percentiles_fail_if_a_querier_ignores_the_hint() {
+async fn a_querier_computes_precise_percentiles() {
     let fixture = Fixture::open(Settings::default());
     fixture
         .fill(&[order(0, 650, 100, false)], Where::Blocks)
@@ -501,26 +502,14 @@ async fn precise_percentiles_fail_if_a_querier_ignores_the_hint() {
     // The condition on the duration rules out rollups.
     let query = "{ duration > 4s } | quantile_over_time(duration, .5) with (precise=true)";
     let path = instant_query(query, "start=600&end=720");
-    let ask = async |querier: Routes| {
-        let frontend = fixture.another(Settings {
-            queriers: vec![fixture.serve(querier).await],
-            ..Settings::default()
-        });
-        ask_of(&pages_of(&frontend), &path).await
-    };
+    let querier = MarkerCheck(QuerierService::new(fixture.executor.clone()));
+    let querier = proto::querier_service_server::QuerierServiceServer::new(querier);
+    let frontend = fixture.another(Settings {
+        queriers: vec![fixture.serve(Routes::new(querier)).await],
+        ..Settings::default()
+    });
 
-    let old = OldQuerier(QuerierService::new(fixture.executor.clone()));
-    let old = proto::querier_service_server::QuerierServiceServer::new(old);
-    let response = ask(Routes::new(old)).await;
-    assert_ne!(response.status, 200, "{}", response.text());
-    assert!(
-        response.text().contains("`precise` hint"),
-        "{}",
-        response.text()
-    );
-
-    let current = QuerierService::new(fixture.executor.clone()).into_server();
-    let response = ask(Routes::new(current)).await;
+    let response = ask_of(&pages_of(&frontend), &path).await;
     assert_close(&response.json()["series"][0]["value"], 5.0);
     fixture.close().await;
 }

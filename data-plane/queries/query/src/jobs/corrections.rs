@@ -45,7 +45,10 @@ pub(super) async fn read_corrections(
                 let is_useful = is_rolled_up
                     || (lists.copied.is_some()
                         && are_cheaper_than_marks(&lists.corrections, meta.takt.spans));
-                if is_useful && !lists.corrections.is_empty() {
+                if is_useful
+                    && !lists.corrections.is_empty()
+                    && !partition.has_outdated_corrections()
+                {
                     let reader = store.partition_reader(&meta.tenant, partition);
                     let (_, all) = requests.entry(partition.id).or_insert((reader, Vec::new()));
                     all.push(lists);

@@ -34,8 +34,9 @@ fn divided_tiers(
         && let Some(first) = plan.metrics_plans().first()
         && let Some(starts) = block.takt.starts
         && let Some((_, indexed)) = partitions.find_block(block)
+        && let Some(rollups) = &indexed.rollups
     {
-        for tier in usable_tiers(&indexed.rollups.as_set(), plan) {
+        for tier in usable_tiers(rollups, plan) {
             if let Some(cells) = first.divided_cells(tier.minutes, starts)
                 && !cells.minutes.is_empty()
             {

@@ -4,8 +4,8 @@
 //!
 //! - Recent spans in memory, and blocks that are neither indexed nor merged.
 //! - Duplicate spans, unless the index has a [correction](super::corrections) for them.
-//! - Blocks whose rollups lack the query's attributes, or have cells that are longer than its
-//!   steps.
+//! - Blocks whose rollups are outdated, lack the query's attributes, or have cells that are longer
+//!   than its steps.
 //! - The spans of the [cells that a step divides](super::divided_cells), or the stripes with such
 //!   spans if that is cheaper.
 
@@ -209,9 +209,6 @@ pub(super) fn usable_tiers(rollups: &RollupSet, plan: &QueryPlan) -> Vec<RollupT
     let counter = plan.service_counter();
     let attributes = match counter {
         _ if metrics.is_restricted => None,
-        Some(_) if !rollups.has_service_activity() => None,
-        // In a timeline, the change of rules would look like a change in the services.
-        Some(counter) if counter.is_timeline() && rollups.has_earlier_rules() => None,
         Some(counter) => counter.rollup_attributes(),
         None => metrics.rollup_attributes(),
     };
@@ -261,14 +258,14 @@ pub(super) fn choose_block_rollup(
     plan: &QueryPlan,
 ) -> Option<RollupTier> {
     let (_, indexed) = partitions.find_block(meta)?;
-    let rollups = indexed.rollups.as_set();
-    let tier = choose_rollup(&rollups, meta, plan)?;
-    (!are_stripes_cheaper(&tier, &rollups, meta, plan)).then_some(tier)
+    let rollups = indexed.rollups.as_ref()?;
+    let tier = choose_rollup(rollups, meta, plan)?;
+    (!are_stripes_cheaper(&tier, rollups, meta, plan)).then_some(tier)
 }
 
 /// Returns the rollup of a stripe if it can answer the query. Such a rollup has no detail.
 pub(super) fn choose_stripe_rollup(meta: &BlockMeta, plan: &QueryPlan) -> Option<RollupTier> {
-    choose_rollup(&meta.takt.stripe.as_ref()?.rollups.as_set(), meta, plan)
+    choose_rollup(meta.takt.stripe.as_ref()?.rollups.as_ref()?, meta, plan)
 }
 
 /// Reads the block-level rollups of `blocks` that can answer the query. Unreadable rollups are omitted.
@@ -411,12 +408,12 @@ mod tests {
     };
 
     #[test]
-    fn only_totals_are_counted_from_the_rollups_of_an_earlier_revision() {
+    fn no_report_is_counted_from_the_rollups_of_an_earlier_revision() {
         let extent = Extent::from_bytes(0, b"");
         let tier =
             json!({"minutes": 1, "attributes": 0, "head": 0, "counts": extent, "detail": extent});
         for (content, revision, expected) in [
-            (ReportContent::Totals, 1, 1),
+            (ReportContent::Totals, 1, 0),
             (ReportContent::Timeline, 1, 0),
             (ReportContent::Failures, 1, 0),
             (ReportContent::Timeline, u32::MAX, 1),

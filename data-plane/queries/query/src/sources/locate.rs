@@ -18,7 +18,7 @@ use super::QuerySources;
 use super::recent::{RecentSegment, SegmentLocation};
 use super::source_table::{SpanSource, SpanSourceId, SpanSourceTable};
 use super::split_traces::SplitTraceSources;
-use super::stripes::{IndexPartitionsByTenant, list_stripes, widen_by_one_hour};
+use super::stripes::{IndexPartitionsByTenant, list_stripes};
 use crate::base::TraceFingerprint;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, join_in_order};
@@ -93,15 +93,12 @@ impl SplitTraceLocator {
 
     /// Returns the time range of each of a block's split-trace lists. A range covers all parts of the traces in the list.
     pub(crate) fn listed_times(&self, meta: &BlockMeta) -> impl Iterator<Item = TimeRange> {
-        let (block, start, end) = (meta.block, meta.start, meta.end);
+        let block = meta.block;
         let lists = self
             .index
             .iter()
             .flat_map(move |(_, it)| it.split_trace_lists(block));
-        lists.map(move |(_, it)| {
-            it.times
-                .unwrap_or_else(|| widen_by_one_hour(TimeRange { start, end }))
-        })
+        lists.filter_map(|(_, it)| it.times)
     }
 
     /// Whether a trace with spans in these sources is split, and may overlap the query's time range.
@@ -181,7 +178,7 @@ impl SplitTraceLocator {
             .partition(|it| partitions.lists_split_traces_of(it.block));
         if self.scope == SplitScope::All {
             for partition in partitions.all() {
-                self.record_rootless_coverage(partition.effective_rootless_coverage());
+                self.record_rootless_coverage(partition.rootless_coverage.unwrap_or_default());
             }
         }
         let new_sources = self.live.len() + unlisted.len();

@@ -1,11 +1,9 @@
 //! The part of a rollup that describes how services interact: calls, queue delays, own times, error groups and LLM
 //! tokens, by minute.
 
-use hashbrown::HashMap;
-
 use super::{DurationHistogram, HistogramSum};
 use crate::Dict;
-use crate::services::{ErrorDescription, NodeTable, SpanWorkKind, mask_pattern};
+use crate::services::{NodeTable, SpanWorkKind};
 
 /// Number of counters in [`ActivityMeasures::tallies`]. The constants in [`tally`] say what each one counts.
 pub const TALLIES: usize = 4;
@@ -178,47 +176,6 @@ impl ActivityMeasures {
 }
 
 impl ServiceActivity {
-    /// Masks the values and credentials that earlier releases left in error descriptions and in the
-    /// names of nodes, and merges the entries that become equal. The unmasked texts keep their
-    /// codes, but no entry refers to them.
-    pub fn mask_stored_values(&mut self) {
-        let mut node_codes = Vec::new();
-        let mut has_changed = false;
-        for code in (0_u32..).take(self.nodes.as_slice().len()) {
-            let masked = self.nodes.get(code).without_stored_credentials();
-            has_changed |= masked.is_some();
-            node_codes.push(masked.map_or(code, |node| self.nodes.intern(&node)));
-        }
-
-        let mut description_codes = HashMap::<u32, u32>::new();
-        for (key, _) in &mut self.entries {
-            if let ActivityKind::Errors { description, .. } = &mut key.subject {
-                let stored = *description;
-                *description = *description_codes
-                    .entry(stored)
-                    .or_insert_with(|| mask_description(&mut self.labels, stored));
-                has_changed |= *description != stored;
-            }
-        }
-        if !has_changed {
-            return;
-        }
-
-        for (key, _) in &mut self.entries {
-            key.subject = key
-                .subject
-                .map_codes(|node| node_codes[node as usize], |label| label);
-        }
-        self.entries.sort_by_key(|(key, _)| *key);
-        self.entries.dedup_by(|later, earlier| {
-            let is_same = later.0 == earlier.0;
-            if is_same {
-                earlier.1.merge(&later.1);
-            }
-            is_same
-        });
-    }
-
     pub(super) fn memory(&self) -> usize {
         let histograms: usize = self
             .entries
@@ -227,68 +184,5 @@ impl ServiceActivity {
             .sum();
         let list = self.entries.capacity() * size_of::<(ActivityKey, ActivityMeasures)>();
         self.nodes.memory() + self.labels.memory() + list + histograms
-    }
-}
-
-/// Masks the message of the error description with this code, and returns the code of the result.
-fn mask_description(labels: &mut Dict, code: u32) -> u32 {
-    let stored = ErrorDescription::parse(labels.text(code));
-    let message = mask_pattern(stored.message);
-    // Interning builds the dictionary's hash table, which most queries do not need.
-    if message == stored.message {
-        return code;
-    }
-    let mut masked = stored;
-    masked.message = &message;
-    let description = masked.to_string();
-    labels.intern(description.as_bytes())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::services::{Node, NodeKind};
-
-    #[test]
-    fn stored_values_are_masked_and_their_entries_merged() {
-        let mut activity = ServiceActivity::default();
-        let service = activity.nodes.intern(&Node::new(NodeKind::Service, "app"));
-        let peer = activity.nodes.intern(&Node {
-            server: "deploy:madeup".to_owned(),
-            ..Node::new(NodeKind::External, "")
-        });
-        let operation = activity.labels.intern(b"bill");
-        let mut subjects = vec![ActivityKind::Address { peer, service }];
-        for name in ["'Ada Byron'", "'Alan Turing'", "?"] {
-            let text = format!("Error\nno Member(name={name})");
-            subjects.push(ActivityKind::Errors {
-                service,
-                operation,
-                description: activity.labels.intern(text.as_bytes()),
-            });
-        }
-        for subject in subjects {
-            let key = ActivityKey {
-                minute: 1,
-                resource: 0,
-                subject,
-            };
-            let mut measures = ActivityMeasures::default();
-            measures.tallies[0].count = 1;
-            activity.entries.push((key, measures));
-        }
-
-        activity.mask_stored_values();
-
-        let entries = activity.entries.iter().map(|(key, measures)| {
-            let text = match key.subject {
-                ActivityKind::Address { peer, .. } => activity.nodes.get(peer).server.as_str(),
-                ActivityKind::Errors { description, .. } => activity.labels.text(description),
-                other => panic!("unexpected entry {other:?}"),
-            };
-            (text, measures.tallies[0].count)
-        });
-        let expected = [("?", 1), ("Error\nno Member(name=?)", 3)];
-        assert_eq!(Vec::from_iter(entries), expected);
     }
 }

@@ -3,7 +3,7 @@
 
 use super::attributes::SpanAttributes;
 use super::names::{has_random_id, truncate_name};
-use super::urls::{is_host_and_port, url_parts, without_credentials};
+use super::urls::{url_parts, without_credentials};
 use super::{Node, NodeKind};
 
 /// Pairs of a system's earlier or informal name and its current one.
@@ -140,42 +140,6 @@ fn name_without_credentials(kind: NodeKind, name: &str) -> &str {
         true => name,
         false => without_credentials(name),
     }
-}
-
-impl Node {
-    /// Returns this node without the credentials that earlier releases stored in the names of
-    /// backends, or `None` if it has none. If they took `user:password` for the server, the real
-    /// one is not known, and becomes `?`.
-    pub(crate) fn without_stored_credentials(&self) -> Option<Self> {
-        if self.kind == NodeKind::Service {
-            return None;
-        }
-        // The name of a database or a queue starts with its system and a slash.
-        let system_length = match self.name.split_once('/') {
-            Some((system, _)) if self.kind != NodeKind::External && !system.contains(':') => {
-                system.len() + 1
-            }
-            _ => 0,
-        };
-        let (system, name) = self.name.split_at(system_length);
-        let name = name_without_credentials(self.kind, name);
-        let server = match host_and_port(&self.server) {
-            server if self.kind == NodeKind::External && is_user_and_password(server) => "?",
-            server => server,
-        };
-        let has_changed = system.len() + name.len() < self.name.len() || server != self.server;
-        has_changed.then(|| Self {
-            name: format!("{system}{name}"),
-            server: server.to_owned(),
-            ..self.clone()
-        })
-    }
-}
-
-/// Whether a server's name is the start of a URL's credentials. An address such as `unix:/run/app`
-/// is not.
-fn is_user_and_password(server: &str) -> bool {
-    !server.contains('/') && server.matches(':').count() == 1 && !is_host_and_port(server)
 }
 
 /// Splits an address into its host and its port, if it ends in one.

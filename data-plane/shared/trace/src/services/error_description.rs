@@ -7,7 +7,7 @@ const FRAME_SEPARATOR: &str = "\t";
 const IDENTIFYING_LINES: usize = 3;
 
 /// An error, written as one line for each field. Empty lines after the message are left out, so an
-/// error without a stack trace has the two lines that earlier releases wrote for every error.
+/// error without a stack trace has two lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ErrorDescription<'a> {
     /// The type of the innermost cause.

@@ -109,13 +109,12 @@ pub(super) fn message_pattern(message: &str) -> String {
         }
     }
     pattern.truncate(pattern.floor_char_boundary(MAX_PATTERN_BYTES));
-    // Stored patterns are masked again when they are read, and must still equal those from a scan.
     mask_pattern(&pattern)
 }
 
-/// Masks the values that are left in a pattern. Earlier releases stored patterns in which only the
-/// quotes at the start of a word were masked.
-pub(crate) fn mask_pattern(pattern: &str) -> String {
+/// Masks the values that are left in a pattern, because replacing words and truncating can break a
+/// pair of quotes.
+fn mask_pattern(pattern: &str) -> String {
     let marked = mark_values(pattern);
     let words = marked
         .split_whitespace()
@@ -139,7 +138,7 @@ fn mark_values(line: &str) -> String {
             position += length;
             continue;
         }
-        // In a stored pattern, the opening quote may have vanished in a `?`, as in `? Smith')`.
+        // In a pattern, the opening quote may have vanished in a `?`, as in `? Smith')`.
         match closes_quote(before, rest).then(|| marked.rfind('?')) {
             Some(Some(start)) => {
                 marked.truncate(start);
@@ -530,13 +529,13 @@ mod tests {
     }
 
     #[test]
-    fn patterns_of_earlier_releases_lose_their_values() {
-        for (stored, expected) in [
+    fn the_values_that_are_left_in_a_pattern_are_masked() {
+        for (pattern, expected) in [
             ("bill Member(name='Ada Byron')", "bill Member(name=?)"),
             ("bill ? Byron') again", "bill ? again"),
             ("at /app/card2.js", "at /app/card2.js"),
         ] {
-            assert_eq!(mask_pattern(stored), expected);
+            assert_eq!(mask_pattern(pattern), expected);
         }
     }
 }

@@ -112,7 +112,7 @@ fn skip_credentials(rest: &str) -> Option<&str> {
 
 /// Whether `text` can be a host with an optional port, or a list of them. `user:password` usually
 /// cannot.
-pub(super) fn is_host_and_port(text: &str) -> bool {
+fn is_host_and_port(text: &str) -> bool {
     text.split(',').all(|address| {
         let Some((host, port)) = address.rsplit_once(':') else {
             return true;

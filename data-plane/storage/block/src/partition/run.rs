@@ -19,7 +19,7 @@ const MAX_BUCKET_BITS: u32 = 28;
 /// Size of an offset in the bucket directory. Each entry has an offset and a CRC-32, and one more offset ends the directory.
 const OFFSET_BYTES: u64 = 8;
 const ENTRY_BYTES: u64 = OFFSET_BYTES + 4;
-/// The lowest stripe number that marks a posting as filler (padding). Release 613eef3b ignores such postings as nonexistent stripes.
+/// The lowest stripe number that marks a posting as filler (padding).
 const FILLER_STRIPE: u32 = 1 << 21;
 /// Size of the last filler posting of a slot, which contains the slot's checksum.
 const TRAILER_BYTES: usize = 6;
@@ -43,7 +43,7 @@ pub struct SortedPostingRun {
     /// Number of leading bits of each hash that are stored.
     hash_bits: u32,
     pub postings: u64,
-    /// The layout of the fixed-size slots that contain the buckets. Absent in runs written by release 613eef3b.
+    /// The layout of the fixed-size slots that contain the buckets. The writer chooses it with the first slice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     slots: Option<Slots>,
 }

@@ -216,7 +216,7 @@ pub(super) fn read_resources(input: &mut ByteReader<'_>) -> Result<ResourceGroup
 }
 
 /// Reads the kind, status and root flag of a key, and checks its codes. The key's minute is 0.
-pub(super) fn read_key(
+fn read_key(
     input: &mut ByteReader<'_>,
     rollup: &Rollup,
     resource: u32,
@@ -258,7 +258,7 @@ fn put_variances(out: &mut ByteWriter, variances: [f64; PEER_GROUPINGS]) {
     }
 }
 
-pub(super) fn read_variances(input: &mut ByteReader<'_>) -> Result<Variances, Error> {
+fn read_variances(input: &mut ByteReader<'_>) -> Result<Variances, Error> {
     let (mut variances, mut high) = ([0.0; PEER_GROUPINGS], 0_u64);
     for variance in &mut variances {
         high ^= u64::from(input.read_varint32()?);
@@ -274,7 +274,7 @@ fn put_exemplar(out: &mut ByteWriter, exemplar: &SpanExemplar, key: &SpanGroupKe
     out.put_varint(exemplar.duration);
 }
 
-pub(super) fn read_exemplar(
+fn read_exemplar(
     input: &mut ByteReader<'_>,
     key: &SpanGroupKey,
     minutes: u32,

@@ -101,7 +101,6 @@ pub(super) fn read_detail<'a>(
         labels,
         entries,
     };
-    rollup.activity.mask_stored_values();
     rollup.detail = RollupDetailLevel::Full;
     Ok(())
 }

@@ -36,12 +36,6 @@ pub(super) struct RollupFrameFormat {
     magic: [u8; 8],
 }
 
-#[derive(Debug)]
-pub(super) struct DecodedFrame {
-    pub(super) version: u32,
-    pub(super) payload: Vec<u8>,
-}
-
 impl RollupFrameFormat {
     /// Compresses a payload and returns its frame.
     pub(super) fn encode_frame(&self, payload: &[u8]) -> Vec<u8> {
@@ -60,8 +54,8 @@ impl RollupFrameFormat {
         out.0
     }
 
-    /// Checks a frame and decompresses it.
-    pub(super) fn decode_frame(&self, frame: &[u8]) -> Result<DecodedFrame, Error> {
+    /// Checks a frame and returns its decompressed payload.
+    pub(super) fn decode_frame(&self, frame: &[u8]) -> Result<Vec<u8>, Error> {
         let damaged = |reason: &'static str| Error::corrupt_index(self.name, reason);
         let (body, crc) = frame
             .split_last_chunk::<4>()
@@ -73,8 +67,7 @@ impl RollupFrameFormat {
         if u32::from_le_bytes(*crc) != crc32fast::hash(body) {
             return Err(damaged("its checksum does not match"));
         }
-        let version = u32::from_le_bytes(input.read_array()?);
-        if !(1..=VERSION).contains(&version) {
+        if u32::from_le_bytes(input.read_array()?) != VERSION {
             return Err(damaged("this build does not support its format version"));
         }
         let (size, compressed) = (read_size(&mut input)?, read_size(&mut input)?);
@@ -85,7 +78,6 @@ impl RollupFrameFormat {
         with_decompressor(|zstd| zstd.decompress(compressed, size))
             .ok()
             .filter(|payload| payload.len() == size)
-            .map(|payload| DecodedFrame { version, payload })
             .ok_or_else(|| damaged("the data does not decompress to its declared size"))
     }
 }
@@ -140,7 +132,7 @@ mod tests {
             let frames = COUNTS.encode_frame(&payload).repeat(2);
             assert_eq!(crc32fast::hash(first_frame(&frames)), FRAME_CRC);
             let read = COUNTS.decode_frame(first_frame(&frames)).unwrap();
-            assert!(read.payload == payload, "{size}");
+            assert!(read == payload, "{size}");
         }
     }
 
@@ -149,6 +141,7 @@ mod tests {
         let frame = COUNTS.encode_frame(&[7; 100]);
         for (at, value, message) in [
             (0, 1_u32, "wrong signature"),
+            (8, 1, "format version"),
             (8, 3, "format version"),
             (12, 99, "does not decompress"),
             (12, 101, "does not decompress"),

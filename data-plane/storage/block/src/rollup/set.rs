@@ -1,7 +1,5 @@
 //! Describes the rollups of a block or stripe, so that a query can choose one before it reads any.
 
-use std::borrow::Cow;
-
 use serde::{Deserialize, Serialize};
 use takt_trace::rollup::{Rollup, STANDARD_ATTRIBUTES};
 
@@ -10,8 +8,8 @@ use super::{VERSION, encode, encode_with_detail};
 use crate::Extent;
 
 /// The revision of the rules by which this build counts spans and chooses the rollups to store.
-/// Raising it makes the index job rebuild the stored rollups. Unlike after a new format version,
-/// earlier releases can still read the results.
+/// Raising it makes queries ignore the stored rollups, and the index job rebuild them. Unlike after
+/// a new format version, the previous release can still read the results.
 const REVISION: u32 = 2;
 
 /// The rollups of the same spans in different resolutions. `T` stands for a stored part: its location, or its bytes.
@@ -25,8 +23,7 @@ pub struct RollupSet<T = Extent> {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     extra: Vec<String>,
     pub tiers: Vec<RollupTier<T>>,
-    /// The service summary, as a rollup whose counts are only a head. Earlier releases would
-    /// misread it among the `tiers`.
+    /// The service summary, as a rollup whose counts are only a head.
     #[serde(skip_serializing_if = "Option::is_none")]
     summary: Option<RollupTier<T>>,
 }
@@ -72,7 +69,7 @@ impl<T> RollupSet<T> {
             .chain(self.extra.iter().map(String::as_str))
     }
 
-    /// Returns the rollups that have all of `attributes`, and a format that this build can read.
+    /// Returns the rollups that have all of `attributes`, if queries can use this set.
     pub fn tiers_with<'a>(
         &'a self,
         attributes: &[&str],
@@ -84,37 +81,34 @@ impl<T> RollupSet<T> {
         let needed = attributes
             .iter()
             .try_fold(0, |bits, key| Some(bits | bit(key)?));
-        let needed = needed.filter(|_| self.version <= VERSION);
+        let needed = needed.filter(|_| self.is_usable());
         self.tiers
             .iter()
             .filter(move |tier| needed.is_some_and(|bits| tier.attributes & bits == bits))
     }
 
-    /// Returns the [service summary](super::decode_service_summary), if this build can read it.
+    /// Returns the [service summary](super::decode_service_summary), if queries can use this set.
     #[must_use]
     pub fn service_summary(&self) -> Option<&RollupTier<T>> {
-        self.summary.as_ref().filter(|_| self.version <= VERSION)
+        self.summary.as_ref().filter(|_| self.is_usable())
     }
 
-    /// Whether the details have the activity of services.
-    #[must_use]
-    pub fn has_service_activity(&self) -> bool {
-        self.version > 1
+    fn is_usable(&self) -> bool {
+        self.version == VERSION && !self.is_outdated()
     }
 
-    /// Whether the rollups have an earlier format or revision, and so may count other things than a
-    /// scan does.
+    /// Whether the rollups have an earlier format or revision. They may then count other things than
+    /// a scan does, and contain credentials that a scan masks.
     #[must_use]
-    pub fn has_earlier_rules(&self) -> bool {
+    pub fn is_outdated(&self) -> bool {
         (self.version, self.revision) < (VERSION, Some(REVISION))
     }
 
-    /// Whether the rollups have an earlier format or revision, or were built before the tenant
-    /// added one of `extra`.
+    /// Whether the rollups were built before the tenant added one of the attributes `extra`.
     #[must_use]
-    pub fn is_outdated(&self, extra: &[String]) -> bool {
+    pub fn predates_any(&self, extra: &[String]) -> bool {
         let is_new = |key: &String| self.attributes().all(|it| it != key);
-        self.has_earlier_rules() || (self.version == VERSION && extra.iter().any(is_new))
+        self.version == VERSION && extra.iter().any(is_new)
     }
 
     /// Converts each part. `convert` also gets the part's rollup, and whether the part is a detail
@@ -137,58 +131,6 @@ impl<T> RollupSet<T> {
             extra: self.extra.clone(),
             tiers,
             summary: self.summary.as_ref().map(|tier| map_tier(tier, true)),
-        }
-    }
-}
-
-/// The keys with which the metadata of a block or stripe refers to its rollups. Version 1 keeps the keys of release 613eef3b,
-/// and later versions have a key that the earlier release ignores.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RollupLocations {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rollups: Option<RollupSet>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rollup: Option<Extent>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rollup_detail: Option<Extent>,
-}
-
-impl RollupLocations {
-    #[must_use]
-    pub fn as_set(&self) -> Cow<'_, RollupSet> {
-        let tier = |counts: Extent| RollupTier {
-            minutes: 1,
-            attributes: 0,
-            head: counts.length,
-            counts,
-            detail: self.rollup_detail,
-        };
-        let version_1 = || RollupSet {
-            version: 1,
-            revision: None,
-            extra: Vec::new(),
-            tiers: Vec::from_iter(self.rollup.map(tier)),
-            summary: None,
-        };
-        self.rollups
-            .as_ref()
-            .map_or_else(|| Cow::Owned(version_1()), Cow::Borrowed)
-    }
-}
-
-impl From<RollupSet> for RollupLocations {
-    fn from(set: RollupSet) -> Self {
-        match set.version {
-            1 => Self {
-                rollups: None,
-                rollup: set.tiers.first().map(|it| it.counts),
-                rollup_detail: set.tiers.first().and_then(|it| it.detail),
-            },
-            _ => Self {
-                rollups: Some(set),
-                ..Self::default()
-            },
         }
     }
 }

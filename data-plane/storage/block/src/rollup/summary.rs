@@ -121,7 +121,7 @@ pub fn decode_service_summary(
     is_wanted: impl Fn(ActivityKind) -> bool,
     merged_minute: impl Fn(ActivityKind, u32) -> Option<u32>,
 ) -> Result<Rollup, Error> {
-    let payload = SUMMARY.decode_frame(stored)?.payload;
+    let payload = SUMMARY.decode_frame(stored)?;
     let mut input = ByteReader::new(SUMMARY.name, &payload);
     let resources = read_resources(&mut input)?;
     let mut activity = ServiceActivity {

@@ -161,15 +161,9 @@ fn encode_both(rollup: &Rollup) -> [Vec<u8>; 2] {
 }
 
 /// Decodes the payloads of a head, of its only chunk and of a detail.
-fn decode_payloads(version: u8, [head, chunk, detail]: &[Vec<u8>; 3]) -> Result<Rollup, Error> {
-    let [head, chunk, detail] =
-        [(&COUNTS, head), (&COUNTS, chunk), (&DETAIL, detail)].map(|(format, payload)| {
-            let mut frame = format.encode_frame(payload);
-            frame[8] = version;
-            frame.truncate(frame.len() - 4);
-            frame.extend(crc32fast::hash(&frame).to_le_bytes());
-            frame
-        });
+fn decode_payloads([head, chunk, detail]: &[Vec<u8>; 3]) -> Result<Rollup, Error> {
+    let [head, chunk] = [head, chunk].map(|payload| COUNTS.encode_frame(payload));
+    let detail = DETAIL.encode_frame(detail);
     RollupReader::open(&head)?.read_series(|_| true, |_| Some(&chunk), Some(&detail))
 }
 
@@ -329,7 +323,7 @@ fn a_service_summary_adds_up_its_inputs_in_the_minutes_that_the_reader_chooses()
 #[test]
 fn a_damaged_service_summary_is_rejected_or_safe_to_use() {
     let stored = encode_summaries(&[summary(1)]);
-    let payload = SUMMARY.decode_frame(&stored).unwrap().payload;
+    let payload = SUMMARY.decode_frame(&stored).unwrap();
     let decode_payload = |payload: &[u8]| {
         let frame = SUMMARY.encode_frame(payload);
         decode_service_summary(&frame, |_| true, |_, minute| Some(minute))
@@ -349,60 +343,20 @@ fn a_damaged_service_summary_is_rejected_or_safe_to_use() {
 }
 
 #[test]
-fn a_set_without_a_revision_is_outdated_but_usable() {
+fn a_set_of_an_earlier_revision_is_outdated_and_offers_nothing() {
     let mut set = RollupSet::new(&[]);
     set.push(&generate(1, 1, SampleWeights::Mixed), true);
     set.set_service_summary(encode_summaries(&[summary(1)]));
     let set = set.map(|bytes, _, _| Extent::from_bytes(0, bytes));
-    assert!(set.service_summary().is_some() && !set.is_outdated(&[]));
-
     let mut json = serde_json::to_value(&set).unwrap();
-    let decoded: RollupSet = serde_json::from_value(json.clone()).unwrap();
-    assert_eq!(decoded, set);
-    for key in ["revision", "summary"] {
-        json.as_object_mut().unwrap().remove(key).unwrap();
-    }
-    let earlier: RollupSet = serde_json::from_value(json).unwrap();
-    assert!(earlier.service_summary().is_none() && earlier.is_outdated(&[]));
-    assert_eq!(earlier.tiers_with(&[]).count(), 1);
-}
 
-#[test]
-fn version_1_gives_its_counts_fine_histograms_and_first_exemplar() {
-    let mut counts = b"\x01\x04shop\x01\x03GET".to_vec();
-    // One cell of two spans in minute 5, with variances of 2.
-    counts.extend([1, 1, 0, 5, 2, 0, 1, 2, 20, 2]);
-    counts.extend([1, 0, 0x80, 0x80, 0x80, 0x80, 4, 0, 0, 0, 0, 0, 0, 2]);
-    for id in [7, 8] {
-        counts.extend([id; 24].into_iter().chain([1, 100]));
+    for (revision, is_current) in [(None, false), (Some(1), false), (Some(u32::MAX), true)] {
+        json["revision"] = revision.into();
+        let stored: RollupSet = serde_json::from_value(json.clone()).unwrap();
+        assert_eq!(stored.is_outdated(), !is_current);
+        assert_eq!(stored.service_summary().is_some(), is_current);
+        assert_eq!(stored.tiers_with(&[]).next().is_some(), is_current);
     }
-    let mut detail = crc32fast::hash(&counts).to_le_bytes().to_vec();
-    detail.extend([2, 0xc0, 2, 2, 0]);
-
-    let rollup = decode_payloads(1, &[counts, Vec::new(), detail]).unwrap();
-    let [(key, cell)] = &rollup.cells[..] else {
-        panic!("{rollup:?}");
-    };
-    assert_eq!(
-        (rollup.minutes, rollup.detail),
-        (1, RollupDetailLevel::Durations)
-    );
-    assert_eq!(
-        (key.minute, rollup.resources.value(key.resource, 0)),
-        (5, Some("shop"))
-    );
-    assert_eq!(
-        (cell.powers.count(), cell.variances.to_array()),
-        (2, [2.0; PEER_GROUPINGS])
-    );
-    assert_eq!(
-        cell.fine_duration_histogram().to_powers_of_two(),
-        cell.powers
-    );
-    assert_eq!(
-        (cell.exemplar.trace, cell.exemplar.start),
-        (TraceId([7; 16]), 5 * MINUTE - 1)
-    );
 }
 
 #[test]
@@ -466,25 +420,13 @@ fn a_set_offers_only_the_rollups_that_have_the_attributes() {
     ] {
         assert_eq!(set.tiers_with(attributes).count(), count, "{attributes:?}");
     }
-    assert!(!set.is_outdated(&["zone".to_owned()]) && set.is_outdated(&["other".to_owned()]));
+    assert!(!set.is_outdated() && !set.predates_any(&["zone".to_owned()]));
+    assert!(set.predates_any(&["other".to_owned()]));
 
-    let stored = serde_json::json!({ "rollup": set.tiers[0].counts });
-    let earlier = serde_json::from_value::<RollupLocations>(stored.clone())
-        .unwrap()
-        .as_set()
-        .into_owned();
-    assert_eq!(
-        serde_json::to_value(RollupLocations::from(earlier.clone())).unwrap(),
-        stored
-    );
-    assert_eq!(
-        [&[][..], &["cloud.region"]].map(|it| earlier.tiers_with(it).count()),
-        [1, 0]
-    );
-    assert!(earlier.is_outdated(&[]));
     let later: RollupSet =
         serde_json::from_str(&json.replace("\"version\":2", "\"version\":3")).unwrap();
-    assert!(later.tiers_with(&[]).next().is_none() && !later.is_outdated(&["other".to_owned()]));
+    assert!(later.tiers_with(&[]).next().is_none());
+    assert!(!later.is_outdated() && !later.predates_any(&["other".to_owned()]));
 }
 
 #[test]
@@ -519,7 +461,7 @@ fn a_damaged_payload_is_rejected_or_safe_to_use() {
                 damaged[part][at] = byte;
                 let checksum = crc32fast::hash(&damaged[0]);
                 damaged[2][..4].copy_from_slice(&checksum.to_le_bytes());
-                let Ok(decoded) = decode_payloads(2, &damaged) else {
+                let Ok(decoded) = decode_payloads(&damaged) else {
                     continue;
                 };
                 let cells: Vec<_> = decoded.cells.iter().collect();
@@ -530,11 +472,11 @@ fn a_damaged_payload_is_rejected_or_safe_to_use() {
                 });
                 merger.add(&decoded);
                 merger.add(&rollup);
-                decode_payloads(2, &payloads_of(merger.sum())).unwrap();
+                decode_payloads(&payloads_of(merger.sum())).unwrap();
             }
             let mut truncated = payloads.clone();
             truncated[part].truncate(at);
-            assert!(decode_payloads(2, &truncated).is_err());
+            assert!(decode_payloads(&truncated).is_err());
         }
     }
 }

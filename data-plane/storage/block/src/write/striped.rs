@@ -19,7 +19,7 @@ use crate::extent::{compress, to_compressed_json};
 use crate::index::column_directory::{AttributeKey, AttributeScope, ColumnDirectory};
 use crate::index::values::RowWeights;
 use crate::meta::VERSION;
-use crate::rollup::{RollupLocations, RollupSet};
+use crate::rollup::RollupSet;
 use crate::scan::write::EncodedScanIndex;
 use crate::stripe::{OnlyStripe, StoredTraceFilter};
 use crate::{
@@ -127,7 +127,7 @@ impl StripedBlockWriter {
                 offset: index.offset + scan.traces.offset,
                 ..scan.traces
             }),
-            rollups: RollupLocations::default(),
+            rollups: None,
         }));
         self.stripes.push(meta);
         self.rollups.push(rollup);
@@ -152,7 +152,7 @@ impl StripedBlockWriter {
                 let store = |set: RollupSet<Bytes>| {
                     set.map(|bytes, _, _| self.append_to_index(&mut out, bytes))
                 };
-                stripe.rollups = rollup.map(store).map(Into::into).unwrap_or_default();
+                stripe.rollups = rollup.map(store);
             }
         }
         let head = self.append_to_index(&mut out, &to_compressed_json(&stripes));

@@ -1,13 +1,11 @@
 //! A block of every released version, read for ever. `tests/corpus/<version>` never changes.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
 use parquet::file::metadata::ParquetMetaDataReader;
 use takt_block::{BlockMeta, EncodedBlock};
-use takt_trace::rollup::Rollup;
 use takt_trace::{Projection, SpanColumns};
 
 use crate::round_trip::scan::assert_partial_reads;
@@ -116,27 +114,12 @@ fn version_3_is_read_and_the_writer_still_makes_it() {
             "web"
         );
         assert_eq!(then.meta.takt.filter, now.meta.takt.filter);
-        // The stored block has rollups of version 1.
-        assert_eq!(
-            cells(then.rollup.as_ref().unwrap()),
-            cells(now.rollup.as_ref().unwrap())
-        );
+        // The stored block has rollups of version 1, which readers ignore.
+        assert!(then.rollup.is_none());
+        let cells = &now.rollup.as_ref().unwrap().cells;
+        let counted: u64 = cells.iter().map(|(_, cell)| cell.powers.count()).sum();
+        assert_eq!(counted, spans.len() as u64);
     }
-}
-
-/// Returns the cells of a rollup with texts in place of codes.
-fn cells(rollup: &Rollup) -> BTreeSet<String> {
-    let cells = rollup.cells.iter().map(|(key, cell)| {
-        let (service, name) = (
-            rollup.resources.value(key.resource, 0),
-            rollup.names.text(key.name),
-        );
-        format!(
-            "{service:?} {name} {:?} {cell:?}",
-            (key.kind, key.status, key.is_root, key.minute)
-        )
-    });
-    cells.collect()
 }
 
 /// Returns how each column is stored, sorted, because the order of attribute columns is free.

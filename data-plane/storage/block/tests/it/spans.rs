@@ -134,7 +134,7 @@ pub(crate) fn read_stripes(block: &EncodedBlock) -> Result<Vec<ReadStripe>, Erro
         let data = FetchedRanges::from_whole_file(
             block.data.slice(usize::try_from(stripe.base).unwrap()..),
         );
-        let tier = stripe.rollups.as_set().tiers.first().copied();
+        let tier = stripe.rollups.iter().flat_map(|it| &it.tiers).next();
         let rollup = tier.map(|it| rollup::decode(&extent(block, it.counts)?, None));
         let scan = stripe
             .scan

@@ -112,7 +112,8 @@ struct AddedBlock {
     meta: Arc<BlockMeta>,
     /// The partition that indexes the block now, if any.
     partition: Option<PartitionId>,
-    rollups: RollupSet<Section>,
+    /// `None` if the stored rollups are outdated. They are not copied.
+    rollups: Option<RollupSet<Section>>,
     /// The list of the block's rootless traces, if it has any.
     rootless: Option<Section>,
     /// The range of the block's sampling decisions, if it has any.
@@ -190,7 +191,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         let added = AddedBlock {
             meta,
             partition: None,
-            rollups: new_sections(&rollups),
+            rollups: Some(new_sections(&rollups)),
             rootless: rootless.map(|it| Section::New(it.into())),
             decisions: SamplingDecisionBounds::union(self.new_decisions.drain(..)),
         };
@@ -200,7 +201,7 @@ impl<'a> IndexPartitionBuilder<'a> {
     /// Gives a block of [an existing partition](Self::add_partition) new rollups, unless the block is gone.
     pub(crate) fn replace_rollups(&mut self, block: BlockId, rollups: &RollupSet<Bytes>) {
         if let Some(added) = self.blocks.iter_mut().find(|it| it.meta.block == block) {
-            added.rollups = new_sections(rollups);
+            added.rollups = Some(new_sections(rollups));
         }
     }
 
@@ -240,10 +241,11 @@ impl<'a> IndexPartitionBuilder<'a> {
             stripes.extend((0..indexed.stripes).map(|at| is_live.then_some(first + at)));
             if is_live {
                 let stored = |extent: Extent| Section::Stored(Arc::clone(partition), extent);
+                let rollups = indexed.rollups.as_ref().filter(|it| !it.is_outdated());
                 self.add_block(AddedBlock {
                     meta: Arc::clone(metas[&indexed.block]),
                     partition: Some(partition.id),
-                    rollups: indexed.rollups.as_set().map(|extent, _, _| stored(*extent)),
+                    rollups: rollups.map(|set| set.map(|extent, _, _| stored(*extent))),
                     rootless: indexed.rootless.map(stored),
                     decisions: indexed.decisions,
                 });
@@ -301,9 +303,12 @@ impl<'a> IndexPartitionBuilder<'a> {
                 Err(error) => return Ok(Err(error.into())),
             };
             let id = partition.id;
+            let replaced = self.replaced.iter().map(|it| it.partition.id);
+            // The new partition was not compared with outdated ones, which release 0.3.0 still uses.
+            let outdated = blocks.partitions.outdated().iter().copied();
             let indexing = PartitionChange {
                 adds: Some(partition),
-                removes: self.replaced.iter().map(|it| it.partition.id).collect(),
+                removes: replaced.chain(outdated).collect(),
                 compared_with: self.needs_split_trace_check().then_some(compared_with),
             };
             let (staged, removes) = (replacement.staged.clone(), replacement.removes.clone());
@@ -403,7 +408,6 @@ impl<'a> IndexPartitionBuilder<'a> {
             traces,
             values,
             compared: ComparisonCoverage::Nothing,
-            has_unchecked_traces: false,
             rootless_coverage: None,
             splits: Vec::new(),
         };
@@ -510,8 +514,10 @@ impl<'a> IndexPartitionBuilder<'a> {
                 .rootless
                 .as_ref()
                 .map(|it| enqueue(it, (u32::MAX, false, false)));
-            let rollups = added.rollups.map(|part, tier, is_detail| {
-                enqueue(part, (tier.minutes, is_detail, tier.has_attributes()))
+            let rollups = added.rollups.as_ref().map(|set| {
+                set.map(|part, tier, is_detail| {
+                    enqueue(part, (tier.minutes, is_detail, tier.has_attributes()))
+                })
             });
             (rollups, rootless)
         }));
@@ -535,7 +541,7 @@ impl<'a> IndexPartitionBuilder<'a> {
                 block: added.meta.block,
                 stripes: stripe_count(&added.meta),
                 traces: added.meta.traces,
-                rollups: rollups.map(|number, _, _| extents[number]).into(),
+                rollups: rollups.map(|set| set.map(|number, _, _| extents[number])),
                 rootless: rootless.map(|number| extents[&number]),
                 decisions: added.decisions,
                 is_removed: false,

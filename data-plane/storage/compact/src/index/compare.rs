@@ -117,7 +117,7 @@ impl<'a> SplitTraceLister<'a> {
             self.others = others;
         } else {
             self.compared = ComparisonCoverage::Overlapping;
-            let coverages = replaced.iter().map(|it| it.effective_rootless_coverage());
+            let coverages = replaced.iter().filter_map(|it| it.rootless_coverage);
             self.rootless_coverage = coverages.max().unwrap_or_default();
         }
     }
@@ -263,7 +263,6 @@ impl<'a> SplitTraceLister<'a> {
         }
         if self.compared == ComparisonCoverage::Overlapping {
             partition.rootless_coverage = Some(self.rootless_coverage);
-            partition.has_unchecked_traces = self.rootless_coverage != RootlessCoverage::All;
         }
         self.verify_candidates().await?;
         let write = write_corrections(self.job, &self.blocks, &self.known, &self.replaced, upload);

@@ -38,13 +38,7 @@ pub(super) async fn write_corrections(
 ) -> Result<BTreeMap<BlockId, Vec<Extent>>, Error> {
     let store = job.catalogue.store().uncached();
     let (mut groups, mut written) = (choose_groups(blocks, traces), Vec::new());
-    // A correction must follow the same rules as the rollups from which it subtracts, and outdated
-    // rollups are about to be rebuilt.
-    let is_current = |partition: &&Arc<IndexPartition>| {
-        let mut indexed = partition.blocks.iter();
-        indexed.all(|it| !it.rollups.as_set().has_earlier_rules())
-    };
-    for partition in replaced.iter().filter(is_current) {
+    for partition in replaced.iter().filter(|it| !it.has_outdated_corrections()) {
         let reader = store.partition_reader(job.tenant, partition);
         for extent in SplitTraceLists::correction_extents(&partition.splits) {
             let bytes = reader.read_extents(&[extent]).await?.swap_remove(0);

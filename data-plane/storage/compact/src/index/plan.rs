@@ -31,7 +31,7 @@ const MAX_BLOCKS: usize = 256;
 /// One change to a tenant's partitions.
 #[derive(Debug, Clone)]
 pub enum IndexStep {
-    /// Removes partitions whose blocks are all gone.
+    /// Removes partitions that are outdated, or whose blocks are all gone.
     Remove(Vec<PartitionId>),
     /// Writes a new partition for blocks that are not indexed yet.
     Index(Vec<Arc<BlockMeta>>),
@@ -42,15 +42,17 @@ pub enum IndexStep {
 }
 
 impl IndexStep {
-    /// Returns a step that rewrites or removes a partition that still refers to removed blocks, or `None` if no partition does.
+    /// Returns a step that rewrites or removes a partition that may still refer to removed blocks, or `None` if there is none.
     pub(crate) fn for_removed_blocks(blocks: &TenantBlocks) -> Option<Self> {
         let active: BTreeSet<BlockId> = blocks.metas.iter().map(|meta| meta.block).collect();
         let is_stale = |partition: &&Arc<IndexPartition>| {
             blocks.partitions.live_blocks(partition).count() < partition.blocks.len()
                 || (partition.splits.iter()).any(|lists| !active.contains(&lists.block))
         };
-        let stale = blocks.partitions.all().iter().find(is_stale)?;
-        plan_empty_partition_removal(blocks).or_else(|| Some(Self::Merge(vec![Arc::clone(stale)])))
+        plan_partition_removal(blocks).or_else(|| {
+            let stale = blocks.partitions.all().iter().find(is_stale)?;
+            Some(Self::Merge(vec![Arc::clone(stale)]))
+        })
     }
 }
 
@@ -61,7 +63,7 @@ pub fn next_step(
     candidates: &[Arc<BlockMeta>],
     policy: &MergePolicy,
 ) -> Option<IndexStep> {
-    plan_empty_partition_removal(blocks)
+    plan_partition_removal(blocks)
         .or_else(|| plan_indexing(candidates, policy))
         .or_else(|| plan_partition_merge(blocks, &policy.sizes))
         .or_else(|| plan_stale_partition_rewrite(blocks, policy.now))
@@ -83,26 +85,22 @@ pub(super) fn blocks_with_outdated_rollups<'a>(
     blocks: &'a TenantBlocks,
     attributes: &'a RollupAttributes,
 ) -> impl Iterator<Item = (&'a Arc<BlockMeta>, &'a Arc<IndexPartition>)> {
-    // Queries use no rollup of a block whose metadata lacks the range of start times.
-    let metas = blocks
-        .metas
-        .iter()
-        .filter(|meta| meta.takt.starts.is_some());
-    metas.filter_map(|meta| {
+    blocks.metas.iter().filter_map(|meta| {
         let (partition, indexed) = blocks.partitions.find_for_block(meta.block)?;
-        indexed
-            .rollups
-            .as_set()
-            .is_outdated(attributes.keys())
-            .then_some((meta, partition))
+        // Queries use no rollup of a block whose metadata lacks the range of start times.
+        let lacks_attribute = meta.takt.starts.is_some()
+            && (indexed.rollups.as_ref()).is_some_and(|it| it.predates_any(attributes.keys()));
+        (indexed.has_outdated_rollups() || lacks_attribute).then_some((meta, partition))
     })
 }
 
-pub(crate) fn plan_empty_partition_removal(blocks: &TenantBlocks) -> Option<IndexStep> {
+/// Returns a step that removes the empty and the outdated partitions, if there are any.
+pub(crate) fn plan_partition_removal(blocks: &TenantBlocks) -> Option<IndexStep> {
     let all = blocks.partitions.all().iter();
     let empty = all.filter(|it| blocks.partitions.live_blocks(it).next().is_none());
-    let empty: Vec<PartitionId> = empty.map(|partition| partition.id).collect();
-    (!empty.is_empty()).then_some(IndexStep::Remove(empty))
+    let mut unused: Vec<PartitionId> = empty.map(|partition| partition.id).collect();
+    unused.extend(blocks.partitions.outdated());
+    (!unused.is_empty()).then_some(IndexStep::Remove(unused))
 }
 
 fn plan_indexing(candidates: &[Arc<BlockMeta>], policy: &MergePolicy) -> Option<IndexStep> {
@@ -131,12 +129,7 @@ pub(super) fn is_partition_full(traces: u64, sizes: &SizeLimits) -> bool {
 
 /// Whether a partition is due for a full check for split traces, which looks up each of its traces in all other partitions.
 pub(super) fn is_due_for_full_comparison(partition: &IndexPartition, now: UnixNano) -> bool {
-    // Release 613eef3b did not look up traces without a root span, so queries are partial until its partitions are checked.
-    let is_from_earlier_release =
-        partition.version == 0 && partition.compared == ComparisonCoverage::Overlapping;
-    is_from_earlier_release
-        || partition.compared != ComparisonCoverage::All
-            && now.since(partition.created_at()) >= MAX_STALE
+    partition.compared != ComparisonCoverage::All && now.since(partition.created_at()) >= MAX_STALE
 }
 
 pub(crate) fn plan_partition_merge(blocks: &TenantBlocks, sizes: &SizeLimits) -> Option<IndexStep> {

@@ -96,11 +96,6 @@ async fn a_partition_counts_as_sampled_until_its_full_comparison() {
         tenant.settle().await;
         let blocks = tenant.blocks().await;
         let (partition, _) = blocks.partitions.find_for_block(block).unwrap();
-        assert_eq!(partition.effective_rootless_coverage(), coverage);
-        // This flag makes the results of release 0.2.0 partial.
-        assert_eq!(
-            partition.has_unchecked_traces,
-            coverage != RootlessCoverage::All
-        );
+        assert_eq!(partition.rootless_coverage.unwrap_or_default(), coverage);
     }
 }

@@ -37,7 +37,8 @@ async fn a_merge_keeps_each_span_once_and_each_trace_in_one_stripe() {
     assert_eq!(
         stored.partitions()[0].blocks[0]
             .rollups
-            .as_set()
+            .as_ref()
+            .unwrap()
             .tiers
             .len(),
         1
@@ -56,7 +57,7 @@ async fn a_block_has_a_rollup_by_minute_if_its_stripes_share_their_cells() {
     let stored = tenant.checked().await;
     assert!(stored.groups.len() > 1);
     let partitions = stored.partitions();
-    let rollups = partitions[0].blocks[0].rollups.as_set();
+    let rollups = partitions[0].blocks[0].rollups.as_ref().unwrap();
     assert_eq!(
         Vec::from_iter(rollups.tiers.iter().map(|it| it.minutes)),
         [1]

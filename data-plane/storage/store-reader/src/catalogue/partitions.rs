@@ -53,17 +53,21 @@ pub struct IndexPartitions {
     /// For each indexed block: the position of its partition in `all`, and its position in that partition's `blocks`.
     indexed: HashMap<BlockId, (usize, usize)>,
     lists: HashMap<BlockId, Vec<(usize, usize)>>,
+    outdated: Vec<PartitionId>,
 }
 
 impl IndexPartitions {
     pub(super) fn new(state: &PartitionState, metas: &BTreeMap<BlockId, Arc<BlockMeta>>) -> Self {
-        let readable = state
-            .current
-            .iter()
-            .filter(|it| it.version <= IndexPartition::VERSION);
-        Self::from_partitions(readable.cloned().map(Arc::new), |block| {
-            metas.contains_key(block)
-        })
+        let (outdated, others): (Vec<_>, Vec<_>) =
+            state.current.iter().partition(|it| it.is_outdated());
+        let readable = others
+            .into_iter()
+            .filter(|it| it.version == IndexPartition::VERSION)
+            .map(|it| Arc::new(it.clone()));
+        Self {
+            outdated: outdated.iter().map(|it| it.id).collect(),
+            ..Self::from_partitions(readable, |block| metas.contains_key(block))
+        }
     }
 
     fn from_partitions(
@@ -99,7 +103,13 @@ impl IndexPartitions {
         indexed.is_some_and(|(partition, _)| partition.compared != ComparisonCoverage::Nothing)
     }
 
-    /// Returns all partitions, in the order in which they were added.
+    /// Returns the [outdated](IndexPartition::is_outdated) partitions, which all other methods ignore.
+    #[must_use]
+    pub fn outdated(&self) -> &[PartitionId] {
+        &self.outdated
+    }
+
+    /// Returns all usable partitions, in the order in which they were added.
     #[must_use]
     pub fn all(&self) -> &[Arc<IndexPartition>] {
         &self.all

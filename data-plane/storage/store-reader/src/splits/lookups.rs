@@ -133,7 +133,7 @@ impl<'a> SplitFinder<'a> {
     async fn hashes_of_rootless_traces(&mut self, matcher: &Arc<TraceMatcher>) -> Vec<u64> {
         let mut filters = Vec::new();
         for new in &self.search.new {
-            filters.push(new.hints.possibly_rootless(&new.filter).clone());
+            filters.push(new.hints.rootless.clone());
         }
         let is_exhaustive = self.search.looks_up_joined_traces;
         let indexed = Vec::from_iter(self.found.traces.keys().copied());

@@ -390,9 +390,10 @@ fn partitions_are_current(
     change: &CatalogueChange,
     precondition: &CommitPrecondition,
 ) -> bool {
-    let all = now.partitions.all();
-    let mut removes = change.removes_partitions.iter();
-    if !removes.all(|id| all.iter().any(|partition| partition.id == *id)) {
+    let is_listed = |id: &PartitionId| {
+        now.partitions.all().iter().any(|it| it.id == *id) || now.partitions.outdated().contains(id)
+    };
+    if !change.removes_partitions.iter().all(is_listed) {
         return false;
     }
     let Some(partition) = change.adds_partitions.first() else {

@@ -156,7 +156,6 @@ fn partition(id: u128, object: Extent) -> IndexPartition {
         values: run,
         compared: ComparisonCoverage::All,
         version: IndexPartition::VERSION,
-        has_unchecked_traces: false,
         rootless_coverage: None,
         splits: Vec::new(),
     }

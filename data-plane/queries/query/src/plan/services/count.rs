@@ -143,13 +143,9 @@ impl ServiceSpanCounter {
         }
     }
 
-    pub(crate) fn is_timeline(&self) -> bool {
-        self.content != ReportContent::Totals
-    }
-
     /// Whether operations and error groups are counted.
     fn has_details(&self) -> bool {
-        self.is_timeline() || self.selection.service.is_some()
+        self.content != ReportContent::Totals || self.selection.service.is_some()
     }
 
     /// Whether a [service summary](Rollup::summarize_services) has all that the report counts. It
