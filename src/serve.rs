@@ -4,7 +4,7 @@
 
 mod allocator;
 mod auth;
-pub(crate) mod browsers;
+mod browsers;
 mod certificate_expiry;
 mod cluster;
 mod control;
@@ -131,7 +131,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
         storage.placement.local_lanes().clone(),
         control.following.clone(),
         membership,
-        problems.clone(),
+        problems,
         Arc::clone(&clock),
     );
     let registry = Arc::new(Mutex::new(registry));
@@ -151,7 +151,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let api = api.merge(generator::router(&storage, settings));
     let (api, admin) = (api.merge(ring).merge(settled), control.admin.as_ref());
     let api = edge::router(api, &frontend, sampling, admin, &gateway, settings)?;
-    let api = browsers::with_browser_check(api, settings, &problems);
+    let api = browsers::with_browser_check(api, settings);
     serve_ports(&stages, (ports, settings), &receiver, api, tls)?;
     announce_startup(settings);
 

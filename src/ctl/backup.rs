@@ -19,7 +19,6 @@ use super::{flags, string_arg};
 use crate::config::{self, Backend, Settings};
 use crate::location::{StorageLocation, printable_location};
 use crate::serve::wiring;
-use crate::store::open_ownership_checker;
 
 pub(super) const NOUN: &str = "log";
 pub(super) const BACKUP: &str = "backup";
@@ -143,28 +142,12 @@ pub(super) async fn restore(
     let bytes = SyncIoBridge::new(StreamReader::new(bytes));
     let log = settings.control.log.clone();
     let restored = tokio::task::spawn_blocking(move || log.restore(bytes)).await??;
-    // The log must be restorable while the store is unavailable.
-    if let Err(error) = Box::pin(restore_browser_marker(&settings)).await {
-        emit(&format!(
-            "warning: cannot restore the protection against DNS rebinding from the store, so set `server.allowed_hosts`: {error}\n"
-        ))?;
-    }
     emit(&format!(
         "restored revisions {} to {} into {}; start Takt, {NEXT_STEPS}\n",
         restored.oldest,
         restored.newest,
         settings.control.log.dir.display()
     ))
-}
-
-/// Makes the restored node reject browsers' requests for unknown hosts if the store's owner did (ADR 44).
-async fn restore_browser_marker(settings: &Settings) -> Result<()> {
-    // A read-only process is never the owner.
-    if !settings.storage.read_only {
-        let checker = open_ownership_checker(settings)?;
-        checker.restore_browser_marker().await?;
-    }
-    Ok(())
 }
 
 /// Returns the bucket of the cluster that `settings` describe and its URL or path, or `None` for a single process.

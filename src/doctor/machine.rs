@@ -18,7 +18,6 @@ use tokio::time::{Instant, timeout};
 use super::CheckResult;
 use crate::certificates;
 use crate::config::{Backend, Config, ProcessRole, Settings, resident_bytes};
-use crate::serve::browsers::unchecked_hosts_warning;
 use crate::serve::open_files::{self, ConnectionLimits};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,7 +34,6 @@ pub(super) fn check_configuration(config: &Config) -> Vec<CheckResult> {
     let server = &settings.server;
     findings.extend(check_credential_files(config));
     findings.extend(settings.warnings().into_iter().map(CheckResult::from));
-    findings.extend(unchecked_hosts_warning(settings).map(CheckResult::from));
     if !server.http_listen_address.ip().is_loopback() {
         if settings.gateway.auth != AuthMode::Required {
             findings.push(CheckResult::warning(

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::edge::ClusterReadiness;
 use super::losses::SpoolMarker;
 use super::members::MemberRecords;
-use super::{ControlPlaneTransport, IngestionDeps, ServerBuilder, browsers, wiring};
+use super::{ControlPlaneTransport, IngestionDeps, ServerBuilder, wiring};
 use crate::config::{AckMode, ClusterConfig, ProcessRole, storage_path};
 
 /// How long a process that has a saved copy of the settings (view) waits for the control plane before it serves anyway.
@@ -124,8 +124,8 @@ impl ServerBuilder<'_> {
         Ok(DiscoveredCluster { bucket, control })
     }
 
-    /// Records this process's certificate in the bucket (ADR 117), and finds out whether the cluster rejects unknown
-    /// host names (ADR 44). A process that `can_found` a new cluster enables both checks before the cluster exists.
+    /// Records this process's certificate in the bucket (ADR 117). A process that `can_found` a new cluster enables
+    /// the check of certificates before the cluster exists.
     async fn protect_ports(
         &mut self,
         store: &Arc<dyn ObjectStore>,
@@ -144,10 +144,6 @@ impl ServerBuilder<'_> {
         let is_empty = generation.context("cannot read the cluster's bucket")? == 0;
         // A process with local state is converting an existing installation to a cluster.
         let is_new = is_empty && !control.log.file_path().exists() && !control.view_dir.exists();
-        if is_new {
-            browsers::record_new_installation(settings)?;
-        }
-        browsers::share_marker(settings, store, root, can_found && is_empty).await?;
         if let Some(records) = &self.member_records {
             records.record_own_certificate().await?;
             if can_found && is_new {

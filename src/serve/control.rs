@@ -9,8 +9,8 @@ use takt_reconcile::installation;
 use takt_server::auth::{AuthGuard, HttpIssuerClient};
 
 use super::{
-    ControlPlaneHandles, ControlPlaneTransport, LocalControlPlane, ServerBuilder, auth, browsers,
-    nodes, wiring,
+    ControlPlaneHandles, ControlPlaneTransport, LocalControlPlane, ServerBuilder, auth, nodes,
+    wiring,
 };
 
 impl ServerBuilder<'_> {
@@ -22,12 +22,7 @@ impl ServerBuilder<'_> {
             problems: self.problems.clone(),
             ..takt_log::LogDependencies::new(Arc::clone(&self.clock))
         };
-        let is_new = browsers::is_new_installation(settings);
-        let log = takt_log::open(log, parts, &self.stages.control, &mut self.registry).await?;
-        if is_new {
-            browsers::record_new_installation(settings)?;
-        }
-        Ok(log)
+        Ok(takt_log::open(log, parts, &self.stages.control, &mut self.registry).await?)
     }
 
     pub(super) async fn start_control_plane(

@@ -143,11 +143,7 @@ impl ServerBuilder<'_> {
         );
         if self.settings.gateway.auth == AuthMode::Off {
             let cors = receivers.cors.as_ref();
-            settings.browsers = Some(browsers::browser_policy(
-                self.settings,
-                cors,
-                &self.problems,
-            ));
+            settings.browsers = Some(browsers::browser_policy(self.settings, cors));
         }
         let limits = ConnectionLimits::for_this_process(self.settings);
         settings.max_connections = limits.per_receiver;

@@ -22,16 +22,9 @@ async fn status(request: RequestBuilder) -> u16 {
 }
 
 #[tokio::test]
-async fn a_new_installation_rejects_pages_of_unknown_hosts() {
+async fn pages_of_unknown_hosts_are_rejected() {
     let dir = directory();
-    let mut server = Server::prepare(binary(), dir.path(), "").unwrap();
-    // The installation is still new after a first start that has failed.
-    let token_file = server.data_path("control/admin.token");
-    fs::create_dir_all(server.data_path("control")).unwrap();
-    fs::write(&token_file, "invalid").unwrap();
-    server.run().await.unwrap_err();
-    fs::remove_file(&token_file).unwrap();
-    server.run().await.unwrap();
+    let server = start(&dir, "").await;
     let search = |host| from_page(&server, host, "/api/search");
     assert_eq!(status(search("localhost:3200")).await, 200);
     let rejected = search("evil.test:3200").send().await.unwrap();
@@ -48,7 +41,7 @@ async fn a_new_installation_rejects_pages_of_unknown_hosts() {
 
     // Without authentication the query routes ignore tokens, but the admin API verifies them.
     assert_eq!(status(search("evil.test").bearer_auth("a.b.c")).await, 403);
-    let token = fs::read_to_string(token_file).unwrap();
+    let token = fs::read_to_string(server.data_path("control/admin.token")).unwrap();
     let tenants = || from_page(&server, "evil.test", "/admin/api/v3/tenants");
     assert_eq!(status(tenants().bearer_auth(token.trim())).await, 200);
     assert_eq!(status(tenants().bearer_auth("a.b.c")).await, 401);
@@ -75,6 +68,8 @@ async fn a_restored_installation_still_rejects_unknown_hosts() {
         server.stop().await.unwrap();
         fs::remove_dir_all(server.data_path("control")).unwrap();
         if is_manual {
+            // A new machine has no store either.
+            fs::remove_dir_all(server.data_path("blocks")).unwrap();
             let restore = ["ctl", "log", "restore", "--from", &backup];
             takt_with_config(dir.path(), &restore).unwrap();
         }
@@ -85,38 +80,17 @@ async fn a_restored_installation_still_rejects_unknown_hosts() {
 }
 
 #[tokio::test]
-async fn an_upgraded_installation_only_warns_until_its_hosts_are_listed() {
+async fn only_the_listed_hosts_are_accepted() {
     let dir = directory();
-    let mut server = start(&dir, "").await;
-    server.stop().await.unwrap();
-    // Earlier releases did not create this file.
-    fs::remove_file(server.data_path("control/checks-browsers")).unwrap();
-    server.run().await.unwrap();
-    // Other findings depend on the machine, and so does the exit code.
-    let (Ok(findings) | Err(findings)) = takt_with_config(dir.path(), &["doctor"]);
-    for text in [server.log(), findings] {
-        assert!(text.contains("set `server.allowed_hosts`"), "{text}");
-    }
-    let search = |server: &Server, host: &str| from_page(server, host, "/api/search");
-    assert_eq!(status(search(&server, "takt.test")).await, 200);
-    assert!(server.log().contains("the host `takt.test`"));
-
-    // A restore of the control log does not make the installation a new one.
-    server.stop().await.unwrap();
-    fs::remove_dir_all(server.data_path("control")).unwrap();
-    server.run().await.unwrap();
-    assert_eq!(status(search(&server, "takt.test")).await, 200);
-
-    server.stop().await.unwrap();
-    server.configure("  allowed_hosts: [takt.test]").unwrap();
-    server.run().await.unwrap();
-    assert_eq!(status(search(&server, "takt.test")).await, 200);
-    assert_eq!(status(search(&server, "evil.test")).await, 403);
+    let started = Server::start(binary(), dir.path(), "  allowed_hosts: [takt.test]");
+    let server = started.await.unwrap();
+    let search = |host| from_page(&server, host, "/api/search");
+    assert_eq!(status(search("takt.test")).await, 200);
+    assert_eq!(status(search("evil.test")).await, 403);
 }
 
-/// Returns the status with which a cluster of two processes responds to a page of an unknown host. The first process
-/// may have been a single process of an earlier release.
-async fn cluster_statuses(is_upgraded: bool) -> [u16; 2] {
+#[tokio::test(flavor = "multi_thread")]
+async fn all_processes_of_an_upgraded_cluster_reject_unknown_hosts() {
     let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a free port"));
     let cluster = Cluster {
         binary: binary(),
@@ -127,21 +101,10 @@ async fn cluster_statuses(is_upgraded: bool) -> [u16; 2] {
         more: "",
     };
     let (mut first, _) = cluster.prepare("a", None).expect("a configuration");
-    if is_upgraded {
-        fs::create_dir_all(first.data_path("control/view")).expect("a directory");
-    }
+    // A process with local state is not a new installation.
+    fs::create_dir_all(first.data_path("control/view")).expect("a directory");
     first.run().await.expect("the first process starts");
     let [second] = cluster.start(["b"]).await.expect("the second one starts");
     let search = |server| status(from_page(server, "evil.test", "/api/search"));
-    [search(&first).await, search(&second).await]
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn all_processes_of_a_new_cluster_reject_unknown_hosts() {
-    assert_eq!(cluster_statuses(false).await, [403, 403]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_process_of_an_upgraded_cluster_serves_unknown_hosts() {
-    assert_eq!(cluster_statuses(true).await, [200, 200]);
+    assert_eq!([search(&first).await, search(&second).await], [403, 403]);
 }

@@ -11,7 +11,7 @@ use http::header::{ACCEPT_LANGUAGE, CONNECTION, HOST, ORIGIN, USER_AGENT};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Request};
 use takt_kit::rate::Throttle;
-use takt_kit::{ApiError, ErrorCode, Problem, Problems};
+use takt_kit::{ApiError, ErrorCode};
 
 /// Endings of the names that public DNS does not serve. `.local` includes the `.cluster.local` of Kubernetes.
 const INTERNAL_SUFFIXES: [&str; 5] = [".localhost", ".local", ".internal", ".svc", ".home.arpa"];
@@ -29,41 +29,31 @@ pub struct BrowserPolicy {
     pub allowed_hosts: Vec<String>,
     /// The port's CORS origins, as patterns for [`matches_pattern`].
     pub allowed_origins: Vec<String>,
-    /// If set, a request that breaks the policy is served, and causes a warning in this list.
-    pub warn_only: Option<Problems>,
 }
 
 impl BrowserPolicy {
     /// Checks the `Host` and `Origin` of a request, if a browser sent it.
     ///
     /// # Errors
-    /// Fails if one of them is not allowed, unless the policy only warns.
+    /// Fails if one of them is not allowed.
     pub fn check<B>(&self, request: &Request<B>) -> Result<(), ApiError> {
         let Some(violation) = self.find_violation(request) else {
             return Ok(());
         };
-        let Some(problems) = &self.warn_only else {
-            let message = format!(
-                "{violation} is not allowed for requests from a browser; if it is yours, add its host name to `server.allowed_hosts`, but a page that sends spans needs `receivers.otlp.http.cors` instead"
-            );
-            // Grafana does not show this response, so the operator needs the remedy in the log.
-            if REJECTION_LOG.allow() {
-                tracing::warn!(
-                    "rejected a request: {message}. Grafana forwards its users' browser headers, so the host name in a data source's URL must be allowed too. This message is logged at most once a minute"
-                );
-            }
-            return Err(ApiError::new(
-                ErrorCode::Denied,
-                "HOST_NOT_ALLOWED",
-                message,
-            ));
-        };
-        let detail = format!(
-            "Takt served a request with {violation}, which could be a web page that attacks it. List your own host names in `server.allowed_hosts`. Takt then rejects all others."
+        let message = format!(
+            "{violation} is not allowed for requests from a browser; if it is yours, add its host name to `server.allowed_hosts`, but a page that sends spans needs `receivers.otlp.http.cors` instead"
         );
-        let problem = Problem::warning("A browser used an unknown host name", detail);
-        problems.set("unknown_host", Some(problem));
-        Ok(())
+        // Grafana does not show this response, so the operator needs the remedy in the log.
+        if REJECTION_LOG.allow() {
+            tracing::warn!(
+                "rejected a request: {message}. Grafana forwards its users' browser headers, so the host name in a data source's URL must be allowed too. This message is logged at most once a minute"
+            );
+        }
+        Err(ApiError::new(
+            ErrorCode::Denied,
+            "HOST_NOT_ALLOWED",
+            message,
+        ))
     }
 
     /// Describes the header that is not allowed, if there is one.
@@ -164,7 +154,6 @@ mod tests {
         let policy = BrowserPolicy {
             allowed_hosts: vec!["*.example.com".to_owned()],
             allowed_origins: origins.iter().map(|it| (*it).to_owned()).collect(),
-            warn_only: None,
         };
         let mut request = Request::builder().header(HOST, host);
         for (name, value) in headers {

@@ -44,10 +44,6 @@ pub use self::takeover::StoreOwnershipReport;
 /// The default of [`Settings::period`].
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Name of the empty file in [`Settings::dir`] that makes an installation reject browsers' requests for unknown hosts
-/// (ADR 44). The heartbeat records whether it exists, so that a restore can recreate it.
-pub const BROWSER_MARKER: &str = "checks-browsers";
-
 /// Where this process keeps its data, and how it is deployed.
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -93,8 +89,6 @@ pub enum StoreOwnershipError {
         "cannot restore the control log from `{0}` in the store: {1}. Replace it with a valid backup, or delete it to start with an empty control log"
     )]
     Restore(Path, #[source] RestoreError),
-    #[error("cannot create `{0}`: {1}")]
-    CreateFile(PathBuf, #[source] io::Error),
     #[error(
         "the cluster at `{}` keeps its blocks at `{}`, but this process is configured for `{}`. If this is a separate cluster, give it its own \
          `cluster.prefix`. If not, correct `storage`. If you moved the blocks on purpose, run `takt store take-over`",

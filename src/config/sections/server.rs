@@ -24,7 +24,7 @@ pub(crate) struct ServerConfig {
     /// CORS settings, or `None` if browsers may not call the API from other origins.
     pub(crate) cors: Option<CorsConfig>,
     /// Patterns for the public host names that browsers may use without credentials. `None` if the key is not set.
-    pub(crate) allowed_hosts: Option<Vec<String>>,
+    pub(crate) allowed_hosts: Vec<String>,
 }
 
 /// TLS settings of a listener. The paths name PEM files.
@@ -112,10 +112,9 @@ impl ServerConfig {
     }
 }
 
-fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Option<Vec<String>> {
+fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Vec<String> {
     let doc = "Host names that browsers may use for Takt without credentials, such as `takt.example.com` or `*.example.com`. IP addresses, names without a dot and cluster-internal names are always allowed. This prevents DNS rebinding.";
-    let absent = "none; an upgraded installation only warns about other names";
-    let hosts: Vec<String> = fields.optional_value("allowed_hosts", absent, doc)?;
+    let hosts: Vec<String> = fields.value_or("allowed_hosts", Vec::new(), "none", doc);
     if let Some(host) = hosts.iter().find(|host| !is_host_pattern(host)) {
         let host = public_address(host);
         let message = format!(
@@ -123,7 +122,7 @@ fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Option<Vec<String>> {
         );
         fields.reject_field("allowed_hosts", message);
     }
-    Some(hosts)
+    hosts
 }
 
 /// Whether `pattern` is a host name with an optional leading `*.`, or only `*`. Any other wildcard could match

@@ -39,7 +39,7 @@ impl LastUsedStoreRecord {
             ..Self::default()
         };
         let read = match std::fs::read(&path) {
-            // Local state without this file comes from an older release, which did not record the store's owner.
+            // Local state without this file comes from release 0.1.0 or earlier, which did not record the store's owner.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return new(settings.has_local_state && settings.maintains_blocks);
             }

@@ -16,7 +16,7 @@ use super::ownership::{OtherHeartbeatWriters, StoreOwnershipStatus};
 use super::records::{
     BACKUP, BackupPosition, LogRestoreRecord, StaleLogRecord, StoreOwnerHeartbeat, StoreOwnerRecord,
 };
-use super::{BROWSER_MARKER, StoreOwnershipChecker, StoreOwnershipError, reports};
+use super::{StoreOwnershipChecker, StoreOwnershipError, reports};
 use crate::backup;
 
 /// How long startup waits for the first ownership check.
@@ -465,7 +465,7 @@ impl StoreOwnershipMonitor {
             running,
             layout: settings.cluster.as_ref().map(|it| it.layout.clone()),
             restored: local.restored.or(heartbeat.restored),
-            checks_browsers: settings.dir.join(BROWSER_MARKER).exists(),
+            checks_browsers: true,
             ..heartbeat
         };
         settings.blocks.write(&heartbeat).await?;

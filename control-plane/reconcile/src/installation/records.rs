@@ -55,7 +55,7 @@ pub(super) struct StoreOwnerHeartbeat {
     /// The paths of the cluster's blocks and journals, or `None` for a single process.
     pub(super) layout: Option<StorageLayout>,
     pub(super) restored: Option<LogRestoreRecord>,
-    /// Whether the process has the file [`BROWSER_MARKER`](super::BROWSER_MARKER). Earlier releases omit the field.
+    /// Always written as true, or release 0.3.0 would stop rejecting unknown host names after it restores the log.
     #[serde(default)]
     pub(super) checks_browsers: bool,
 }
@@ -85,7 +85,7 @@ pub(super) struct StaleLogRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterStoreBinding {
     pub(super) layout: StorageLayout,
-    /// Whether the cluster was created by an older release, which did not write this record. If so, and the store has
+    /// Whether the cluster was created by release 0.1.0, which did not write this record. If so, and the store has
     /// no owner, the cluster is assumed to have written the store's blocks.
     pub(super) is_upgraded: bool,
 }

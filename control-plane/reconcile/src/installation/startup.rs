@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::records::{
     BACKUP, ClusterStoreBinding, LogRestoreRecord, StoreOwnerHeartbeat, StoreOwnerRecord,
 };
-use super::{BROWSER_MARKER, StoreOwnershipChecker, StoreOwnershipError, reports};
+use super::{StoreOwnershipChecker, StoreOwnershipError, reports};
 use crate::backup;
 
 /// How long a process without a control log waits for an unreachable store, which may have a backup of the log. The
@@ -149,10 +149,6 @@ impl StoreOwnershipChecker {
                 return Ok(());
             }
         }
-        // Create the marker first, because this code does not run again once the log exists.
-        if first.checks_browsers {
-            self.create_browser_marker()?;
-        }
         let blocks = &self.settings.blocks;
         let path = blocks.path(BACKUP);
         match backup::restore(&*blocks.store, &path, log.clone()).await {
@@ -161,25 +157,6 @@ impl StoreOwnershipChecker {
             Err(error) => return Err(StoreOwnershipError::Restore(path, error)),
         }
         Ok(())
-    }
-
-    /// Creates the file [`BROWSER_MARKER`] if the store's owner had it. Call this after a manual restore of the log.
-    ///
-    /// # Errors
-    /// Fails if the heartbeat cannot be read, or the file cannot be created.
-    pub async fn restore_browser_marker(&self) -> Result<(), StoreOwnershipError> {
-        let heartbeat = self.settings.blocks.read::<StoreOwnerHeartbeat>().await?;
-        if heartbeat.is_some_and(|it| it.checks_browsers) {
-            self.create_browser_marker()?;
-        }
-        Ok(())
-    }
-
-    fn create_browser_marker(&self) -> Result<(), StoreOwnershipError> {
-        let path = self.settings.dir.join(BROWSER_MARKER);
-        let created =
-            std::fs::create_dir_all(&self.settings.dir).and_then(|()| std::fs::write(&path, ""));
-        created.map_err(|error| StoreOwnershipError::CreateFile(path, error))
     }
 
     /// Returns whether the previous run of this single process ended without a clean shutdown. Call this after
