@@ -6,7 +6,8 @@ from pathlib import Path
 
 from fixture import Fixture
 from harness import Json, sandbox, wait_for
-from observe import COMPLAINT, damaged_partitions, results
+from observe import COMPLAINT, results
+from test_releases import differences, recorded
 
 TAKT = os.environ["TAKT"]
 REBUILDING: Json = {
@@ -19,27 +20,20 @@ def partition_files(fixture: Fixture) -> set[Path]:
     return set(fixture.box.directory.glob("data/blocks/**/takt/partitions/*"))
 
 
-def query_results(fixture: Fixture) -> Json:
-    """Leaves out the decision segments, which name the partitions."""
-    return {key: value for key, value in results(fixture).items() if key != "index"}
-
-
 class Rebuild(unittest.TestCase):
     def test_outdated_partitions_and_rollups_are_replaced_without_new_spans(self) -> None:
         for release, scenario in (("613eef3b", "indexed"), ("7f312cd4", "indexed"), ("7f312cd4", "rollups")):
             with self.subTest(release=release, scenario=scenario), sandbox(TAKT) as box:
-                self.check_rebuild(Fixture(box, release, scenario))
+                self.check_rebuild(Fixture(box, release, scenario), recorded(scenario)[release]["results"])
 
-    def check_rebuild(self, fixture: Fixture) -> None:
+    def check_rebuild(self, fixture: Fixture, expected: Json) -> None:
         box, outdated = fixture.box, partition_files(fixture)
         self.assertTrue(outdated)
-        box.start(fixture.config)
-        scanned = query_results(fixture)
-        box.stop()
+        # The decision segments name the partitions, so they change.
+        expected.get("index", {}).pop("decision segments", None)
 
         box.start(fixture.config, REBUILDING)
         wait_for("the deletion of the outdated partitions", lambda: not outdated & partition_files(fixture))
         self.assertTrue(partition_files(fixture))
-        self.assertEqual(query_results(fixture), scanned)
-        self.assertEqual(damaged_partitions(), ["0"])
+        self.assertEqual(differences(expected, results(fixture)), [])
         self.assertEqual([line for line in box.log() if COMPLAINT.search(line)], [])
