@@ -124,7 +124,6 @@ impl Frontends for ClusterFrontends {
         let responses = others.post::<OwnerResponse>(OWNER_PATH, &document, &roles, CHANGE_TIMEOUT);
         let responses = responses.await;
 
-        // A process of an earlier release has no records.
         let is_done = |it: &OwnerResponse| matches!(it, OwnerResponse::Done);
         responses.failed_nodes.is_empty() && responses.documents.iter().all(is_done)
     }

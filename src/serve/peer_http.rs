@@ -11,15 +11,10 @@ use serde::de::DeserializeOwned;
 use takt_follower::{Role, ViewHandle};
 use takt_peers::{Peer, Peers};
 use tokio::time::timeout;
-use tonic::{Code, Status};
+use tonic::Status;
 use tower::ServiceExt as _;
 
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
-
-/// The error of a request to a process that does not know the path, such as an older version.
-#[derive(Debug, thiserror::Error)]
-#[error("the process does not serve `{0}`")]
-struct PathNotServed(String);
 
 /// Fetches a JSON document from another process.
 ///
@@ -44,9 +39,6 @@ async fn send<T: DeserializeOwned>(
         let response = peer.channel.clone().oneshot(request).await?;
         // A gRPC server reports an unknown path in a header. A control plane denies it.
         let code = Status::from_header_map(response.headers()).map(|status| status.code());
-        let is_unknown = matches!(code, Some(Code::Unimplemented | Code::PermissionDenied))
-            || response.status() == http::StatusCode::NOT_FOUND;
-        ensure!(!is_unknown, PathNotServed(path));
         ensure!(
             code.is_none() && response.status().is_success(),
             "the request for `{path}` failed"
@@ -81,19 +73,8 @@ pub(super) struct OtherProcesses {
 /// The results of a request to the other processes.
 pub(super) struct Responses<T> {
     pub(super) documents: Vec<T>,
-    /// The nodes that should have responded, and failed or timed out.
+    /// The nodes that should have responded, and failed or timed out, sorted by name.
     pub(super) failed_nodes: Vec<String>,
-    /// The nodes that should have responded, and whose version does not know the request.
-    pub(super) outdated_nodes: Vec<String>,
-}
-
-impl<T> Responses<T> {
-    /// Returns the nodes that should have responded, and did not.
-    pub(super) fn missing_nodes(&self) -> Vec<String> {
-        let mut nodes = [&self.failed_nodes[..], &self.outdated_nodes].concat();
-        nodes.sort();
-        nodes
-    }
 }
 
 impl OtherProcesses {
@@ -109,7 +90,6 @@ impl OtherProcesses {
         let mut responses = Responses {
             documents: Vec::new(),
             failed_nodes: Vec::new(),
-            outdated_nodes: Vec::new(),
         };
         let Some(peers) = &self.peers else {
             return responses;
@@ -120,14 +100,12 @@ impl OtherProcesses {
             (peer.address, result)
         });
         let mut responded = Vec::new();
-        let mut outdated = Vec::new();
         for (address, result) in join_all(requests).await {
             match result {
                 Ok(document) => {
                     responses.documents.push(document);
                     responded.push(address);
                 }
-                Err(error) if error.is::<PathNotServed>() => outdated.push(address),
                 Err(error) => tracing::debug!(peer = %address, %error, path, "no response"),
             }
         }
@@ -136,14 +114,11 @@ impl OtherProcesses {
             let address = member.address.as_str().into();
             let is_expected = member.node != peers.identity().node
                 && roles.iter().any(|role| member.has_role(*role));
-            if !is_expected || responded.contains(&address) {
-                continue;
-            }
-            match outdated.contains(&address) {
-                true => responses.outdated_nodes.push(member.node.clone()),
-                false => responses.failed_nodes.push(member.node.clone()),
+            if is_expected && !responded.contains(&address) {
+                responses.failed_nodes.push(member.node.clone());
             }
         }
+        responses.failed_nodes.sort();
         responses
     }
 }

@@ -40,13 +40,7 @@ struct ClaimFields {
     node: String,
     has_lease: bool,
     is_active: bool,
-    #[serde(default = "trusts_lease_holder")]
     sees_holder: bool,
-}
-
-/// Candidates of earlier releases do not check on the lease holder, and never stand in for it.
-fn trusts_lease_holder() -> bool {
-    true
 }
 
 #[derive(Serialize, Deserialize)]

@@ -78,7 +78,7 @@ impl TrafficSource {
             .others
             .post(NODE_PATH, &(), &roles, RESPONSE_TIMEOUT)
             .await;
-        let missing_nodes = responses.missing_nodes();
+        let missing_nodes = responses.failed_nodes;
         let mut nodes = responses.documents;
         nodes.push(self.local_traffic());
 

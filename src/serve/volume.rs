@@ -172,7 +172,7 @@ impl VolumeSource {
         (profiles, missing)
     }
 
-    /// Sends a request about a tenant to the other processes. An outdated one has no samples.
+    /// Sends a request about a tenant to the other processes.
     async fn call_distributors<T: DeserializeOwned>(
         &self,
         path: &str,

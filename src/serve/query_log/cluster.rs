@@ -127,7 +127,7 @@ impl RemoteQueries {
         let responses: Responses<Entries> =
             self.0.post(path, request, READERS, RESPONSE_TIMEOUT).await;
         RemoteEntries {
-            missing_nodes: responses.missing_nodes(),
+            missing_nodes: responses.failed_nodes,
             entries: responses.documents.into_iter().flatten().collect(),
         }
     }

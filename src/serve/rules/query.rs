@@ -14,7 +14,7 @@ use takt_model::{TenantId, TimeRange, UnixNano, format_float};
 use takt_query::request::MetricsRequest;
 use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
 use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
-use takt_traceql::{Hint, PREFER_END_TIME_HINT, SPAN_TIME_HINT, Static};
+use takt_traceql::{Hint, SPAN_TIME_HINT, Static};
 use takt_wire::tempopb::PartialStatus;
 
 use super::incidents;
@@ -132,8 +132,8 @@ fn with_default_span_time(text: &str, window: TimeRange) -> String {
     match takt_traceql::parse(text) {
         Ok(mut query) if is_short && query.hint(SPAN_TIME_HINT).is_none() => {
             query.hints.push(Hint {
-                name: PREFER_END_TIME_HINT.to_owned(),
-                value: Static::Bool(true),
+                name: SPAN_TIME_HINT.to_owned(),
+                value: Static::String("end".to_owned()),
             });
             query.to_string()
         }

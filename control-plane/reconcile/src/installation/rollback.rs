@@ -61,7 +61,7 @@ impl StoreOwnershipChecker {
             Some(seen) if seen.is_ahead_of(&stored, late_beats) => {
                 RollbackCheck::Behind(seen.clone())
             }
-            // A leader of an earlier release does not repeat its heartbeats, so they are not safe to remember.
+            // A delayed write can still undo a heartbeat that has not been repeated, so it is not safe to remember.
             _ if cluster.is_some() => RollbackCheck::Current(position(repeated)),
             _ => RollbackCheck::Current(stored),
         })
@@ -185,11 +185,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_heartbeats_of_an_earlier_release_are_not_compared() {
+    async fn a_heartbeat_that_was_not_repeated_is_not_remembered() {
         let dir = tempfile::tempdir().unwrap();
-        let [mut upgraded, _] = cluster(&dir);
-        assert!(!detects(&mut upgraded, 100).await);
-        assert!(!detects(&mut upgraded, 7).await);
+        let [mut process, _] = cluster(&dir);
+        assert!(!detects(&mut process, 100).await);
+        assert!(!detects(&mut process, 7).await);
     }
 
     #[tokio::test]

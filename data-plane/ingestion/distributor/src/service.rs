@@ -45,12 +45,6 @@ impl ingest_service_server::IngestService for IngestService {
         if self.receiving.is_stopped() {
             return Err(Status::unavailable("this process is stopping"));
         }
-        // Earlier releases keep sending spans to such a process.
-        if self.peers.has_slow_link() {
-            return Err(Status::unavailable(
-                "this process has a slow link to the bucket",
-            ));
-        }
         Ok(Response::new(
             match self.distributor.accept(&tenant, spans).await {
                 Ok(partial) => wire::AppendResponse {

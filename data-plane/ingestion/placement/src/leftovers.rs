@@ -4,8 +4,7 @@
 //! Each process of a cluster lists its own such files in the bucket, so that a job also finds them while the process is
 //! stopped.
 //!
-//! Two kinds of file are not found: those of a process that runs an earlier release, and those that
-//! a process created in the five seconds before it crashed, until it restarts.
+//! The files that a process created in the five seconds before it crashed are not found until it restarts.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;

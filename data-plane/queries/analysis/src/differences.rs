@@ -87,13 +87,10 @@ pub async fn find_differences(
     let mut run = Box::pin(SpanComparisonRun::start(context, tenants, query)).await?;
     let sample = Box::pin(sample::count_spans(&mut run, request)).await?;
     let QueryResponse {
-        partial_reasons: mut missing,
+        partial_reasons: missing,
         warnings,
         ..
     } = run.finish()?;
-    if sample.is_truncated() {
-        missing.push("an attribute has too many distinct values, so some were not compared".into());
-    }
     let limit = request.limit;
     let rank = move |_: &QueryHandle| Ok(rank::rank_differences(sample, &selection, limit));
     let differences = context.workers().run(run.handle(), rank).await?;

@@ -162,7 +162,7 @@ fn build_group(
 }
 
 /// Whether the group `coarse` may have the same errors as the group `exact`, whose failures are
-/// `series`. During an upgrade, the processes of a cluster describe one error in both ways.
+/// `series`. An error has both descriptions if only some of its exceptions have a stack trace.
 fn may_stand_for(coarse: &str, exact: &str, series: &FailureSeries<'_>) -> bool {
     let coarse = ErrorDescription::parse(coarse);
     series.wrappers.iter().any(|wrapper| {

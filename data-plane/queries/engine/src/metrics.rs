@@ -69,10 +69,7 @@ use std::collections::BTreeSet;
 
 use takt_trace::rollup::FINE_PER_POWER;
 use takt_trace::{Column, Projection};
-use takt_traceql::{
-    Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, PREFER_END_TIME_HINT, SPAN_TIME_HINT,
-    Static,
-};
+use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, SPAN_TIME_HINT, Static};
 
 use crate::search::SearchPlan;
 
@@ -130,10 +127,6 @@ pub enum MetricsPlanError {
     Pipeline(#[from] crate::search::SearchPlanError),
 }
 
-/// Fraction of the traces that `sample=true` evaluates. The frontend removes that hint, so its results are exact. Frontends of older
-/// versions pass it on to queriers and scale their counts by this fraction, so the value must not change.
-const SAMPLE: f64 = 0.1;
-
 /// Maximum number of steps with fine buckets, so that every cell index fits into 30 bits.
 const MAX_PRECISE_STEPS: usize = 1 << 20;
 
@@ -146,7 +139,7 @@ impl MetricsOptions {
     }
 
     /// Applies a query's hints. `exemplars` is a boolean or an integer, and can only lower the
-    /// limit. `sample` is a ratio or a boolean, `extrapolate` and `precise` are booleans, and
+    /// limit. `sample` is a ratio, `extrapolate` and `precise` are booleans, and
     /// `bound` and `span_time` are strings. Hints of other types are ignored.
     #[must_use]
     pub fn with_hints(mut self, hints: &[Hint]) -> Self {
@@ -161,8 +154,8 @@ impl MetricsOptions {
                 ("extrapolate", Static::Bool(flag)) => self.extrapolate = *flag,
                 ("precise", Static::Bool(flag)) => self.precise = *flag,
                 (SPAN_TIME_HINT, Static::String(time)) => self.by_end_time = time == "end",
-                (PREFER_END_TIME_HINT, Static::Bool(true)) => self.by_end_time = true,
-                ("sample", Static::Bool(flag)) => self.sample = flag.then_some(SAMPLE),
+                // The ruler of release 0.3.0 sends this hint for `span_time=end`.
+                ("takt_prefer_end_time", Static::Bool(true)) => self.by_end_time = true,
                 ("sample", Static::Float(ratio)) if *ratio > 0.0 && *ratio < 1.0 => {
                     self.sample = Some(*ratio);
                 }

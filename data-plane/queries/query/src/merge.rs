@@ -420,7 +420,7 @@ impl QueryExecution {
     /// Starts jobs until the concurrency limit is reached.
     async fn start_jobs(&mut self, schedule: &mut ScanSchedule) -> Result<(), QueryError> {
         // In a cluster, all live jobs start regardless of the limit: each process evaluates its own segments, and none can be skipped.
-        // Under a label policy this process evaluates them, so the limit applies.
+        // Under a label policy each job copies its visible spans, so the limit applies.
         while self.input.context.executor().peers().is_some()
             && !self.progress.hides_cost
             && self.started_live < self.input.sources.recent.len()

@@ -27,7 +27,6 @@ use self::services::ServiceSpanCounter;
 use self::tag_list::{TagListQuery, TagListTarget};
 use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::settings::Settings;
-use crate::base::work::QueryHandle;
 
 /// Approximate number of pages from which a query takes exemplars, unless it reads more stripes than that.
 const EXEMPLAR_PAGES_PER_QUERY: u64 = 32;
@@ -54,8 +53,8 @@ pub(crate) struct CompiledSearch {
     pub(crate) plan: SearchPlan,
     pub(crate) options: SearchOptions,
     pub(crate) window: TimeRange,
-    /// Whether the job came as a `TagQuestion`. Its frontend expects hits without spansets.
-    pub(crate) omits_spansets: bool,
+    /// Whether the search can test each span without the other spans of its trace.
+    pub(crate) evaluates_spans_independently: bool,
     /// Whether the search may skip stripes because of the values that they have.
     pub(crate) may_prune: bool,
 }
@@ -108,9 +107,18 @@ impl CompiledSearch {
             plan,
             options,
             window,
-            omits_spansets: false,
+            evaluates_spans_independently: only_filters_spans(
+                pipeline,
+                takt_engine::reads_only_own_span,
+            ),
             may_prune: true,
         })
+    }
+
+    /// Whether this search on single spans tests for roots, for which release 0.3.0 needs whole traces.
+    pub(crate) fn is_search_for_roots(&self) -> bool {
+        self.evaluates_spans_independently
+            && !only_filters_spans(&self.pipeline, filter_reads_only_own_span)
     }
 }
 
@@ -447,24 +455,8 @@ impl QueryPlan {
                         .as_ref()
                         .is_none_or(takt_engine::reads_only_own_span)
             }
-            // Queriers of earlier releases treat a test for root spans as one on whole traces, so
-            // they would not report the split traces that pass it.
-            Self::Search(search) => {
-                only_filters_spans(&search.pipeline, filter_reads_only_own_span)
-            }
+            Self::Search(search) => search.evaluates_spans_independently,
             Self::Metrics(metrics) => metrics.evaluates_spans_independently(),
-        }
-    }
-
-    /// Returns the handle for a job from another process. A job that scans hidden spans is exempt
-    /// from the per-query memory limit.
-    pub(crate) fn job_query_handle(&self, own: &QueryHandle) -> QueryHandle {
-        match self {
-            Self::Metrics(CompiledMetrics {
-                is_restricted: true,
-                ..
-            }) => own.without_query_memory_limit(),
-            Self::Metrics(_) | Self::Search(_) | Self::List(_) => own.clone(),
         }
     }
 

@@ -35,11 +35,11 @@ pub struct RuleStateSnapshot {
     pub(crate) current_at: u64,
     groups: Vec<SnapshotGroupEntry>,
     /// The resolutions that wait for delivery, and the notifications that wait before them. `None`
-    /// if they have not changed since the version that the snapshot's receiver has, or if the
-    /// sender is of a release that does not save them.
+    /// if they have not changed since the version that the snapshot's receiver has, or if an
+    /// earlier release saved the snapshot without them.
     pub(crate) resolutions: Option<Vec<StoredNotification>>,
     /// The notifications that each webhook has accepted recently. They are sent together with
-    /// `resolutions`, except by earlier releases.
+    /// `resolutions`, but a saved snapshot of an earlier release may lack them.
     pub(crate) receipts: Option<BTreeMap<String, Vec<StoredReceipt>>>,
 }
 

@@ -43,8 +43,8 @@ pub use parse::{check_filter, parse, parse_filter, parse_search, parse_with_warn
 pub use pattern::Pattern;
 pub use query::{
     Aggregate, CompareArgs, Hint, MetricsExpr, MetricsFunction, MetricsQuery, MetricsSecondStage,
-    Order, OrderKey, PREFER_END_TIME_HINT, Pipeline, Query, QueryBody, SPAN_TIME_HINT, ScalarExpr,
-    ScalarFilter, SpanRelation, SpansetExpr, SpansetOp, Stage, StructuralOpMode,
+    Order, OrderKey, Pipeline, Query, QueryBody, SPAN_TIME_HINT, ScalarExpr, ScalarFilter,
+    SpanRelation, SpansetExpr, SpansetOp, Stage, StructuralOpMode,
 };
 pub use tree::{
     BinaryOp, Expr, Field, FieldKind, Filter, INTRINSIC_TAGS, Intrinsic, Kind, Scope, Static,

@@ -37,13 +37,8 @@ pub enum OrderKey {
 
 /// The hint that selects the time at which a metrics query counts a span: `start` or `end`.
 ///
-/// Its value is written without quotes. Earlier releases cannot parse that, so they reject the
-/// query, whereas they would ignore an unknown hint with a literal and return a different result.
+/// Its value is written without quotes.
 pub const SPAN_TIME_HINT: &str = "span_time";
-
-/// A boolean hint with the effect of `span_time=end`, which earlier releases ignore. The ruler adds
-/// it to rules that were written for them, and must keep working during an upgrade.
-pub const PREFER_END_TIME_HINT: &str = "takt_prefer_end_time";
 
 /// A query hint: `name = literal` within `with(…)`.
 #[derive(Debug, Clone, PartialEq)]

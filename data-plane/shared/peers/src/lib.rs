@@ -328,7 +328,9 @@ impl Peers {
             logs.retain(|log| !census.is_open(log));
         }
         self.record_contact(&greeting.address, &logs, greeting.has_slow_link);
-        self.0.shard_sizes.merge(greeting.shard_sizes.as_ref());
+        if let Some(report) = &greeting.shard_sizes {
+            self.0.shard_sizes.merge(report);
+        }
         GreetResponse {
             logs: self.local_journal_names(),
             live_traces: Vec::new(),
@@ -413,7 +415,9 @@ impl Peers {
                     has_slow_link,
                     shard_sizes,
                 } = answer.into_inner();
-                self.0.shard_sizes.merge(shard_sizes.as_ref());
+                if let Some(report) = &shard_sizes {
+                    self.0.shard_sizes.merge(report);
+                }
                 self.0
                     .live_traces
                     .lock()

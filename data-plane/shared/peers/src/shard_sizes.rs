@@ -36,8 +36,6 @@ const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// How long shards have at least three processes after the whole cluster has started. No rate is
 /// known at first, and senders deliver their backlogs.
 const WARM_UP: Duration = Duration::from_mins(10);
-/// How long shards have all processes after a health check with an earlier release.
-const OLD_PEER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The sizes of the pool and of the tenants' shards. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -51,7 +49,6 @@ struct SizeState {
     pool: Reservation,
     tenants: BTreeMap<TenantId, Reservation>,
     warm_up_ends: Instant,
-    old_peer_seen: Option<Instant>,
 }
 
 /// The numbers of processes in the pool and in one tenant's shard.
@@ -148,14 +145,10 @@ impl ShardSizes {
         }
     }
 
-    /// Adopts the reservations of a peer. An earlier release sends none, and uses all processes.
-    pub(crate) fn merge(&self, report: Option<&ShardSizeReport>) {
+    /// Adopts the reservations of a peer.
+    pub(crate) fn merge(&self, report: &ShardSizeReport) {
         let now = Instant::now();
         let mut state = self.state.lock();
-        let Some(report) = report else {
-            state.old_peer_seen = Some(now);
-            return;
-        };
         let deadline = |seconds| now + Duration::from_secs(seconds).min(STEP * MAX_LEVEL);
 
         state.warm_up_ends = state.warm_up_ends.min(deadline(report.warm_up_seconds));
@@ -182,22 +175,12 @@ impl Default for SizeState {
             pool: Reservation::new(now),
             tenants: BTreeMap::new(),
             warm_up_ends: now + WARM_UP,
-            old_peer_seen: None,
         }
     }
 }
 
 impl SizeState {
     fn counts(&self, tenant: &TenantId, now: Instant) -> ProcessCounts {
-        if self
-            .old_peer_seen
-            .is_some_and(|at| now - at < OLD_PEER_TIMEOUT)
-        {
-            return ProcessCounts {
-                pool: u32::MAX,
-                shard: u32::MAX,
-            };
-        }
         let pool = self.pool.level(now).max(MIN_POOL_LEVEL);
         let mut shard = self.tenants.get(tenant).map_or(0, |it| it.level(now));
         if now < self.warm_up_ends {

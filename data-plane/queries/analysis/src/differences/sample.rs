@@ -182,13 +182,6 @@ impl StratifiedSample {
         };
         (size.spans < size.total_spans).then_some(size)
     }
-
-    /// Returns whether the counts may omit frequent attribute values. This happens if a querier of an earlier release
-    /// reached its limit of values, because those releases dropped values regardless of frequency.
-    pub(super) fn is_truncated(&self) -> bool {
-        let mut subsamples = self.strata.iter().flat_map(|it| &it.subsamples);
-        subsamples.any(|it| it.groups_truncated)
-    }
 }
 
 impl Stratum {

@@ -1,7 +1,5 @@
 //! Decides whether a service is slower than in the period before, by the limits of incidents.
 
-use std::ops::Add as _;
-
 use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT};
 use takt_trace::rollup::fine_bucket_duration;
 
@@ -32,15 +30,11 @@ impl Period<'_> {
         });
         let mut outcomes: Outcomes = buckets.sum();
 
-        // Earlier releases do not report the stored requests.
         let stored = self
             .cells
             .iter()
             .filter(|it| it.0 % CELLS_PER_SLOT == STORED_COUNT);
-        outcomes.stored = stored
-            .map(|it| it.1)
-            .reduce(f64::add)
-            .unwrap_or(outcomes.total);
+        outcomes.stored = stored.map(|it| it.1).sum();
         outcomes
     }
 }

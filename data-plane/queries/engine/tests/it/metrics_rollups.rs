@@ -122,7 +122,7 @@ fn plans_that_rollups_cannot_answer_do_not_use_them() {
         "{ } | max_over_time(duration)",
         "{ } | histogram_over_time(span.size)",
         "{ } | compare({ status = error })",
-        "{ } | rate() with (sample=true)",
+        "{ } | rate() with (sample=0.1)",
         "{ } | rate() with (extrapolate=true)",
     ] {
         let plan = plan(query, whole, 10);

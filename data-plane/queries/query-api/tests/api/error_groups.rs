@@ -236,7 +236,6 @@ async fn a_deploy_with_a_second_null_pointer_has_a_new_error_wherever_in_a_minut
     }
 }
 
-/// An earlier release describes an exception as this one does if the stack trace is missing.
 #[tokio::test]
 async fn an_error_that_gains_or_loses_its_frames_is_not_new_and_no_incident() {
     for has_frames_later in [true, false] {

@@ -26,6 +26,7 @@ mod orders;
 mod placements;
 mod queriers;
 mod queries;
+mod remote_jobs;
 mod results;
 mod rollups;
 mod sampling;

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use takt_block::TraceFilter;
 use takt_kit::Tasks;
-use takt_model::{TenantId, TraceId, UnixNano};
+use takt_model::{TenantId, UnixNano};
 use takt_query::{Executor, QuerierService, QueryError, RequestContext, Settings};
 use takt_query_api::{Params, request};
 use takt_wire::takt::query::v1 as proto;
@@ -132,46 +131,6 @@ async fn a_querier_elsewhere_finds_the_same() {
     fixture.close().await;
 }
 
-#[tokio::test]
-async fn a_querier_searches_by_tags_for_an_older_frontend() {
-    use proto::querier_service_server::QuerierService as _;
-
-    let fixture = Fixture::open(Settings::default());
-    fixture.fill(&shop(), Where::Blocks).await;
-    let split = TraceFilter::fingerprint(TraceId::parse("2").unwrap());
-    let tags = proto::TagQuestion {
-        tags: vec![proto::tag_question::Tag {
-            key: "db.system".to_owned(),
-            value: "redis".to_owned(),
-        }],
-        end: u64::MAX,
-        limit: 10,
-        ..proto::TagQuestion::default()
-    };
-    let request = proto::RunRequest {
-        part: Some(proto::Part {
-            meta: fixture.metas(TenantId::SINGLE).await[0]
-                .only_stripe()
-                .unwrap()
-                .to_json(),
-            first_group: 0,
-            groups: 1,
-            skip_traces: split.to_be_bytes().to_vec(),
-            marks: Vec::new(),
-        }),
-        question: Some(proto::run_request::Question::Tags(tags)),
-    };
-    let service = QuerierService::new(fixture.executor.clone());
-    let response = service.run(tonic::Request::new(request)).await.unwrap();
-    let Some(proto::run_response::Found::Search(found)) = response.into_inner().found else {
-        panic!("the response has no search result");
-    };
-    assert_eq!(found.traces.len(), 1, "the split trace is skipped");
-    assert_eq!(found.traces[0].trace_id, TraceId::parse("1").unwrap().0);
-    assert!(found.traces[0].sets.is_empty());
-    fixture.close().await;
-}
-
 /// Works for others, and says that each job took a minute.
 struct Slow(QuerierService);
 
@@ -264,33 +223,29 @@ async fn cancelling_a_query_stops_its_jobs_in_other_queriers() {
     fixture.close().await;
 }
 
-/// A querier that counts the marks it receives. It may ignore them, as earlier releases do.
+/// A querier that counts the marks it receives.
 struct MarkCounter {
     querier: QuerierService,
     marks: Arc<AtomicUsize>,
-    ignores_marks: bool,
 }
 
 #[tonic::async_trait]
 impl proto::querier_service_server::QuerierService for MarkCounter {
     async fn run(
         &self,
-        mut request: tonic::Request<proto::RunRequest>,
+        request: tonic::Request<proto::RunRequest>,
     ) -> Result<tonic::Response<proto::RunResponse>, tonic::Status> {
-        let part = request.get_mut().part.as_mut().unwrap();
+        let part = request.get_ref().part.as_ref().unwrap();
         self.marks.fetch_add(part.marks.len(), Ordering::Relaxed);
-        if self.ignores_marks {
-            part.marks.clear();
-        }
 
-        let mut response = self.querier.run(request).await?;
-        response.get_mut().applies_marks &= !self.ignores_marks;
+        let response = self.querier.run(request).await?;
+        assert!(response.get_ref().applies_marks, "release 0.3.0 needs it");
         Ok(response)
     }
 }
 
 #[tokio::test]
-async fn queriers_of_any_release_count_a_retried_span_once() {
+async fn a_querier_counts_a_retried_span_once() {
     let fixture = Fixture::open(Settings::default());
     let retried = span("1", 1).at(100, 5).with("size", 1_i64);
     let other = span("2", 1).at(100, 5).with("size", 10_i64);
@@ -300,26 +255,23 @@ async fn queriers_of_any_release_count_a_retried_span_once() {
         .store_spans(TenantId::SINGLE, &[retried, other])
         .await;
 
-    for ignores_marks in [false, true] {
-        let marks = Arc::new(AtomicUsize::new(0));
-        let querier = MarkCounter {
-            querier: QuerierService::new(fixture.executor.clone()),
-            marks: Arc::clone(&marks),
-            ignores_marks,
-        };
-        let service = proto::querier_service_server::QuerierServiceServer::new(querier);
-        let frontend = fixture.another(Settings {
-            queriers: vec![fixture.serve(Routes::new(service)).await],
-            ..Settings::default()
-        });
+    let marks = Arc::new(AtomicUsize::new(0));
+    let querier = MarkCounter {
+        querier: QuerierService::new(fixture.executor.clone()),
+        marks: Arc::clone(&marks),
+    };
+    let service = proto::querier_service_server::QuerierServiceServer::new(querier);
+    let frontend = fixture.another(Settings {
+        queriers: vec![fixture.serve(Routes::new(service)).await],
+        ..Settings::default()
+    });
 
-        let query = escaped("{ } | sum_over_time(span.size)");
-        let path = format!("/api/metrics/query?start=60&end=360&q={query}");
-        let response = fixture::ask_of(&fixture::pages_of(&frontend), &path).await;
+    let query = escaped("{ } | sum_over_time(span.size)");
+    let path = format!("/api/metrics/query?start=60&end=360&q={query}");
+    let response = fixture::ask_of(&fixture::pages_of(&frontend), &path).await;
 
-        assert_eq!(response.json()["series"][0]["value"], 11.0);
-        assert_eq!(marks.load(Ordering::Relaxed), 1);
-    }
+    assert_eq!(response.json()["series"][0]["value"], 11.0);
+    assert_eq!(marks.load(Ordering::Relaxed), 1);
     fixture.close().await;
 }
 

@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use takt_model::{TenantId, TimeRange};
-use takt_query::{QuerierService, Settings};
-use takt_wire::takt::query::v1::querier_service_client::QuerierServiceClient;
-use takt_wire::takt::query::v1::{self as proto, run_request, run_response};
-use tonic::service::Routes;
+use takt_query::Settings;
 
 use crate::access_filter::escaped;
 use crate::essence;
@@ -63,41 +60,6 @@ async fn sample_true_is_exact() {
         }
         fixture.close().await;
     }
-}
-
-/// A frontend of an older version sends the hint on, and multiplies the counts by ten.
-#[tokio::test]
-async fn a_querier_still_samples_for_an_older_frontend() {
-    let fixture = Fixture::open(Settings::default());
-    fixture.fill(&[few_errors()], Where::Blocks).await;
-    let service = QuerierService::new(fixture.executor.clone()).into_server();
-    let address = fixture.serve(Routes::new(service)).await;
-    let request = proto::RunRequest {
-        part: Some(proto::Part {
-            meta: fixture.metas(TenantId::SINGLE).await[0]
-                .only_stripe()
-                .unwrap()
-                .to_json(),
-            groups: 1,
-            ..proto::Part::default()
-        }),
-        question: Some(run_request::Question::Metrics(proto::MetricsQuestion {
-            query: "{ } | count_over_time() with (sample=true)".to_owned(),
-            end: 1_000_000_000_000,
-            step: 1_000_000_000_000,
-            max_groups: 10,
-            ..proto::MetricsQuestion::default()
-        })),
-    };
-    let mut client = QuerierServiceClient::connect(address).await.unwrap();
-    let response = client.run(request).await.unwrap().into_inner();
-    let Some(run_response::Found::Metrics(found)) = response.found else {
-        panic!("{response:?}");
-    };
-    let sampled = found.accumulated[0].sampling.unwrap().sampled;
-    assert!((3..20).contains(&sampled), "{sampled} of 100");
-    drop(client);
-    fixture.close().await;
 }
 
 #[tokio::test]

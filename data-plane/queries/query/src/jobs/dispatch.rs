@@ -70,7 +70,7 @@ async fn run_with_retries(
     let queriers = &context.executor().state().queriers;
     let mut left = context.settings().max_retries.max(1);
     // Run locally if the job reads dropped traces (queriers read only kept ones), or if its rollup is already in memory.
-    // A job with a label policy also runs here, because the protocol does not carry one.
+    // A job with a label policy also runs here, because the protocol of queriers does not carry one.
     let is_here = context.kept_or_dropped() == KeptOrDropped::Dropped
         || job.rollup.is_some()
         || context.span_mask(&job.meta.tenant).is_some();
@@ -164,8 +164,7 @@ async fn run_on_querier(
     queriers.hedger.run(first, second).await
 }
 
-/// Runs a job on `querier`. If that is of an earlier release, and has counted the job's duplicate
-/// spans, runs the job again in this process.
+/// Runs a job on `querier`.
 async fn send_job(
     context: &RequestContext,
     querier: &QuerierClient,
@@ -173,7 +172,8 @@ async fn send_job(
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
     let reply = querier.run(wire::encode_job(job), handle).await?;
-    if !job.marks.is_empty() && !reply.applies_marks {
+    // A querier of release 0.3.0 does not test the split traces for root spans.
+    if wire::omits_split_roots(&reply, &job.plan, &job.skip) {
         return Box::pin(job.clone().run(context, handle)).await;
     }
     wire::decode_reply(context.workers(), reply, Arc::clone(&job.plan), handle).await

@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use takt_block::ScanRequest;
 use takt_model::UnixNano;
 use takt_trace::{Column, Projection, Segment, TraceSummary, reorder};
+use takt_wire::takt::query::v1::MaskedRun;
 use takt_wire::takt::query::v1::ask_request::Ask;
 use takt_wire::takt::query::v1::ask_response::Answer;
 
@@ -19,6 +20,7 @@ use crate::base::error::QueryError;
 use crate::base::work::QueryHandle;
 use crate::executor::context::RequestContext;
 use crate::plan::QueryPlan;
+use crate::plan::access_filter::SpanMask;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::scan::QueryFields;
 use crate::plan::services::{negate_counts, remove_zero_counts};
@@ -26,6 +28,7 @@ use crate::plan::split_traces::{compared_spans, required_spans};
 use crate::sources::gather;
 use crate::sources::mask::read_visible_segment;
 use crate::sources::matching_parts::find_matching_traces;
+use crate::sources::recent::wire::encode_mask;
 use crate::sources::recent::{RemoteSegment, SegmentLocation};
 use crate::sources::source_table::{SpanSource, SpanSourceId};
 use crate::sources::split_traces::SplitTraceSources;
@@ -194,8 +197,7 @@ async fn query_split_traces(
         .await
 }
 
-/// Evaluates a query on its live segment with the index `at`. Without a label policy, that happens
-/// in the process that has the segment.
+/// Evaluates a query on its live segment with the index `at`, in the process that has the segment.
 pub(crate) async fn query_recent_segment(
     input: Arc<ScheduleInput>,
     at: usize,
@@ -203,26 +205,38 @@ pub(crate) async fn query_recent_segment(
 ) -> Result<JobOutput, QueryError> {
     let (context, plan, handle) = (&input.context, &input.plan, &input.handle);
     let recent = &input.sources.recent[at];
-    let query = || match (&recent.mask, &recent.location) {
-        (Some(mask), location) => {
-            let plan = Arc::clone(plan);
-            let skip = Arc::clone(&skip);
-            let query_visible = async move {
-                let (segment, _lease) =
-                    read_visible_segment(context, location, mask, handle).await?;
-                query_local_segment(context, &segment, plan, skip, handle).await
-            };
-            query_visible.boxed()
-        }
-        (None, SegmentLocation::Local(segment)) => {
+    let query = || match (&recent.location, &recent.mask) {
+        (SegmentLocation::Local(segment), None) => {
             let (plan, skip) = (Arc::clone(plan), Arc::clone(&skip));
             query_local_segment(context, segment, plan, skip, handle).boxed()
         }
-        (None, SegmentLocation::Remote(remote)) => {
-            query_remote_segment(context, remote, plan, &skip, handle).boxed()
+        (SegmentLocation::Local(_), Some(mask)) => {
+            query_visible_spans(context, &recent.location, mask, plan, &skip, handle).boxed()
+        }
+        // A process of release 0.3.0 cannot apply a mask, so this process fetches its spans.
+        (SegmentLocation::Remote(remote), Some(mask)) if !remote.applies_masks => {
+            query_visible_spans(context, &recent.location, mask, plan, &skip, handle).boxed()
+        }
+        (SegmentLocation::Remote(remote), mask) => {
+            query_remote_segment(context, remote, mask.as_deref(), plan, &skip, handle).boxed()
         }
     };
     handle.retry_for_memory(query).await
+}
+
+/// Evaluates a query in this process on the spans of a live segment that `mask` shows, except for
+/// the traces in `skip`.
+pub(crate) async fn query_visible_spans(
+    context: &RequestContext,
+    location: &SegmentLocation,
+    mask: &Arc<SpanMask>,
+    plan: &Arc<QueryPlan>,
+    skip: &Arc<Vec<TraceFingerprint>>,
+    handle: &QueryHandle,
+) -> Result<JobOutput, QueryError> {
+    let (visible, _lease) = read_visible_segment(context, location, mask, handle).await?;
+    let (plan, skip) = (Arc::clone(plan), Arc::clone(skip));
+    query_local_segment(context, &visible, plan, skip, handle).await
 }
 
 /// Evaluates a query on a live segment of this process, except for the traces in `skip`.
@@ -252,17 +266,37 @@ pub(crate) async fn query_local_segment(
 async fn query_remote_segment(
     context: &RequestContext,
     remote: &RemoteSegment,
+    mask: Option<&SpanMask>,
     plan: &Arc<QueryPlan>,
-    skip: &[TraceFingerprint],
+    skip: &Arc<Vec<TraceFingerprint>>,
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
-    let request = wire::encode_plan(plan, skip);
-    match remote.send_request(Ask::Run(request), handle).await? {
-        Some(Answer::Run(found)) => {
-            let cpu = found.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
-            handle.add_cpu_time(Duration::from_nanos(cpu));
-            wire::decode_reply(context.workers(), found, Arc::clone(plan), handle).await
-        }
-        _ => Ok(JobOutput::empty(plan)),
+    let run = wire::encode_plan(plan, skip);
+    let request = match mask {
+        None => Ask::Run(run),
+        Some(mask) => Ask::MaskedRun(MaskedRun {
+            run: Some(run),
+            rules: encode_mask(mask),
+        }),
+    };
+    let Some(Answer::Run(reply)) = remote.send_request(request, handle).await? else {
+        return Ok(JobOutput::empty(plan));
+    };
+
+    let cpu = reply.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
+    handle.add_cpu_time(Duration::from_nanos(cpu));
+    let omits_split_roots = mask.is_none() && wire::omits_split_roots(&reply, plan, skip);
+    let mut output = wire::decode_reply(context.workers(), reply, Arc::clone(plan), handle).await?;
+
+    // A process of release 0.3.0 does not test the split traces for root spans.
+    if omits_split_roots {
+        let spans = remote.fetch_spans(context, skip.to_vec(), handle).await?;
+        let mut lease = handle.new_memory_lease();
+        lease.resize(spans.memory())?;
+
+        let (plan, skip) = (Arc::clone(plan), Arc::clone(skip));
+        let split = query_local_segment(context, &Segment::new(spans), plan, skip, handle).await?;
+        output.result.merge(split.result);
     }
+    Ok(output)
 }

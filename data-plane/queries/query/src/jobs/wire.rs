@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use takt_block::BlockMeta;
 use takt_block::partition::SpanRow;
@@ -55,6 +54,7 @@ pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto:
                 key,
                 trace_id: trace.0.to_vec(),
             }),
+            wants_split_roots: true,
         }),
         QueryPlan::Metrics(metrics) => run_request::Question::Metrics(proto::MetricsQuestion {
             query: metrics.text.clone(),
@@ -63,7 +63,6 @@ pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto:
             step: metrics.interval.step,
             exemplars: saturating_u32(metrics.options.exemplars),
             max_groups: saturating_u32(metrics.options.max_groups),
-            seen: String::new(),
         }),
         QueryPlan::List(list) => run_request::Question::List(proto::ListQuestion {
             of: Some(match &list.target {
@@ -130,7 +129,6 @@ pub(crate) fn decode_plan(
     {
         run_request::Question::Search(search) => QueryPlan::Search(decode_search(&search)?),
         run_request::Question::Metrics(metrics) => decode_metrics_plan(&metrics)?,
-        run_request::Question::Tags(tags) => QueryPlan::Search(decode_tag_search(tags)?),
         run_request::Question::List(list) => decode_tag_list_plan(list)?,
     };
     let skip = request.part.unwrap_or_default().skip_traces;
@@ -161,7 +159,24 @@ fn decode_search(search: &proto::SearchQuestion) -> Result<plan::CompiledSearch,
         start: UnixNano(search.start),
         end: UnixNano(search.end),
     };
-    plan::CompiledSearch::new(&query, window, options)
+
+    let mut compiled = plan::CompiledSearch::new(&query, window, options)?;
+    // A frontend of release 0.3.0 would take the parts of split traces for results.
+    if !search.wants_split_roots && compiled.is_search_for_roots() {
+        compiled.evaluates_spans_independently = false;
+    }
+    Ok(compiled)
+}
+
+/// Whether `response` lacks the traces in `skip` that match, because it comes from release 0.3.0.
+pub(super) fn omits_split_roots(
+    response: &proto::RunResponse,
+    plan: &QueryPlan,
+    skip: &[TraceFingerprint],
+) -> bool {
+    !response.has_split_roots
+        && !skip.is_empty()
+        && matches!(plan, QueryPlan::Search(search) if search.is_search_for_roots())
 }
 
 fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, QueryError> {
@@ -177,28 +192,7 @@ fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, Qu
         exemplars,
         ..plan::metrics_options(&query, exemplars, metrics.max_groups as usize)
     };
-    let mut plan = plan::CompiledMetrics::new(&query, interval, options)?;
-    // Only a frontend of an earlier release sets `seen`. Its query already begins with that filter.
-    plan.is_restricted = !metrics.seen.is_empty();
-    Ok(QueryPlan::Metrics(plan))
-}
-
-/// Decodes a search by tags, which only the frontends of earlier releases send.
-fn decode_tag_search(message: proto::TagQuestion) -> Result<plan::CompiledSearch, QueryError> {
-    let tags = message.tags.into_iter().map(|tag| (tag.key, tag.value));
-    // A condition on the whole trace keeps parts of split traces out of the hits. Such a frontend would take them for results.
-    let min = Duration::from_nanos(message.min_duration.unwrap_or(0));
-    let max = message.max_duration.map(Duration::from_nanos);
-    let mut search = decode_search(&proto::SearchQuestion {
-        query: takt_engine::tag_search_query(&tags.collect(), Some(min), max),
-        start: message.start,
-        end: message.end,
-        limit: message.limit,
-        spans_per_set: 1,
-        after: None,
-    })?;
-    search.omits_spansets = true;
-    Ok(search)
+    plan::CompiledMetrics::new(&query, interval, options).map(QueryPlan::Metrics)
 }
 
 fn decode_tag_list_plan(message: proto::ListQuestion) -> Result<QueryPlan, QueryError> {
@@ -223,14 +217,6 @@ fn decode_tag_list_plan(message: proto::ListQuestion) -> Result<QueryPlan, Query
     };
     let list = TagListQuery::new(of, message.query, window, bounds);
     Ok(QueryPlan::List(list))
-}
-
-/// Returns the number of empty entries that follow the partial metrics in a response: 1 if the query uses fine buckets, otherwise 0.
-///
-/// Earlier releases ignore the `precise` hint and number their buckets differently. The extra entry makes a frontend reject a response
-/// unless both processes know the hint, instead of misreading the buckets.
-fn compatibility_marker_count(plan: &QueryPlan) -> usize {
-    usize::from(plan.uses_fine_buckets())
 }
 
 /// Like [`encode_output`], but encodes a large output on a worker.
@@ -265,16 +251,12 @@ pub(crate) fn encode_output(
     cpu_nanoseconds: u64,
 ) -> proto::RunResponse {
     let partial_result = match output.result {
-        PartialResult::Search(mut hits) => {
-            if matches!(plan, QueryPlan::Search(search) if search.omits_spansets) {
-                hits.iter_mut().for_each(|hit| hit.sets.clear());
-            }
-            run_response::Found::Search(proto::SearchFound {
-                traces: hits.into_iter().map(encode_trace_hit).collect(),
-            })
-        }
+        PartialResult::Search(hits) => run_response::Found::Search(proto::SearchFound {
+            traces: hits.into_iter().map(encode_trace_hit).collect(),
+        }),
         PartialResult::Metrics(partials) => {
-            let marker = vec![proto::Accumulated::default(); compatibility_marker_count(plan)];
+            // A frontend of release 0.3.0 rejects fine buckets without this empty entry.
+            let marker = plan.uses_fine_buckets().then(proto::Accumulated::default);
             run_response::Found::Metrics(proto::MetricsFound {
                 accumulated: partials
                     .into_iter()
@@ -294,10 +276,11 @@ pub(crate) fn encode_output(
             spans: output.cost.spans,
             traces: output.cost.traces,
             cpu_nanoseconds,
-            ..proto::Cost::default()
         }),
         found: Some(partial_result),
+        // Without it, a frontend of release 0.3.0 repeats a job that has marks.
         applies_marks: true,
+        has_split_roots: true,
     }
 }
 
@@ -312,8 +295,7 @@ pub(crate) fn decode_output(
             PartialResult::Search(result.traces.into_iter().map(decode_trace_hit).collect())
         }
         (Some(run_response::Found::Metrics(result)), QueryPlan::Metrics(metrics))
-            if result.accumulated.len()
-                == metrics.plans.len() + compatibility_marker_count(question) =>
+            if result.accumulated.len() >= metrics.plans.len() =>
         {
             let partials = result.accumulated.into_iter().zip(&metrics.plans);
             PartialResult::Metrics(
@@ -321,11 +303,6 @@ pub(crate) fn decode_output(
                     .map(|(accumulated, plan)| decode_partial(accumulated, plan.empty_partial()))
                     .collect::<Result<_, _>>()?,
             )
-        }
-        (Some(run_response::Found::Metrics(_)), _) if question.uses_fine_buckets() => {
-            return Err(QueryError::Querier(
-                "a process of the cluster runs an older version of Takt, which does not support the `precise` hint; remove the hint until all processes are upgraded".to_owned(),
-            ));
         }
         (Some(run_response::Found::List(result)), QueryPlan::List(list)) => {
             let mut listed = list.empty_result();
@@ -475,8 +452,7 @@ fn encode_partial(partial: PartialMetrics) -> proto::Accumulated {
     let partial = partial.into_wire_form();
     proto::Accumulated {
         groups: partial.groups.into_iter().map(encode_group).collect(),
-        // A frontend that does not know undercounts must mark its result as partial.
-        groups_cut: partial.groups_truncated || !undercounts.is_empty(),
+        groups_cut: partial.groups_truncated,
         undercounts,
         exemplars: partial.exemplars.into_iter().map(encode_exemplar).collect(),
         sampling: Some(proto::Sampling {
@@ -512,6 +488,7 @@ fn decode_partial(
             .into_iter()
             .map(decode_group)
             .collect::<Result<_, _>>()?,
+        // A querier of release 0.3.0 also sets the flag for undercounts.
         groups_truncated: accumulated.groups_cut && accumulated.undercounts.is_empty(),
         exemplars: accumulated
             .exemplars

@@ -250,7 +250,6 @@ impl CellRequest {
             Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
         };
         let reasons: Vec<String> = header(PARTIAL_HEADER).into_iter().collect();
-        // A cell of an earlier release does not mark its limits, so they count as missing data.
         let (missing, limit_notices) = match head.headers.contains_key(LIMIT_ONLY_HEADER) {
             true => (Vec::new(), reasons),
             false => (reasons, Vec::new()),

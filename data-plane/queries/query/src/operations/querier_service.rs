@@ -35,10 +35,10 @@ impl QuerierService {
         let job = wire::decode_job(request)?;
         let context = RequestContext::new(&self.0);
         let running = context.begin_subquery(&job.meta.tenant);
-        let handle = job.plan.job_query_handle(running.handle());
+        let handle = running.handle();
         let plan = Arc::clone(&job.plan);
-        let output = job.run(&context, &handle).await?;
-        wire::encode_reply(context.workers(), output, plan, &handle).await
+        let output = job.run(&context, handle).await?;
+        wire::encode_reply(context.workers(), output, plan, handle).await
     }
 }
 
@@ -56,7 +56,7 @@ impl querier_service_server::QuerierService for QuerierService {
     }
 }
 
-/// Returns the status that makes a frontend of any version skip the job's block.
+/// Returns the status that makes a frontend skip the job's block.
 fn block_error_status(failure: &QueryError) -> Status {
     let mut status = Status::data_loss(failure.to_string());
     if let QueryError::StoreUnavailable(_) = failure {

@@ -20,7 +20,7 @@ use crate::executor::Executor;
 use crate::executor::context::RequestContext;
 use crate::executor::queriers::MAX_MESSAGE;
 use crate::jobs;
-use crate::jobs::run_jobs::query_local_segment;
+use crate::jobs::run_jobs::{query_local_segment, query_visible_spans};
 use crate::sources::columns::trace_ordinals;
 use crate::sources::recent::{
     RecentSnapshot, SegmentLocation, local_ingest_report, local_snapshot, standby_snapshot,
@@ -118,7 +118,6 @@ impl RecentSpansService {
             .for_dropped_traces()
             .filter(|_| request.dropped)
             .unwrap_or(context);
-        let is_standby = !request.standby_for.is_empty();
         let RecentSnapshot {
             lanes,
             segments,
@@ -183,7 +182,9 @@ impl RecentSpansService {
             news: news.collect(),
             oversized: trace.is_oversized,
             held_back: trace.has_buffered_spans,
-            is_standby,
+            // Without it, a frontend of release 0.3.0 discards the snapshot of a standby.
+            is_standby: !request.standby_for.is_empty(),
+            applies_masks: true,
         };
         Ok((opened, kept))
     }
@@ -200,10 +201,21 @@ impl RecentSpansService {
         match ask {
             Ask::Run(request) => {
                 let (plan, skip) = jobs::wire::decode_plan(request)?;
-                let handle = plan.job_query_handle(handle);
                 let output =
-                    query_local_segment(context, segment, Arc::clone(&plan), skip, &handle).await?;
-                let reply = jobs::wire::encode_reply(workers, output, plan, &handle).await?;
+                    query_local_segment(context, segment, Arc::clone(&plan), skip, handle).await?;
+                let reply = jobs::wire::encode_reply(workers, output, plan, handle).await?;
+                Ok(Answer::Run(reply))
+            }
+            Ask::MaskedRun(request) => {
+                let mask = Arc::new(wire::decode_mask(&request.rules)?);
+                let (plan, skip) = jobs::wire::decode_plan(request.run.unwrap_or_default())?;
+                // Exceeding the query's own memory limit would reveal the size of hidden spans.
+                let handle = &handle.without_query_memory_limit();
+
+                let location = SegmentLocation::Local(segment.clone());
+                let run = query_visible_spans(context, &location, &mask, &plan, &skip, handle);
+                let output = Box::pin(run).await?;
+                let reply = jobs::wire::encode_reply(workers, output, plan, handle).await?;
                 Ok(Answer::Run(reply))
             }
             Ask::Fetch(wanted) => {

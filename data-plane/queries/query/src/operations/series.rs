@@ -509,16 +509,11 @@ fn extrapolation_error_warning(partials: &[PartialMetrics]) -> Option<String> {
 
 /// Returns the reason for a partial result if a limit on the number of groups was exceeded.
 fn group_limit_notice(partial: &PartialMetrics) -> Option<String> {
-    partial.groups_truncated.then(|| match partial.limits.groups_per_attribute {
-        // Only queriers of earlier releases truncate the values of `compare()`.
-        Some(_) => format!(
-            "an attribute exceeds the limit of {} distinct values, so its most frequent values may be missing: compare fewer spans",
-            partial.limits.max_values()
-        ),
-        None => format!(
+    partial.groups_truncated.then(|| {
+        format!(
             "the query exceeds the limit of {} groups, so some groups are missing: group by an attribute with fewer values",
             partial.limits.groups
-        ),
+        )
     })
 }
 

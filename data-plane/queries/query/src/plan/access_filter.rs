@@ -43,6 +43,8 @@ impl CompiledAccessFilter {
 /// Selects the spans of one tenant that any of a caller's rules shows.
 #[derive(Debug)]
 pub(crate) struct SpanMask {
+    /// The rules before compilation, which jobs carry to other processes.
+    pub(crate) source: Vec<VisibilityRule>,
     rules: Vec<CompiledRule>,
     /// The columns that the rules test.
     pub(crate) columns: ScanRequest,
@@ -51,8 +53,8 @@ pub(crate) struct SpanMask {
 }
 
 impl SpanMask {
-    fn new(rules: &[VisibilityRule]) -> Self {
-        let rules = Vec::from_iter(rules.iter().map(CompiledRule::new));
+    pub(crate) fn new(source: &[VisibilityRule]) -> Self {
+        let rules = Vec::from_iter(source.iter().map(CompiledRule::new));
         let filters = rules.iter().flat_map(CompiledRule::filters).cloned();
         let columns = SpanConditions::new(filters.collect()).request();
 
@@ -62,6 +64,7 @@ impl SpanMask {
             takt_engine::span_conditions([&Pipeline::from_filter(Filter { expr })])
         });
         Self {
+            source: source.to_vec(),
             rules,
             columns,
             conditions: SpanConditions::new(conditions),

@@ -48,8 +48,7 @@ pub enum ReportContent {
     /// A time series for each service, endpoint, call, queue and error group, in coarse duration
     /// buckets. The selection's service and namespace have no effect on it.
     Timeline,
-    /// The part of the timeline with the error groups and the number of each service's requests. A
-    /// process of an earlier release counts the whole timeline instead.
+    /// The part of the timeline with the error groups and the number of each service's requests.
     Failures,
 }
 

@@ -353,9 +353,7 @@ fn live_traces(
     let hints = match &segment.location {
         _ if !needs_hints => SplitHints::default(),
         SegmentLocation::Local(segment) => SplitHints::from_spans(segment.columns()),
-        // A process of an earlier release sends no hints. Assume that its traces can have parts at any time.
-        SegmentLocation::Remote(remote) => (remote.split_hints.as_deref().cloned())
-            .unwrap_or_else(|| SplitHints::new([TimeRange::ALL], filter.clone())),
+        SegmentLocation::Remote(remote) => SplitHints::clone(&remote.split_hints),
     };
     NewTraces {
         filter,

@@ -78,9 +78,8 @@ pub(super) async fn mask_fragments(
     context.workers().run(handle, work).await
 }
 
-/// Returns the visible spans of a live segment, and the reservation of their memory.
-///
-/// The spans of another process are fetched, because an earlier release would not apply the mask.
+/// Returns the visible spans of a live segment, and the reservation of their memory. A segment of
+/// another process is fetched whole.
 pub(crate) async fn read_visible_segment(
     context: &RequestContext,
     location: &SegmentLocation,

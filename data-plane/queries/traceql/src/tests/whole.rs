@@ -402,6 +402,6 @@ fn the_span_time_hint_is_read_and_printed_without_quotes() {
     let quoted = r#"{ } | rate() with (span_time="end")"#;
     let explained = parse(quoted).unwrap_err().explain(quoted);
     assert!(explained.contains("without quotes"), "{explained}");
-    // To an earlier release, the hint looks like this one.
+    // No other hint accepts a bare word.
     parse("{ } | rate() with (unknown=end)").unwrap_err();
 }

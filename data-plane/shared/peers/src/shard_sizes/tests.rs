@@ -54,7 +54,7 @@ impl Cluster {
     fn exchange_reports(&self) {
         for report in Vec::from_iter(self.processes.values().map(ShardSizes::report)) {
             for process in self.processes.values() {
-                process.merge(Some(&report));
+                process.merge(&report);
                 process.forget_idle_tenants();
             }
         }
@@ -174,20 +174,6 @@ async fn a_failure_moves_only_the_traces_of_the_failed_process() {
     advance(WARM_UP).await;
     assert_eq!(without(&[]), shard[..1]);
     assert_eq!(without(&shard[..1]), shard[1..2]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn shards_are_those_of_earlier_releases_while_one_runs() {
-    let cluster = Cluster::warmed_up(12).await;
-    let shop = tenant("shop");
-    for process in cluster.processes.values() {
-        process.merge(None);
-    }
-    let earlier = cluster.view.tenant_member_numbers(&shop, |_| true);
-    assert_eq!(cluster.shard(&shop), earlier);
-
-    advance(OLD_PEER_TIMEOUT).await;
-    assert_eq!(cluster.shard(&shop).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

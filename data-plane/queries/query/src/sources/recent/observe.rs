@@ -25,8 +25,6 @@ pub struct IngestReport {
     pub anomalies: Vec<(u32, Anomaly)>,
     /// The rejections in the last hour, by reason.
     pub rejections: BTreeMap<String, RejectionCounts>,
-    /// The spans and bytes of `rejections`, for exchange with earlier releases. It is not merged.
-    refusals: BTreeMap<String, (u64, u64)>,
     /// The time (Unix seconds) and reason of the last rejection of the trace's spans.
     pub refused: Option<(u64, String)>,
     pub standing: Option<SamplerTraceStatus>,
@@ -65,15 +63,7 @@ impl IngestReport {
             }
         }
         self.anomalies.sort_by_key(|(_, it)| Reverse(it.since));
-        let mut rejections = other.rejections;
-        for (reason, (spans, bytes)) in other.refusals {
-            rejections.entry(reason).or_insert_with(|| RejectionCounts {
-                spans,
-                bytes,
-                ..RejectionCounts::default()
-            });
-        }
-        for (reason, counts) in rejections {
+        for (reason, counts) in other.rejections {
             self.rejections.entry(reason).or_default().add(counts);
         }
         self.refused = self.refused.take().max(other.refused);
@@ -148,13 +138,7 @@ pub(crate) async fn local_ingest_report(
 ) -> IngestReport {
     let (mut all, now) = (IngestReport::default(), executor.now());
     match (executor.rejections(), trace_id) {
-        (Some(refusals), None) => {
-            all.rejections = refusals.last_hour_counts(tenant, now);
-            for (reason, counts) in &all.rejections {
-                all.refusals
-                    .insert(reason.clone(), (counts.spans, counts.bytes));
-            }
-        }
+        (Some(refusals), None) => all.rejections = refusals.last_hour_counts(tenant, now),
         (Some(refusals), Some(id)) => {
             all.refused = refusals
                 .last_rejection(tenant, id)

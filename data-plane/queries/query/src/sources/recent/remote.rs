@@ -37,7 +37,9 @@ pub(crate) struct RemoteSegment {
     segment: u32,
     pub(super) block: Option<BlockId>,
     pub(crate) traces: Arc<[TraceFingerprint]>,
-    pub(crate) split_hints: Option<Arc<SplitHints>>,
+    pub(crate) split_hints: Arc<SplitHints>,
+    /// Whether the peer can apply a label policy. False only for release 0.3.0.
+    pub(crate) applies_masks: bool,
 }
 
 /// An open snapshot on a peer. The peer releases the snapshot when this value is dropped.
@@ -69,7 +71,7 @@ pub(super) async fn peer_snapshot(
 }
 
 /// Returns the recent spans of `journal` that another process reads as a standby. Returns `None` if
-/// that process does not respond, or runs a release without standbys.
+/// that process does not respond.
 pub(super) async fn peer_standby_snapshot(
     read: &JournalRead<'_>,
     peer: Peer,
@@ -106,7 +108,6 @@ async fn open_snapshot(
 ) -> Option<RecentSnapshot> {
     let wait = context.journal_wait();
     let tenant_count = request.tenants.len();
-    let needs_standby = !request.standby_for.is_empty();
     let open = async {
         let mut open = live_client(&peer).open(request).await?.into_inner();
         let opened = open.message().await?;
@@ -121,9 +122,6 @@ async fn open_snapshot(
             return None;
         }
     };
-    if opened.is_standby != needs_standby {
-        return None;
-    }
     let lanes = opened.lanes.iter().map(decode_lane);
     let lanes: Vec<_> = lanes.collect::<Option<_>>()?;
     let logs: Vec<_> = lanes
@@ -155,9 +153,8 @@ async fn open_snapshot(
                 segment,
                 block,
                 traces: message.traces.into(),
-                split_hints: serde_json::from_slice(&message.split_hints)
-                    .ok()
-                    .map(Arc::new),
+                split_hints: Arc::new(serde_json::from_slice(&message.split_hints).ok()?),
+                applies_masks: opened.applies_masks,
             }),
         };
         (tenant < tenant_count && lane < lanes.len()).then_some(())?;

@@ -1,13 +1,16 @@
-//! Converts spans, trace summaries and the progress of lanes to and from `takt.query.v1` messages.
+//! Converts spans, trace summaries, label policies and the progress of lanes to and from `takt.query.v1` messages.
 
 use takt_model::{BlockId, TraceId};
+use takt_policy::access_filter::VisibilityRule;
+use takt_policy::selector::Selector;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::{SpanColumns, TraceSummary, encode};
 use takt_wire::takt::query::v1 as proto;
 use uuid::Uuid;
 
 use super::LaneProgress;
-use crate::base::error::QueryError;
+use crate::base::error::{InvalidRequest, QueryError};
+use crate::plan::access_filter::SpanMask;
 
 /// Encodes the spans of the traces with the given ordinals.
 pub(crate) fn encode_spans(columns: &SpanColumns, traces: &[u32]) -> proto::Spans {
@@ -44,6 +47,34 @@ pub(super) fn decode_spans(spans: &proto::Spans) -> Result<SpanColumns, QueryErr
         }
     }
     Ok(columns)
+}
+
+pub(crate) fn encode_mask(mask: &SpanMask) -> Vec<proto::VisibilityRule> {
+    let texts = |selectors: &[Selector]| selectors.iter().map(Selector::to_string).collect();
+    let rules = mask.source.iter().map(|rule| proto::VisibilityRule {
+        allow: texts(&rule.allow),
+        deny: texts(&rule.deny),
+    });
+    rules.collect()
+}
+
+/// Compiles the label policy of a job. Fails if any selector is invalid.
+pub(crate) fn decode_mask(messages: &[proto::VisibilityRule]) -> Result<SpanMask, QueryError> {
+    let parse = |texts: &[String]| {
+        let selectors = texts.iter().map(|text| Selector::parse(text));
+        selectors.collect::<Result<Vec<_>, _>>().map_err(|reason| {
+            InvalidRequest::message(format!("cannot read the label policy of a job: {reason}"))
+        })
+    };
+
+    let mut rules = Vec::new();
+    for message in messages {
+        rules.push(VisibilityRule {
+            allow: parse(&message.allow)?,
+            deny: parse(&message.deny)?,
+        });
+    }
+    Ok(SpanMask::new(&rules))
 }
 
 pub(crate) fn encode_summary(head: TraceSummary) -> proto::Summary {

@@ -222,7 +222,7 @@ async fn a_copy_keeps_its_resolutions_if_a_snapshot_omits_them() {
     let copy = RuleStateStore::default();
     world.copy_to(&copy);
 
-    // The snapshot of an earlier release has no such field.
+    // A snapshot that an earlier release saved has no such field.
     let changes = world.board.snapshot(copy.version(), world.clock.now());
     let mut changes = serde_json::to_value(changes).unwrap();
     let unchanged = changes.as_object_mut().unwrap().remove("resolutions");
