@@ -33,6 +33,11 @@ pub struct Alert {
 pub enum AlertPhase {
     /// The series exists, but not yet for the rule's `for` duration.
     Pending,
+    /// The alert has fired, but its rule was then given a longer `for`, which has not passed yet.
+    /// It is not sent. Webhooks still have it open, so it must fire again or be resolved.
+    PendingAgain {
+        since: UnixNano,
+    },
     Firing {
         since: UnixNano,
         /// The time at which the series disappeared, if `keep_firing_for` keeps the alert firing.
@@ -175,6 +180,15 @@ impl Alerts {
         due.for_each(|alert| alert.sent_at = Some(at));
     }
 
+    /// Makes a notification due for each firing alert.
+    pub(crate) fn mark_firing_unsent(&mut self) {
+        for alert in self.0.values_mut() {
+            if matches!(alert.phase, AlertPhase::Firing { .. }) {
+                alert.sent_at = None;
+            }
+        }
+    }
+
     /// Returns a resolution at `at` for each alert that fired in `before`, and is now pending or
     /// gone. An evaluation that replays several results can resolve an alert and then replace it,
     /// before the resolution has been queued.
@@ -187,7 +201,8 @@ impl Alerts {
         let mut resolutions = Vec::new();
         for (labels, alert) in &before.0 {
             let phase_now = self.0.get(labels).map(|now| now.phase);
-            if let AlertPhase::Firing { since, .. } = alert.phase
+            if let AlertPhase::Firing { since, .. } | AlertPhase::PendingAgain { since } =
+                alert.phase
                 && matches!(phase_now, None | Some(AlertPhase::Pending))
             {
                 resolutions.push(AlertNotification {
@@ -208,7 +223,7 @@ impl Alerts {
         self.0.retain(|_, alert| match alert.phase {
             AlertPhase::Pending => false,
             AlertPhase::Resolved { .. } => true,
-            AlertPhase::Firing { since, .. } => {
+            AlertPhase::Firing { since, .. } | AlertPhase::PendingAgain { since } => {
                 alert.phase = AlertPhase::Resolved { since, at };
                 alert.sent_at = None;
                 true
@@ -279,6 +294,9 @@ impl Alert {
                     AlertPhase::Resolved { since, at }
                 };
             }
+            (AlertPhase::PendingAgain { since }, None) => {
+                self.phase = AlertPhase::Resolved { since, at };
+            }
             (AlertPhase::Resolved { .. }, Some(again)) => {
                 *self = again;
                 self.fire_if_ready(rule, at);
@@ -287,13 +305,23 @@ impl Alert {
                 self.update_value_and_annotations(again);
                 self.fire_if_ready(rule, at);
             }
-            (AlertPhase::Firing { since, .. }, Some(again)) => {
+            (
+                AlertPhase::Firing { since, .. } | AlertPhase::PendingAgain { since },
+                Some(again),
+            ) => {
                 self.update_value_and_annotations(again);
                 self.phase = AlertPhase::Firing {
                     since,
                     missing_since: None,
                 };
             }
+        }
+
+        if let AlertPhase::Firing { since, .. } = self.phase
+            && at.since(self.active_at) < rule.pending_for
+        {
+            self.phase = AlertPhase::PendingAgain { since };
+            self.sent_at = None;
         }
         true
     }
@@ -314,7 +342,11 @@ impl Alert {
 
     fn is_notification_due(&self, at: UnixNano, resend_policy: ResendPolicy) -> bool {
         let is_old = |sent_at| at.since(sent_at) >= resend_policy.resend_after;
-        self.phase != AlertPhase::Pending && self.sent_at.is_none_or(is_old)
+        let is_pending = matches!(
+            self.phase,
+            AlertPhase::Pending | AlertPhase::PendingAgain { .. }
+        );
+        !is_pending && self.sent_at.is_none_or(is_old)
     }
 
     fn to_notification(
@@ -325,7 +357,7 @@ impl Alert {
         resend_policy: ResendPolicy,
     ) -> Option<AlertNotification> {
         let (starts_at, ends_at) = match self.phase {
-            AlertPhase::Pending => return None,
+            AlertPhase::Pending | AlertPhase::PendingAgain { .. } => return None,
             AlertPhase::Firing { since, .. } => (since, at.plus(resend_policy.valid_for)),
             AlertPhase::Resolved { since, at } => (since, at),
         };

@@ -219,51 +219,18 @@ impl RuleGroupState {
         }
     }
 
-    /// Replaces the group's definition. Unchanged rules keep their state. Returns the final output of the rules that
-    /// were changed or removed.
-    pub fn replace_spec(
-        &mut self,
-        spec: Arc<RuleGroup>,
-        at: UnixNano,
-        pace: ResendPolicy,
-    ) -> RemovedRuleOutput {
-        let old = std::mem::replace(self, Self::new(spec));
-        let mut gone: Vec<_> = old.spec.rules.iter().zip(old.statuses).collect();
-        for (rule, standing) in self.spec.rules.iter().zip(&mut self.statuses) {
-            if let Some(same) = gone.iter().position(|(other, _)| *other == rule) {
-                (_, *standing) = gone.remove(same);
-            }
-        }
-        finalize_removed_rules(&old.spec.name, gone, at, pace)
-    }
-
-    /// Ends the group: resolves its firing alerts and marks its recorded series as stale.
+    /// Ends the group, and returns the resolutions of its alerts.
     #[must_use]
-    pub fn close(self, at: UnixNano, pace: ResendPolicy) -> RemovedRuleOutput {
-        let rules = self.spec.rules.iter().zip(self.statuses);
-        finalize_removed_rules(&self.spec.name, rules, at, pace)
-    }
-}
-
-fn finalize_removed_rules<'a>(
-    group: &str,
-    gone: impl IntoIterator<Item = (&'a Rule, RuleStatus)>,
-    at: UnixNano,
-    pace: ResendPolicy,
-) -> RemovedRuleOutput {
-    let mut output = RemovedRuleOutput::default();
-    for (_, standing) in gone {
-        match standing.state {
-            RuleState::Alerts(mut alerts) => {
+    pub fn close(self, at: UnixNano, pace: ResendPolicy) -> Vec<AlertNotification> {
+        let mut resolutions = Vec::new();
+        for status in self.statuses {
+            if let RuleState::Alerts(mut alerts) = status.state {
                 alerts.resolve_all(at);
-                output
-                    .notifications
-                    .extend(alerts.due_notifications(group, at, pace));
+                resolutions.extend(alerts.due_notifications(&self.spec.name, at, pace));
             }
-            RuleState::Recorded(mut recorded) => output.points.extend(recorded.mark_all_stale(at)),
         }
+        resolutions
     }
-    output
 }
 
 impl RuleStatus {

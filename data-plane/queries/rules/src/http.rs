@@ -262,7 +262,7 @@ impl<'a> RuleFilter<'a> {
 
 fn alert_json((labels, alert): (&Labels, &Alert)) -> Value {
     let (state, missing_since) = match alert.phase {
-        AlertPhase::Pending => ("pending", None),
+        AlertPhase::Pending | AlertPhase::PendingAgain { .. } => ("pending", None),
         AlertPhase::Firing { missing_since, .. } => ("firing", missing_since),
         AlertPhase::Resolved { .. } => ("inactive", None),
     };

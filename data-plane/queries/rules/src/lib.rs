@@ -25,6 +25,7 @@ mod links;
 mod metrics;
 mod query_permits;
 mod record;
+mod reload;
 mod ruler;
 mod schedule;
 mod settings;

@@ -3,7 +3,7 @@
 //! One loop decides what is due and drives the evaluations, so a group is never evaluated twice at once. The state of
 //! the groups is in the [`RuleStateStore`], which lets the loop resend alerts while their group waits for a query.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use crate::evaluation::EvaluationContext;
 use crate::evaluator::QueryEvaluator;
 use crate::group::RuleGroupState;
 use crate::metrics::Metrics;
+use crate::reload::{is_same_rule, reload_groups};
 use crate::schedule::GroupSchedule;
 use crate::settings::Settings;
 use crate::state_store::{RuleGroupKey, RuleStateStore};
@@ -68,15 +69,29 @@ struct RuleGroupDefinition {
 
 #[derive(Debug)]
 struct ScheduledRuleGroup {
-    /// The group's definition in the latest settings. `None` means that the group was deleted, and is removed once its
-    /// running evaluation ends.
+    /// The group's definition in the latest settings. `None` means that the group was deleted.
     desired: Option<RuleGroupDefinition>,
+    /// Whether `desired` has yet to be applied. Until then, no evaluation of the group starts.
+    is_changed: bool,
     is_running: bool,
     timing: GroupSchedule,
     due: UnixNano,
     /// The latest scheduled time for which the group's alerts were resent without an evaluation. It limits such resends
     /// to one per interval.
     resent: UnixNano,
+}
+
+impl ScheduledRuleGroup {
+    fn new(timing: GroupSchedule, due: UnixNano) -> Self {
+        Self {
+            desired: None,
+            is_changed: false,
+            is_running: false,
+            timing,
+            due,
+            resent: UnixNano(0),
+        }
+    }
 }
 
 impl<E: QueryEvaluator> Ruler<E> {
@@ -135,7 +150,7 @@ impl<E: QueryEvaluator> Ruler<E> {
 
 impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
     /// Makes this process the active ruler, which evaluates the rules. The previous ruler's state of a group is kept
-    /// only if the group still exists and its times are not far in the future.
+    /// only if the group or one of its rules still exists, and its times are not far in the future.
     fn begin(evaluation_context: &'a EvaluationContext<E>) -> Self {
         let (now, last_view) = (
             evaluation_context.now(),
@@ -144,15 +159,31 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         let desired = desired_groups(&last_view, evaluation_context.settings.multitenancy);
         let board = &evaluation_context.deps.board;
         let mut outdated = Vec::new();
+        let mut slots = BTreeMap::new();
         let discarded = board.activate_local_ruler(now, |key, shown, age| {
             let timing = GroupSchedule::new(shown.group.spec(), &evaluation_context.settings);
             if age > evaluation_context.resend_policy(timing).valid_for {
                 outdated.push(key.clone());
             }
+
             let mut rules = shown.group.rules();
-            desired.contains_key(key)
-                && rules.all(|(_, rule)| rule.applied_until <= Some(now.plus(MAX_CLOCK_SKEW)))
+            let is_kept = (desired.contains_key(key)
+                || has_desired_rule(&desired, &key.0, shown.group.spec()))
+                && rules.all(|(_, rule)| rule.applied_until <= Some(now.plus(MAX_CLOCK_SKEW)));
+            if is_kept {
+                // An inherited group first catches up with the evaluation that the previous ruler
+                // may have missed.
+                let timing = desired.get(key).map_or(timing, |it| {
+                    GroupSchedule::new(&it.spec, &evaluation_context.settings)
+                });
+                let slot = ScheduledRuleGroup::new(timing, timing.round_down(now));
+                slots.insert(key.clone(), slot);
+            }
+            is_kept
         });
+        for key in slots.keys() {
+            board.update(key, RuleGroupState::mark_rules_for_replay);
+        }
         // These alerts have expired in Alertmanager, but are still open at the webhooks. Resending
         // them could be a false alarm, and resolving them a false all-clear, so a query decides.
         for key in &outdated {
@@ -164,7 +195,6 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
             resolve_discarded_alerts(evaluation_context, &tenant, entry.group.clone(), now);
         }
 
-        let slots = BTreeMap::new();
         let mut term = Self {
             context: evaluation_context,
             slots,
@@ -191,63 +221,82 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         mut desired: BTreeMap<RuleGroupKey, RuleGroupDefinition>,
         now: UnixNano,
     ) {
+        for (key, definition) in &desired {
+            self.slots.entry(key.clone()).or_insert_with(|| {
+                let timing = GroupSchedule::new(&definition.spec, &self.context.settings);
+                ScheduledRuleGroup::new(timing, timing.next_after(now))
+            });
+        }
+
+        let mut changed_tenants = BTreeSet::new();
         for (key, slot) in &mut self.slots {
             slot.desired = desired.remove(key);
-        }
-        for (key, definition) in desired {
-            let timing = GroupSchedule::new(&definition.spec, &self.context.settings);
-            // An inherited group first catches up with the evaluation that the previous ruler may have missed.
-            let due = match self
-                .context
-                .deps
-                .board
-                .update(&key, RuleGroupState::mark_rules_for_replay)
-            {
-                Some(()) => timing.round_down(now),
-                None => timing.next_after(now),
+            slot.is_changed = match (&slot.desired, self.context.deps.board.get(key)) {
+                (Some(definition), Some(entry)) => *entry.group.spec() != definition.spec,
+                (None, _) | (_, None) => true,
             };
-            let slot = ScheduledRuleGroup {
-                desired: Some(definition),
-                is_running: false,
-                timing,
-                due,
-                resent: UnixNano(0),
-            };
-            self.slots.insert(key, slot);
+            if slot.is_changed {
+                changed_tenants.insert(key.0.clone());
+            }
         }
-        let keys: Vec<RuleGroupKey> = self.slots.keys().cloned().collect();
-        keys.iter().for_each(|key| self.reconcile_group(key, now));
+
+        for tenant in &changed_tenants {
+            self.apply_changes(tenant, now);
+        }
+        self.report_group_count();
     }
 
-    /// Creates, changes or removes the group `key` to match the latest settings. Does nothing while the group is being
-    /// evaluated.
-    fn reconcile_group(&mut self, key: &RuleGroupKey, now: UnixNano) {
-        let Some(slot) = self.slots.get_mut(key).filter(|slot| !slot.is_running) else {
+    /// Creates, replaces and removes the changed groups of `tenant`. They change together, because a
+    /// rule can move between them, so this does nothing while one of them is being evaluated.
+    fn apply_changes(&mut self, tenant: &TenantId, now: UnixNano) {
+        let context = self.context;
+        let board = &context.deps.board;
+        let changed: Vec<_> = self
+            .slots
+            .range_mut((tenant.clone(), String::new())..)
+            .take_while(|(key, _)| key.0 == *tenant)
+            .filter(|(_, slot)| slot.is_changed)
+            .collect();
+        if changed.iter().any(|(_, slot)| slot.is_running) {
             return;
-        };
-        let (desk, board) = (self.context, &self.context.deps.board);
-        let pace = desk.resend_policy(slot.timing);
-        match (&slot.desired, board.get(key)) {
-            (None, _) => {
-                let output = board.remove(key).map(|group| group.close(now, pace));
-                desk.queue_removed_rule_output(&key.0, output.unwrap_or_default());
-                self.slots.remove(key);
-            }
-            (Some(desired), Some(shown)) if *shown.group.spec() == desired.spec => {}
-            (Some(RuleGroupDefinition { spec, list }), shown) => {
-                let new = || RuleGroupState::new(Arc::clone(spec));
-                let mut group = shown.map_or_else(new, |shown| shown.group.clone());
-                let output = group.replace_spec(Arc::clone(spec), now, pace);
-                let timing = GroupSchedule::new(spec, &desk.settings);
-                board.put(key.clone(), group, list.clone(), timing.interval);
-                desk.queue_removed_rule_output(&key.0, output);
-                if timing != slot.timing {
-                    (slot.timing, slot.due) = (timing, timing.next_after(now));
-                }
+        }
+
+        let (mut former, mut specs) = (Vec::new(), Vec::new());
+        let (mut remaining, mut deleted) = (Vec::new(), Vec::new());
+        for (key, slot) in changed {
+            former.extend(board.get(key).map(|entry| entry.group.clone()));
+            let Some(definition) = &slot.desired else {
+                deleted.push(key.clone());
+                continue;
+            };
+            let timing = GroupSchedule::new(&definition.spec, &context.settings);
+            specs.push(Arc::clone(&definition.spec));
+            remaining.push((key.clone(), definition.list.clone(), timing));
+
+            slot.is_changed = false;
+            if timing != slot.timing {
+                (slot.timing, slot.due) = (timing, timing.next_after(now));
             }
         }
+
+        let (groups, output) = reload_groups(&former, &specs, &context.settings, now);
+        for ((key, list, timing), group) in remaining.iter().zip(groups) {
+            board.put(key.clone(), group, list.clone(), timing.interval);
+        }
+        for key in &deleted {
+            board.remove(key);
+            self.slots.remove(key);
+        }
+
+        context.queue_removed_rule_output(tenant, output);
+        for (key, _, timing) in &remaining {
+            context.resend_due_alerts(key, *timing);
+        }
+    }
+
+    fn report_group_count(&self) {
         let groups = i64::try_from(self.slots.len()).unwrap_or(i64::MAX);
-        desk.deps.metrics.groups.set(groups);
+        self.context.deps.metrics.groups.set(groups);
     }
 
     /// Resets the groups whose state has times in the future because the clock was set back. It detects such a group by
@@ -270,7 +319,7 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
     /// Marks the due groups as running. Returns them with their scheduled time, the most overdue first.
     fn start_due_groups(&mut self, now: UnixNano) -> Vec<(RuleGroupKey, GroupSchedule, UnixNano)> {
         let slots = self.slots.iter_mut();
-        let due = slots.filter(|(_, slot)| !slot.is_running && slot.due <= now);
+        let due = slots.filter(|(_, slot)| !slot.is_running && !slot.is_changed && slot.due <= now);
         let mut due: Vec<_> = due.collect();
         due.sort_by_key(|(_, slot)| slot.due);
         let started = due.into_iter().map(|(key, slot)| {
@@ -304,8 +353,11 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
             let (due, missed) = slot.timing.next_skipping_missed(slot.due, now);
             (slot.due, slot.is_running) = (due, false);
             self.context.deps.metrics.missed.inc_by(missed);
+            if slot.is_changed {
+                self.apply_changes(&key.0, now);
+                self.report_group_count();
+            }
         }
-        self.reconcile_group(key, now);
     }
 }
 
@@ -332,7 +384,7 @@ fn resolve_discarded_alerts<E>(
         valid_for: Duration::ZERO,
     };
     let board = &context.deps.board;
-    let mut resolutions = group.close(now, at_once).notifications;
+    let mut resolutions = group.close(now, at_once);
     board
         .contents()
         .remove_early_resolutions(tenant, &mut resolutions);
@@ -341,6 +393,19 @@ fn resolve_discarded_alerts<E>(
     for outbox in outboxes.filter(|outbox| outbox.is_webhook()) {
         let _counted_as_lost = outbox.push(tenant, &resolutions);
     }
+}
+
+/// Whether some group of `tenant` in `desired` has one of the rules of `group`.
+fn has_desired_rule(
+    desired: &BTreeMap<RuleGroupKey, RuleGroupDefinition>,
+    tenant: &TenantId,
+    group: &RuleGroup,
+) -> bool {
+    desired
+        .iter()
+        .filter(|(key, _)| key.0 == *tenant)
+        .flat_map(|(_, definition)| &definition.spec.rules)
+        .any(|rule| group.rules.iter().any(|it| is_same_rule(it, rule)))
 }
 
 /// Returns the groups to evaluate: those of all active and suspended tenants, or of the single tenant.

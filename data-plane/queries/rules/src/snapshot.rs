@@ -93,6 +93,9 @@ struct StoredAlert {
     fired_at: Option<u64>,
     missing_since: Option<u64>,
     resolved_at: Option<u64>,
+    /// Whether a longer `for` has paused the alert. A release without this field reads it as firing.
+    #[serde(default)]
+    is_pending_again: bool,
 }
 
 impl RuleStateSnapshot {
@@ -243,6 +246,7 @@ impl StoredAlert {
     fn new((labels, alert): (&Labels, &Alert)) -> Self {
         let (fired_at, missing_since, resolved_at) = match alert.phase {
             AlertPhase::Pending => (None, None, None),
+            AlertPhase::PendingAgain { since } => (Some(since.0), None, None),
             AlertPhase::Firing {
                 since,
                 missing_since,
@@ -257,6 +261,7 @@ impl StoredAlert {
             fired_at,
             missing_since,
             resolved_at,
+            is_pending_again: matches!(alert.phase, AlertPhase::PendingAgain { .. }),
         }
     }
 
@@ -265,6 +270,7 @@ impl StoredAlert {
     fn restore(self) -> (Labels, Alert) {
         let phase = match (self.fired_at.map(UnixNano), self.resolved_at.map(UnixNano)) {
             (None, _) => AlertPhase::Pending,
+            (Some(since), None) if self.is_pending_again => AlertPhase::PendingAgain { since },
             (Some(since), None) => AlertPhase::Firing {
                 since,
                 missing_since: self.missing_since.map(UnixNano),

@@ -324,8 +324,7 @@ impl RuleStateStore {
         Some(change(&mut GroupUpdate { contents: all, key }))
     }
 
-    pub(crate) fn remove(&self, key: &RuleGroupKey) -> Option<RuleGroupState> {
-        let shown = self.0.write().groups.remove(key)?;
-        Some(Arc::unwrap_or_clone(shown).group)
+    pub(crate) fn remove(&self, key: &RuleGroupKey) {
+        self.0.write().groups.remove(key);
     }
 }

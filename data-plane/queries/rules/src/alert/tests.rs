@@ -46,7 +46,7 @@ fn life(fields: &str, presence: &str) -> String {
         }
         match alerts.0.values().next().map(|alert| alert.phase) {
             None => '-',
-            Some(AlertPhase::Pending) => 'p',
+            Some(AlertPhase::Pending | AlertPhase::PendingAgain { .. }) => 'p',
             Some(AlertPhase::Firing {
                 missing_since: None,
                 ..
@@ -81,6 +81,19 @@ fn a_kept_alert_bridges_gaps() {
         life(r#","for":"1m","keep_firing_for":"2m""#, "x.xx.x"),
         "p-pFKF"
     );
+}
+
+#[test]
+fn an_edited_for_counts_from_the_appearance_of_the_series() {
+    let mut alerts = Alerts::default();
+    let mut firing = Vec::new();
+    for (number, pending_for) in (0..).zip(["1h", "1m", "3m", "3m"]) {
+        let rule = rule(&format!(r#","for":"{pending_for}""#));
+        let found = [series("a", 1.0)];
+        alerts.evaluate(&rule, minute(number), &found).unwrap();
+        firing.push(alerts.is_firing());
+    }
+    assert_eq!(firing, [false, true, false, true]);
 }
 
 #[test]

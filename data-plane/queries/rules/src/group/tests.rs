@@ -86,27 +86,6 @@ fn more_series_than_the_limit_are_an_error() {
 }
 
 #[test]
-fn a_rule_that_stays_keeps_its_state_and_one_that_goes_is_closed() {
-    let mut group = RuleGroupState::new(spec(BOTH));
-    for index in [0, 1] {
-        group
-            .apply_query_result(index, tick(100), &[sample("a", 1.0)])
-            .unwrap();
-    }
-    group.status_mut(0).replayed = true;
-    let other = spec(r#""rules":[{"record":"new","expr":"z"},{"alert":"A","expr":"x"}]"#);
-    let output = group.replace_spec(other, UnixNano::from_secs(110), PACE);
-    assert_eq!(output.notifications, []);
-    assert_eq!(output.points.len(), 1, "the end of the series of `r`");
-    assert!(group.status_mut(1).replayed);
-    assert_eq!(group.due_notifications(1, tick(120).at, PACE).len(), 1);
-
-    let output = group.replace_spec(spec(r#""rules":[]"#), UnixNano::from_secs(130), PACE);
-    assert_eq!(output.notifications[0].group, "g");
-    assert_eq!(output.notifications[0].ends_at, UnixNano::from_secs(130));
-}
-
-#[test]
 fn a_sample_supplies_the_annotations_that_its_rule_does_not_set() {
     let rules = r#""rules":[{"alert":"A","expr":"x","annotations":{"summary":"rule"}}]"#;
     let mut group = RuleGroupState::new(spec(rules));
@@ -135,12 +114,7 @@ fn only_resolutions_of_alerts_that_the_same_tenant_fires_are_removed() {
             .unwrap();
         group
     };
-    let resolution = |service: &str| {
-        firing(service)
-            .close(tick(110).at, PACE)
-            .notifications
-            .remove(0)
-    };
+    let resolution = |service: &str| firing(service).close(tick(110).at, PACE).remove(0);
 
     let store = RuleStateStore::default();
     for (tenant, service) in [("one", "a"), ("two", "b")] {

@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 mod alertmanagers;
+mod edits;
 mod fairness;
 mod takeover;
 mod webhooks;

@@ -6,7 +6,7 @@ use crate::snapshot::RuleStateVersion;
 
 const HOUR: u64 = 3600;
 
-fn settings() -> Settings {
+pub(super) fn settings() -> Settings {
     let mut settings = Settings::default();
     let webhook = Webhook {
         endpoint: Endpoint {
@@ -21,7 +21,7 @@ fn settings() -> Settings {
 
 /// Starts a ruler whose alert fires from 10 s until `until`. The webhook accepts the first
 /// notification.
-async fn start_firing(until: u64) -> World {
+pub(super) async fn start_firing(until: u64) -> World {
     let tenants = view(&[("single-tenant", ALERT, TenantState::Active)]);
     let world = World::with(tenants, present(0..until), settings());
     world.pass_to(11).await;
