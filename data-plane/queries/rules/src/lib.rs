@@ -17,6 +17,7 @@ mod alert;
 mod deliver;
 mod evaluation;
 mod evaluator;
+mod failing_rules;
 mod group;
 mod http;
 mod incidents;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use takt_follower::{TenantState, View, ViewHandle};
+use takt_kit::rate::Throttle;
 use takt_kit::{Clock, Problems, Tasks};
 use takt_model::rules::RuleGroup;
 use takt_model::{RuleGroups, TenantId, UnixNano};
@@ -20,6 +21,7 @@ use tokio::time::sleep;
 use crate::alert::ResendPolicy;
 use crate::evaluation::EvaluationContext;
 use crate::evaluator::QueryEvaluator;
+use crate::failing_rules;
 use crate::group::RuleGroupState;
 use crate::metrics::Metrics;
 use crate::reload::{is_same_rule, reload_groups};
@@ -29,6 +31,8 @@ use crate::state_store::{RuleGroupKey, RuleStateStore};
 
 /// Interval at which the ruler checks this process's copy of the settings (the view) for changed rules.
 const VIEW_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time between two scans of all rules for failures.
+const FAILURE_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum clock difference between this ruler and the one that it takes over from. If a group's last evaluation lies
 /// further in the future, the group's saved state is discarded.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60);
@@ -58,6 +62,7 @@ struct ActiveRuler<'a, E: QueryEvaluator> {
     last_view: Arc<View>,
     /// When the scheduling loop last ran.
     last_round: UnixNano,
+    failure_scans: Throttle,
 }
 
 /// A rule group's definition, together with the list of all rule groups of its tenant.
@@ -124,6 +129,7 @@ impl<E: QueryEvaluator> Ruler<E> {
                 running.push(self.evaluate(key, timing, at));
             }
             term.resend_overdue_group_alerts(now);
+            term.report_failing_rules();
             let wait = term.time_until_next_wakeup(now);
             tokio::select! {
                 biased;
@@ -200,6 +206,7 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
             slots,
             last_view,
             last_round: now,
+            failure_scans: Throttle::once_per(FAILURE_SCAN_INTERVAL),
         };
         term.apply_definitions(desired, now);
         term
@@ -341,6 +348,14 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         }
     }
 
+    fn report_failing_rules(&self) {
+        if self.failure_scans.allow() {
+            let deps = &self.context.deps;
+            let problem = failing_rules::problem(&deps.board.contents());
+            deps.problems.set(failing_rules::PROBLEM_KIND, problem);
+        }
+    }
+
     fn time_until_next_wakeup(&self, now: UnixNano) -> Duration {
         let coming = self.slots.values().filter(|slot| slot.due > now);
         let waits = coming.map(|slot| slot.due.since(now));
@@ -368,6 +383,10 @@ impl<E: QueryEvaluator> Drop for ActiveRuler<'_, E> {
         let current_at = self.context.now().min(overdue);
         self.context.deps.board.deactivate_local_ruler(current_at);
         self.context.deps.metrics.groups.set(0);
+        self.context
+            .deps
+            .problems
+            .set(failing_rules::PROBLEM_KIND, None);
     }
 }
 

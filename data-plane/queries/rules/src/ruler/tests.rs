@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 mod alertmanagers;
 mod edits;
+mod failures;
 mod fairness;
 mod takeover;
 mod webhooks;

@@ -92,6 +92,7 @@ pub(super) struct World {
     pub(super) other_notices: Vec<Outbox>,
     pub(super) points: SampleQueue,
     pub(super) metrics: Metrics,
+    pub(super) problems: Problems,
     pub(super) tasks: Tasks,
     pub(super) clock: Ticking,
 }
@@ -128,6 +129,7 @@ impl World {
         board: RuleStateStore,
     ) -> Self {
         let (tasks, metrics) = (Tasks::default(), Metrics::default());
+        let problems = Problems::default();
         let small = Settings {
             queue_capacity: 3,
             ..Settings::default()
@@ -159,7 +161,7 @@ impl World {
                 view: view.clone(),
                 clock: Arc::new(clock.clone()),
                 metrics: metrics.clone(),
-                problems: Problems::default(),
+                problems: problems.clone(),
                 board: board.clone(),
             },
             deliveries: Deliveries {
@@ -188,6 +190,7 @@ impl World {
             other_notices,
             points,
             metrics,
+            problems,
             tasks,
             clock,
         }
