@@ -26,7 +26,8 @@ pub(crate) use replay::deliver;
 use replay::replay;
 
 /// Replays trace files: OTLP protobuf frames, OTLP JSON, Jaeger, Zipkin, Tracetest, F5 JSON lines, Nezha CSV.
-/// Also reads the traces that Takt, Tempo and Grafana export. Files may be compressed with gzip or zstd.
+/// Also reads the traces that Takt, Tempo and Grafana export, and the files of the Collector's file exporter.
+/// Files may be compressed with gzip or zstd.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Args {
     /// Files to replay, in this order.

@@ -1,6 +1,7 @@
 //! Reads trace files in all supported formats, and converts them to OTLP.
 
 mod attributes;
+mod compression;
 mod flat;
 mod frames;
 mod ids;
@@ -9,6 +10,7 @@ mod json;
 mod llm;
 mod nezha;
 mod otlp_json;
+mod signal;
 mod skipped;
 mod tracetest;
 mod zipkin;
@@ -32,7 +34,7 @@ const START_BYTES: u64 = 64 << 10;
 /// A format of trace files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum TraceFileFormat {
-    /// OTLP protobuf export requests, each prefixed with its length as a little-endian u32, or one trace without a prefix.
+    /// OTLP protobuf export requests, each prefixed with its length as a u32 in either byte order, or one trace without a prefix.
     OtlpProto,
     /// OTLP/JSON export requests, or traces as Takt, Tempo and Grafana export them.
     OtlpJson,
@@ -89,7 +91,7 @@ fn open_chunks(
         path != Path::new("-") || path.exists(),
         "reading from standard input is not supported; save the spans to a file"
     );
-    let mut file = decompress(BufReader::new(File::open(path)?))?;
+    let mut file = compression::decompress(BufReader::new(File::open(path)?))?;
     let mut start = Vec::new();
     (&mut file).take(START_BYTES).read_to_end(&mut start)?;
     let (text, is_utf16) = (encoding::decode_lossy(&start), encoding::is_utf16(&start));
@@ -97,10 +99,12 @@ fn open_chunks(
         Some(format) => format,
         None => detect_format(&start, &text)?,
     };
+    let has_frames = frames::starts_with_frame(&start);
     let file: FileReader = Box::new(Cursor::new(start).chain(file));
     let mut skipped = SkippedSpans::default();
     let resources = match format {
         TraceFileFormat::OtlpProto => return frames::read_chunks(file),
+        TraceFileFormat::OtlpJson if has_frames => return frames::read_chunks(file),
         TraceFileFormat::Nezha if is_utf16 => {
             return nezha::read_chunks(Cursor::new(read_text(file)?), &text);
         }
@@ -138,22 +142,9 @@ fn read_text(mut file: FileReader) -> std::io::Result<String> {
 
 type FileReader = Box<dyn BufRead + Send>;
 
-/// Decompresses gzip or zstd, which it detects from the first bytes rather than the file name.
-fn decompress(mut file: BufReader<File>) -> anyhow::Result<FileReader> {
-    let start = file.fill_buf()?;
-    Ok(if start.starts_with(&[0x1f, 0x8b, 0x08]) {
-        Box::new(BufReader::new(flate2::bufread::MultiGzDecoder::new(file)))
-    } else if start.starts_with(&[0x28, 0xb5, 0x2f, 0xfd]) {
-        Box::new(BufReader::new(zstd::Decoder::with_buffer(file)?))
-    } else {
-        Box::new(file)
-    })
-}
-
 /// Detects the format from the start of a file, given as bytes and as text.
 fn detect_format(start: &[u8], text: &str) -> anyhow::Result<TraceFileFormat> {
-    // A length prefix can begin with `{` or a byte order mark. Field 1 of the message follows it.
-    if matches!(start, [_, _, _, 0..=8, 0x0a, 1..=0xff, ..]) {
+    if frames::starts_with_frame(start) {
         return Ok(TraceFileFormat::OtlpProto);
     }
     let is_json = text.trim_start().starts_with(['{', '[']);
@@ -207,10 +198,7 @@ fn has_container_key(json: &str, key: &str, bracket: char) -> bool {
 
 /// Detects a JSON format by the earliest key that is characteristic of one format.
 fn detect_json_format(start: &str) -> Option<TraceFileFormat> {
-    const SIGNS: [(&str, TraceFileFormat); 10] = [
-        ("\"batches\"", TraceFileFormat::OtlpJson),
-        ("\"resourceSpans\"", TraceFileFormat::OtlpJson),
-        ("\"resource_spans\"", TraceFileFormat::OtlpJson),
+    const SIGNS: [(&str, TraceFileFormat); 7] = [
         ("\"RootSpan\"", TraceFileFormat::Tracetest),
         ("\"processes\"", TraceFileFormat::Jaeger),
         ("\"spanID\"", TraceFileFormat::Jaeger),
@@ -219,9 +207,13 @@ fn detect_json_format(start: &str) -> Option<TraceFileFormat> {
         ("\"traceId\"", TraceFileFormat::Zipkin),
         ("\"localEndpoint\"", TraceFileFormat::Zipkin),
     ];
+    let otlp_signs = otlp_json::top_level_keys()
+        .map(|key| (start.find(&format!("\"{key}\"")), TraceFileFormat::OtlpJson));
     SIGNS
         .iter()
-        .filter_map(|(key, format)| Some((start.find(key)?, *format)))
+        .map(|(key, format)| (start.find(key), *format))
+        .chain(otlp_signs)
+        .filter_map(|(at, format)| Some((at?, format)))
         .min_by_key(|(at, _)| *at)
         .map(|(_, format)| format)
 }

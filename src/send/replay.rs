@@ -37,6 +37,8 @@ pub(crate) struct ReplaySummary {
     pub(crate) unsent: u64,
     /// Invalid spans in the files. They are not counted in `spans`.
     pub(crate) skipped: u64,
+    /// Requests in the files that have logs, metrics or profiles.
+    pub(crate) other_signals: u64,
     /// Some of the reasons why spans were rejected, unsent or skipped.
     pub(crate) reasons: BTreeSet<String>,
     /// Some of the warnings in responses that rejected no spans.
@@ -134,6 +136,7 @@ pub(crate) async fn replay(
     sum.is_stopped = client.has_given_up();
     sum.files = read.files;
     sum.skipped = read.skipped.count;
+    sum.other_signals = read.skipped.other_signals;
     sum.reasons.extend(read.skipped.reasons);
     sum.traces = read.traces.len() as u64;
     sum.seconds = started.elapsed().as_secs_f64();
@@ -292,9 +295,15 @@ impl ReplaySummary {
     /// Checks that every span was delivered.
     ///
     /// # Errors
-    /// Fails if spans were rejected, unsent or skipped. The error counts each kind.
+    /// Fails if spans were rejected, unsent or skipped. The error counts each kind. Also fails if the files have only
+    /// other signals.
     pub(super) fn ensure_all_delivered(&self) -> anyhow::Result<()> {
         let total = self.spans + self.skipped;
+        anyhow::ensure!(
+            total > 0 || self.other_signals == 0,
+            "the files have no spans, only logs, metrics or profiles"
+        );
+
         let failures = [
             (self.rejected, "were rejected"),
             (self.unsent, "could not be delivered"),
@@ -339,6 +348,13 @@ impl fmt::Display for ReplaySummary {
             if number > 0 {
                 writeln!(f, "{name:<9} {number}")?;
             }
+        }
+        if self.other_signals > 0 {
+            let count = self.other_signals;
+            writeln!(
+                f,
+                "ignored   {count} (requests with logs, metrics or profiles)"
+            )?;
         }
         writeln!(f, "seconds   {:.3}", self.seconds)?;
         writeln!(f, "spans/s   {:.0}", self.spans_per_second())?;

@@ -1,5 +1,6 @@
 //! Tests of `takt send`: how files are converted, what reaches the endpoint, and how rejections are handled.
 
+mod collector_files;
 mod endpoint;
 mod exports;
 mod formats;

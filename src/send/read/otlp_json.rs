@@ -1,24 +1,73 @@
 //! OTLP JSON: export requests, and the traces that Takt, Tempo, Grafana and Jaeger's API v3 return.
 
+use std::collections::HashMap;
+
 use anyhow::Context as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
 use prost::Message as _;
+use serde::de::IgnoredAny;
 use takt_trace::decode::ProtobufError;
 use takt_trace::encode::from_otlp_json;
 use takt_trace::scan::scan;
 
 use super::{SkippedSpans, json};
 
+/// Keys of a request with spans.
+const REQUEST_KEYS: &[&str] = &["resourceSpans", "resource_spans", "batches"];
+/// Keys of one resource with spans, which some tools write without a request around it.
+const RESOURCE_KEYS: &[&str] = &["scopeSpans", "scope_spans", "instrumentationLibrarySpans"];
+/// Keys of a request or a resource with logs, metrics or profiles.
+const OTHER_SIGNAL_KEYS: &[&str] = &[
+    "resourceLogs",
+    "resource_logs",
+    "scopeLogs",
+    "scope_logs",
+    "resourceMetrics",
+    "resource_metrics",
+    "scopeMetrics",
+    "scope_metrics",
+    "resourceProfiles",
+    "resource_profiles",
+    "scopeProfiles",
+    "scope_profiles",
+];
+
+/// Returns the keys by which a file is recognized as OTLP JSON.
+pub(super) fn top_level_keys() -> impl Iterator<Item = &'static str> {
+    [REQUEST_KEYS, RESOURCE_KEYS, OTHER_SIGNAL_KEYS]
+        .into_iter()
+        .flatten()
+        .copied()
+}
+
 pub(super) fn read_spans(
     file: &str,
     skipped: &mut SkippedSpans,
 ) -> anyhow::Result<Vec<ResourceSpans>> {
-    let convert = |text: &str| from_otlp_json(to_standard_otlp(text).as_bytes());
     let mut all = Vec::new();
     for item in json::split_items(file, &["trace", "result"])? {
+        // If the item is not an object, the conversion reports that.
+        let members: HashMap<String, IgnoredAny> = serde_json::from_str(item).unwrap_or_default();
+        let has_any = |keys: &[&str]| keys.iter().any(|key| members.contains_key(*key));
+        let is_request = has_any(REQUEST_KEYS);
+        let is_resource = !is_request && has_any(RESOURCE_KEYS);
+        if has_any(OTHER_SIGNAL_KEYS) {
+            skipped.other_signals += 1;
+            if !is_request && !is_resource {
+                continue;
+            }
+        }
+
+        let convert = |text: &str| {
+            let mut text = to_standard_otlp(text);
+            if is_resource {
+                text = format!("{{\"resourceSpans\":[{text}]}}");
+            }
+            from_otlp_json(text.as_bytes())
+        };
         let request = convert(item).or_else(|_| convert(&json::pad_to_file_position(file, item)));
         let mut request = request.context("the file is not OTLP JSON")?;
         let mut number = 0;

@@ -1,4 +1,4 @@
-//! Invalid spans that a reader has left out.
+//! Invalid spans and other signals that a reader has left out.
 
 use std::path::Path;
 
@@ -11,6 +11,8 @@ const MAX_REASONS: usize = 5;
 pub(in crate::send) struct SkippedSpans {
     pub(in crate::send) count: u64,
     pub(in crate::send) reasons: Vec<String>,
+    /// Number of requests with logs, metrics or profiles. They are not errors, and are not part of `count`.
+    pub(in crate::send) other_signals: u64,
 }
 
 impl SkippedSpans {
@@ -25,6 +27,7 @@ impl SkippedSpans {
     /// Adds the spans that were skipped in `file`.
     pub(in crate::send) fn append(&mut self, file: &Path, other: Self) {
         self.count += other.count;
+        self.other_signals += other.other_signals;
         let reasons = other.reasons.iter();
         self.reasons
             .extend(reasons.map(|reason| format!("`{}`: {reason}", file.display())));
