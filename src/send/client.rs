@@ -13,13 +13,13 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
-use takt_kit::{Backoff, retry_after};
+use takt_kit::{Backoff, Clock as _, SystemClock};
+use takt_receive::RetryAdvice;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
-use tonic_types::StatusExt as _;
 
 use crate::codec::BytesCodec;
 
@@ -70,13 +70,6 @@ pub(super) struct SendOutcome {
 struct SendAttemptError {
     message: String,
     retry: RetryAdvice,
-}
-
-#[derive(Debug, Clone, Copy)]
-enum RetryAdvice {
-    Never,
-    /// Retry after the delay that the server requested or, if it gave none, with the client's own backoff.
-    After(Option<Duration>),
 }
 
 impl OtlpClient {
@@ -135,7 +128,7 @@ impl OtlpClient {
             };
             let left = deadline.saturating_duration_since(Instant::now());
             // The last attempt is at the deadline, unless the endpoint has asked for a longer wait.
-            let wait = hint.unwrap_or_else(|| backoff.next_delay().min(left));
+            let wait = hint.max(backoff.next_delay().min(left));
             if left.is_zero() || wait > left {
                 if self.successes.load(Ordering::Relaxed) == successes_before {
                     self.given_up.cancel();
@@ -251,10 +244,11 @@ async fn attempt_http(
 ) -> Result<ExportTraceServiceResponse, SendAttemptError> {
     let lost = |error: reqwest::Error| SendAttemptError {
         message: format!("{:#}", anyhow::Error::from(error)),
-        retry: RetryAdvice::After(None),
+        retry: RetryAdvice::WITH_BACKOFF,
     };
     let response = client.post(url).body(request).send().await.map_err(lost)?;
-    let (status, hint) = (response.status(), retry_after(response.headers()));
+    let status = response.status();
+    let retry = RetryAdvice::from_http(status, response.headers(), SystemClock.now());
     let body = response.bytes().await.map_err(lost)?;
     if status.is_success() {
         return ExportTraceServiceResponse::decode(body).map_err(|error| SendAttemptError {
@@ -264,13 +258,7 @@ async fn attempt_http(
     }
     Err(SendAttemptError {
         message: format!("{status}: {}", error_message(&body)),
-        retry: match status {
-            StatusCode::TOO_MANY_REQUESTS
-            | StatusCode::BAD_GATEWAY
-            | StatusCode::SERVICE_UNAVAILABLE
-            | StatusCode::GATEWAY_TIMEOUT => RetryAdvice::After(hint),
-            _ => RetryAdvice::Never,
-        },
+        retry,
     })
 }
 
@@ -312,7 +300,7 @@ async fn attempt_grpc(
     let mut client = Grpc::new(channel);
     client.ready().await.map_err(|error| SendAttemptError {
         message: format!("{:#}", anyhow::Error::from(error)),
-        retry: RetryAdvice::After(None),
+        retry: RetryAdvice::WITH_BACKOFF,
     })?;
     let request = tonic::Request::from_parts(metadata, tonic::Extensions::default(), request);
     let response = client.unary(request, PathAndQuery::from_static(EXPORT), BytesCodec);
@@ -323,29 +311,26 @@ async fn attempt_grpc(
 
 /// Classifies a gRPC status as retryable or not, following the OTLP specification. Transport errors are retryable too.
 fn classify_status(status: &tonic::Status) -> SendAttemptError {
-    use tonic::Code::{
-        Aborted, Cancelled, DataLoss, DeadlineExceeded, OutOfRange, ResourceExhausted, Unavailable,
+    let retry = match RetryAdvice::from_grpc(status) {
+        RetryAdvice::Never if is_transport_error(status) => RetryAdvice::WITH_BACKOFF,
+        advice => advice,
     };
-    let hint = status
-        .get_details_retry_info()
-        .and_then(|info| info.retry_delay);
     SendAttemptError {
         message: format!("{:?}: {}", status.code(), status.message()),
-        retry: match status.code() {
-            ResourceExhausted if hint.is_none() => RetryAdvice::Never,
-            ResourceExhausted | Aborted | Cancelled | DataLoss | DeadlineExceeded | OutOfRange
-            | Unavailable => RetryAdvice::After(hint),
-            _ if is_transport_error(status) => RetryAdvice::After(None),
-            _ => RetryAdvice::Never,
-        },
+        retry,
     }
 }
 
 /// Whether a status comes from a broken connection or from a load balancer without a backend. tonic reports a load
 /// balancer's error page as a malformed message, so this looks for the HTTP status in the text.
 fn is_transport_error(status: &tonic::Status) -> bool {
-    let said = |http: &u16| status.message().contains(&format!("with status: {http}"));
-    std::error::Error::source(status).is_some() || [429, 502, 503, 504].iter().any(said)
+    let is_named = |http: &StatusCode| {
+        let text = format!("with status: {}", http.as_u16());
+        status.message().contains(&text)
+    };
+    let is_broken = std::error::Error::source(status).is_some()
+        && status.code() != tonic::Code::ResourceExhausted;
+    is_broken || RetryAdvice::HTTP_STATUSES.iter().any(is_named)
 }
 
 #[cfg(test)]
@@ -363,7 +348,7 @@ mod tests {
             _ = balancer => panic!("it serves for ever"),
             response = client.attempt(Bytes::new()) => response.err().unwrap(),
         };
-        let is_retried = matches!(failure.retry, RetryAdvice::After(None));
+        let is_retried = failure.retry == RetryAdvice::WITH_BACKOFF;
         assert!(is_retried, "{}", failure.message);
     }
 }

@@ -3,6 +3,8 @@
 //! Clients never wait for a copy. Each forwarder has a queue of limited size, which the tenants share. A copy is
 //! dropped and counted if the queue is full, or if the endpoint does not accept it within a minute.
 
+mod response;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,9 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use http::HeaderValue;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, TE};
-use http::{HeaderValue, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -29,8 +30,10 @@ use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::scan::{ScannedSpan, memory_budget, scan};
 use takt_trace::wire::ProtobufError;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::timeout;
-use tonic::Code;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::RetryAdvice;
+use response::{ForwardAttemptError, ensure_accepted};
 
 /// The header that marks a forwarded copy. A request with it is not forwarded again, which prevents loops.
 pub(crate) const FORWARDED: &str = "takt-forwarded";
@@ -45,7 +48,6 @@ const MAX_REQUESTS: usize = 8 * MAX_REQUESTS_PER_TENANT;
 /// Maximum number of requests that a forwarder filters concurrently. Filtering decodes the request.
 const MAX_CONCURRENT_FILTERS: usize = 8;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const MAX_RESPONSE_BYTES: usize = 64 << 10;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 const RETRY_FOR: Duration = Duration::from_secs(60);
 /// How long a forwarder keeps sending during shutdown.
@@ -104,9 +106,6 @@ struct OutcomeLabels {
     outcome: &'static str,
 }
 
-/// The error message of a failed attempt, and whether a retry can succeed.
-type ForwardAttemptError = (String, bool);
-
 impl Forwarders {
     /// Configures the HTTP client of a forwarder.
     pub fn client_builder(is_grpc: bool) -> ClientBuilder {
@@ -128,7 +127,7 @@ impl Forwarders {
         registry: &mut Registry,
     ) -> Self {
         let (outcomes, mut queues) = (ForwarderMetrics::default(), BTreeMap::new());
-        registry.register("takt_forwarder_requests", "Forwarded requests by outcome: `sent`, `failed`, `dropped` (queue full), `copy` (already a forwarded copy, so skipped) or `unknown` (no such forwarder)", outcomes.0.clone());
+        registry.register("takt_forwarder_requests", "Forwarded requests by outcome: `sent`, `failed` (also if only some spans were rejected), `dropped` (queue full), `copy` (already a forwarded copy, so skipped) or `unknown` (no such forwarder)", outcomes.0.clone());
         let waiting = Family::<[(&str, String); 1], Gauge>::default();
         registry.register(
             "takt_forwarder_waiting_bytes",
@@ -274,7 +273,8 @@ impl Forwarder {
         let mut why =
             "the forwarder was busy with other requests for a minute, so this request was not sent"
                 .to_owned();
-        let outcome = timeout(RETRY_FOR, async {
+        let deadline = Instant::now() + RETRY_FOR;
+        let outcome = timeout_at(deadline, async {
             // The reserved memory covers only one version of the request, so do not keep the original.
             let request = std::mem::take(&mut copy.request);
             let request = match self.filter_spans(&copy.tenant, request).await {
@@ -290,12 +290,16 @@ impl Forwarder {
                 let _turn = own_turns.acquire().await;
                 self.send_once(&copy.tenant, body.clone()).await
             };
-            while let Err((now, can_help)) = attempt().await {
-                why = now;
-                if !can_help {
+            while let Err((message, advice)) = attempt().await {
+                why = message;
+                let RetryAdvice::After(delay) = advice else {
+                    return Some(false);
+                };
+                // Free the queue at once if the destination does not want the request before the deadline.
+                if delay > deadline.saturating_duration_since(Instant::now()) {
                     return Some(false);
                 }
-                backoff.wait().await;
+                sleep(delay.max(backoff.next_delay())).await;
             }
             Some(true)
         });
@@ -353,44 +357,11 @@ impl Forwarder {
             .header(crate::tenant::HEADER, tenant.as_str())
             .header(FORWARDED, "1")
             .body(body);
-        let response = request
-            .send()
-            .await
-            .map_err(|error| (takt_kit::root_cause(&error.without_url()), true))?;
-        let (head, body) = http::Response::from(response).into_parts();
-        if !head.status.is_success() {
-            use StatusCode as Http;
-            let passing = [
-                Http::TOO_MANY_REQUESTS,
-                Http::BAD_GATEWAY,
-                Http::SERVICE_UNAVAILABLE,
-                Http::GATEWAY_TIMEOUT,
-            ];
-            return Err((head.status.to_string(), passing.contains(&head.status)));
-        }
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-        if !is_grpc {
-            return Ok(());
-        }
-        let body = body.map_err(|error| (error.to_string(), true))?;
-        let status = tonic::Status::from_header_map(body.trailers().unwrap_or(&head.headers));
-        let status = status
-            .unwrap_or_else(|| tonic::Status::unknown("the response is not a valid gRPC response"));
-        let passing = [
-            Code::Unavailable,
-            Code::ResourceExhausted,
-            Code::Aborted,
-            Code::DeadlineExceeded,
-            Code::Cancelled,
-        ];
-        match status.code() {
-            Code::Ok => Ok(()),
-            code => {
-                let authorization = authorization.as_ref().map(HeaderValue::as_bytes);
-                let message = endpoint.mask_echoes(status.message(), authorization);
-                Err((format!("{code:?}: {message}"), passing.contains(&code)))
-            }
-        }
+        let response = request.send().await.map_err(|error| {
+            let message = takt_kit::root_cause(&error.without_url());
+            (message, RetryAdvice::WITH_BACKOFF)
+        })?;
+        ensure_accepted(&self.destination, response).await
     }
 }
 
