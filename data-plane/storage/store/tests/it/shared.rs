@@ -21,6 +21,9 @@ use crate::fixture;
 
 const SOON: Duration = Duration::from_secs(60);
 const MOST: usize = 10_000;
+/// The Redis user `takt`, with exactly the rights that docs/object-storage.md lists.
+const TAKT_USER: &str =
+    "user takt on >word ~takt:* +getrange +setex +select +ping +asking +cluster|slots +role";
 
 /// One process.
 struct User {
@@ -119,6 +122,13 @@ fn password(word: &str) -> RedisCredentials {
     RedisCredentials {
         username: None,
         password: Some(word.into()),
+    }
+}
+
+fn takt_user() -> RedisCredentials {
+    RedisCredentials {
+        username: Some("takt".to_owned()),
+        ..password("word")
     }
 }
 
@@ -239,8 +249,8 @@ async fn a_cache_reads_nothing_and_is_not_believed_when_it_lies_and_is_read_when
 async fn a_cluster_has_each_item_at_its_node() {
     let (dir, mut nodes) = (TempDir::new().unwrap(), Vec::new());
     for slots in ["0 8000", "8001 16383"] {
-        let more = "cluster-enabled yes\ncluster-port {spare}";
-        let node = CacheServer::redis(dir.path(), more).await.unwrap();
+        let more = format!("cluster-enabled yes\ncluster-port {{spare}}\n{TAKT_USER}");
+        let node = CacheServer::redis(dir.path(), &more).await.unwrap();
         tell(&node, &format!("CLUSTER ADDSLOTSRANGE {slots}")).await;
         nodes.push(node);
     }
@@ -250,6 +260,7 @@ async fn a_cluster_has_each_item_at_its_node() {
     tell(&nodes[0], &meet).await;
     let user = User::of(CacheServers::Redis(RedisSettings {
         topology: RedisTopology::Cluster,
+        credentials: takt_user(),
         ..at(&[&nodes[0]])
     }));
     user.keeps(0..20).await;
@@ -262,8 +273,9 @@ async fn a_cluster_has_each_item_at_its_node() {
 #[ignore = "needs Redis; run by `make test-all`"]
 async fn sentinel_names_the_next_master() {
     let dir = TempDir::new().unwrap();
-    let closed = "requirepass data\nmasterauth data\nrepl-diskless-sync-delay 0";
-    let mut master = CacheServer::redis(dir.path(), closed).await.unwrap();
+    let closed =
+        format!("requirepass data\nmasterauth data\nrepl-diskless-sync-delay 0\n{TAKT_USER}");
+    let mut master = CacheServer::redis(dir.path(), &closed).await.unwrap();
     let start = async |more: String| CacheServer::redis(dir.path(), &more).await.unwrap();
     let master_at = format!("127.0.0.1 {}", master.port());
     let replica = start(format!("{closed}\nreplicaof {master_at}")).await;
@@ -276,7 +288,7 @@ async fn sentinel_names_the_next_master() {
     let sentinel = sentinel.await;
     let user = User::of(CacheServers::Redis(RedisSettings {
         topology: RedisTopology::Sentinel("traces".to_owned(), password("watch")),
-        credentials: password("data"),
+        credentials: takt_user(),
         db: 3,
         ..at(&[&sentinel])
     }));
@@ -308,18 +320,16 @@ async fn over_tls_only_a_server_of_the_authority_is_used() {
     let certificate = names.signed_by(&key, &ours).unwrap().pem();
     std::fs::write(dir.path().join("pem"), certificate + &key.serialize_pem()).unwrap();
     let more = "port 0\ntls-port {port}\ntls-cert-file ../pem\ntls-key-file ../pem\ntls-auth-clients no\n\
-                user default off\nuser takt on >word ~takt:* +getrange +setex";
-    let server = CacheServer::redis(dir.path(), more).await.unwrap();
+                user default off";
+    let more = format!("{more}\n{TAKT_USER}");
+    let server = CacheServer::redis(dir.path(), &more).await.unwrap();
     let trusting = |name: &str, authority: String| {
         let file = dir.path().join(name);
         std::fs::write(&file, authority).unwrap();
         User::of(CacheServers::Redis(RedisSettings {
             tls: true,
             ca_file: Some(file),
-            credentials: RedisCredentials {
-                username: Some("takt".to_owned()),
-                ..password("word")
-            },
+            credentials: takt_user(),
             ..at(&[&server])
         }))
     };
