@@ -281,13 +281,14 @@ async fn sentinel_names_the_next_master() {
     let replica = start(format!("{closed}\nreplicaof {master_at}")).await;
     let sentinel = start(format!(
         "requirepass watch\nsentinel monitor traces {master_at} 1\nsentinel auth-pass traces data\n\
+         user takt on >word +role +sentinel|masters\n\
          sentinel known-replica traces 127.0.0.1 {}\n\
          sentinel down-after-milliseconds traces 1000\nsentinel failover-timeout traces 3000",
         replica.port()
     ));
     let sentinel = sentinel.await;
     let user = User::of(CacheServers::Redis(RedisSettings {
-        topology: RedisTopology::Sentinel("traces".to_owned(), password("watch")),
+        topology: RedisTopology::Sentinel("traces".to_owned(), takt_user()),
         credentials: takt_user(),
         db: 3,
         ..at(&[&sentinel])
