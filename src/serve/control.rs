@@ -40,6 +40,8 @@ impl ServerBuilder<'_> {
         self.stores
             .start_ownership_monitor(replica, &self.stages.cluster)
             .await;
+        // A read-only process has no monitor to do this.
+        log.record_cluster_id().await;
         let registry = &mut self.registry;
         let views = takt_views::Settings::default();
         let views = takt_views::Views::start(log.clone(), views, tasks, registry).await?;

@@ -302,7 +302,7 @@ pub(super) fn router(
         grpc = grpc.layer(layer.clone());
         http = http.merge(admin.services.grafana_api_router(&admin.guard).layer(layer));
     }
-    let grpc = takt_server::with_legacy_service_names(grpc.layer(auth_layer.clone()));
+    let grpc = grpc.layer(auth_layer.clone());
     let http = http.merge(takt_console::router(takt_console::ReceiverPorts {
         grpc_port: settings.receivers.grpc.port(),
         http_port: settings.receivers.http.port(),
