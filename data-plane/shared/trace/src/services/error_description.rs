@@ -52,8 +52,8 @@ impl<'a> ErrorDescription<'a> {
         frames.filter(|it| !it.is_empty())
     }
 
-    /// Whether this may be a less exact description of the error `other`. A process of an earlier
-    /// release reads neither causes nor frames, and masks codes and more of some words.
+    /// Whether this may be a less exact description of the error `other`. An exception without a
+    /// stack trace has neither causes nor frames.
     #[must_use]
     pub fn may_stand_for(self, other: Self) -> bool {
         if !self.frames.is_empty() || !self.wrapper.is_empty() {
