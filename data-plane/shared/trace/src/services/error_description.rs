@@ -62,25 +62,8 @@ impl<'a> ErrorDescription<'a> {
         if !other.wrapper.is_empty() && self.kind == other.wrapper {
             return true;
         }
-        // Those releases wrote the top frame in place of a missing message.
-        let is_frame = self.message.starts_with("at ") && !other.frames.is_empty();
-        self.kind == other.kind && (is_frame || is_masked_further(self.message, other.message))
+        self.kind == other.kind && self.message == other.message
     }
-}
-
-/// Whether `coarse` is `exact`, apart from whole words that it masks in place of a value or a code.
-fn is_masked_further(coarse: &str, exact: &str) -> bool {
-    /// A pattern of this length may have been truncated.
-    const TRUNCATED_BYTES: usize = 196;
-
-    let is_truncated = coarse.len().max(exact.len()) >= TRUNCATED_BYTES;
-    let [coarse, exact] = [coarse, exact].map(|it| Vec::from_iter(it.split(' ')));
-    let compared = coarse.len().min(exact.len()) - usize::from(is_truncated);
-    let has_value = |word: &str| word.contains(|it: char| it == '?' || it.is_ascii_digit());
-
-    let mut pairs = coarse.iter().zip(&exact).take(compared);
-    (is_truncated || coarse.len() == exact.len())
-        && pairs.all(|(coarse, exact)| coarse == exact || (*coarse == "?" && has_value(exact)))
 }
 
 impl fmt::Display for ErrorDescription<'_> {
@@ -113,23 +96,18 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_recognised_in_the_form_that_earlier_releases_stored() {
-        let account = "Error\nno Account(user=?, role=?) here";
-        for (earlier, current, expected) in [
-            ("Error\nno ? ? here", account, true),
-            ("Error\nno ? role=?) here", account, true),
-            ("Error\nno ? ? ?", account, false),
-            ("Error\nno ? ?", account, false),
-            ("Timeout\nno ? ? here", account, false),
-            ("Error\nstatus ?", "Error\nstatus 401\nlogin", true),
-            ("Error\nstatus 429", "Error\nstatus 401", false),
-            ("Error\nat Cart.add", "Error\n\nCart.add", true),
+    fn an_error_is_recognised_without_its_stack_trace() {
+        for (coarse, exact, expected) in [
+            ("Error\nstatus 401", "Error\nstatus 401\nlogin", true),
+            ("Error\nstatus 429", "Error\nstatus 401\nlogin", false),
+            ("Timeout\nfull", "Error\nfull\nwrite", false),
+            ("Error\n", "Error\n\nCart.add", true),
             ("Wrapper\nfailed", "Error\nfull\nwrite\nWrapper", true),
             ("Error\nfull\nread", "Error\nfull\nwrite", false),
             ("\nfailed", "Error\nfull", false),
         ] {
-            let [earlier, current] = [earlier, current].map(ErrorDescription::parse);
-            assert_eq!(earlier.may_stand_for(current), expected, "{earlier}");
+            let [coarse, exact] = [coarse, exact].map(ErrorDescription::parse);
+            assert_eq!(coarse.may_stand_for(exact), expected, "{coarse}");
         }
     }
 }
