@@ -308,7 +308,7 @@ fn has_user_configurable_rules(response: &wire::GetOverridesResponse) -> bool {
 fn format_rules(response: &wire::GetOverridesResponse) -> Result<String> {
     let field = response.effective.iter().find(|field| field.name == FIELD);
     let Some(field) = field else {
-        bail!("the server does not support rules: it is older than this `takt` binary");
+        bail!("the server's response does not contain the rules");
     };
     let groups: RuleGroups = field.value.parse()?;
     let yaml = format_rule_file(&groups)?;

@@ -9,8 +9,8 @@ const RULES_PREFIX: &str = "@rules/";
 
 /// Names the object in the store that has the query and the rules (the *criteria*) of a redaction.
 ///
-/// A job has its text form in the place of a query. No TraceQL query starts with `@`, so a worker of
-/// an earlier release fails the job without deleting anything.
+/// A job has its text form in the place of a query. No TraceQL query starts with `@`, so the two
+/// cannot be confused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CriteriaReference {
     pub id: Uuid,

@@ -1,16 +1,18 @@
 //! The cluster's ID, and its *feature level*: the version of the log's format that all of its
 //! processes support (ADR 18).
 
+use std::sync::Arc;
+
 use derive_more::Display;
 use takt_model::{Revision, UnixNano};
 use uuid::Uuid;
 
 use crate::RejectionKind::Conflict;
 use crate::details::rejections;
-use crate::nodes::NodeName;
+use crate::nodes::{Node, NodeName};
 use crate::{CommandContext, DecideResult, ResourceKey, ResourceKind, State, tenants};
 
-/// The version ("level") of the event format with which a cluster starts. Every Takt release that supports several
+/// The feature level with which a cluster starts. Every Takt release that supports several
 /// voters can read it. Events of a higher level may be written only after a `RaiseLevel` command.
 pub const FIRST_LEVEL: u32 = 8;
 
@@ -22,13 +24,13 @@ pub const EXACT_REPLICAS_LEVEL: u32 = 9;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct ClusterId(pub Uuid);
 
-/// The cluster's ID and event format level in the [`State`].
+/// The cluster's ID and feature level in the [`State`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
     /// The cluster's ID, or `None` until a `Bootstrap` command has recorded it.
     pub id: Option<ClusterId>,
     pub founded_at: UnixNano,
-    /// Highest version of the event format that the leader may write. Some members may not
+    /// Highest feature level that the leader may write. Some members may not
     /// understand newer events.
     pub level: u32,
     pub version: Revision,
@@ -49,7 +51,7 @@ impl Default for Cluster {
 pub enum Command {
     /// Sets the cluster's ID, which cannot change afterwards.
     Bootstrap { id: ClusterId },
-    /// Records that every member can read this version of the event format, so the leader may start
+    /// Records that every member can read this feature level, so the leader may start
     /// to write it.
     RaiseLevel { level: u32 },
     /// Writes the leader's current time to the log, so that the state's time advances even without other commands.
@@ -72,7 +74,7 @@ rejections! {
 
     #[error("cluster `{0}` is already bootstrapped; a cluster can be bootstrapped only once")]
     Founded(ClusterId) => Conflict.into_details("CLUSTER_FOUNDED"),
-    #[error("cannot lower the event format level from `{current}` to `{asked}`: newer events may already have been written")]
+    #[error("cannot lower the feature level from `{current}` to `{asked}`: newer events may already have been written")]
     LevelFalls { asked: u32, current: u32 } => Conflict.into_field_details("level", "CLUSTER_LEVEL_FALLS"),
 }
 
@@ -101,14 +103,11 @@ pub fn record_time_if_due(state: &State, clock: UnixNano) -> Option<Command> {
         .then_some(Command::RecordTime)
 }
 
-/// Returns a running node that does not support the feature level `level`. Roles do not matter,
+/// Returns the running nodes that do not support the feature level `level`. Roles do not matter,
 /// because every node acts on the state.
-#[must_use]
-pub fn outdated_node(state: &State, level: u32) -> Option<&NodeName> {
-    let mut nodes = state.nodes.by_name.iter();
-    let found =
-        nodes.find(|(_, node)| node.status.is_member() && node.profile.feature_level < level);
-    found.map(|(name, _)| name)
+pub fn outdated_nodes(state: &State, level: u32) -> impl Iterator<Item = (&NodeName, &Arc<Node>)> {
+    let nodes = state.nodes.by_name.iter();
+    nodes.filter(move |(_, node)| node.status.is_member() && node.profile.feature_level < level)
 }
 
 pub(crate) fn decide(

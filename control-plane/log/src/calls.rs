@@ -72,7 +72,7 @@ pub struct MemberStatus {
     pub node: NodeId,
     /// The node's cluster, or `None` if it does not belong to one yet.
     pub cluster: Option<ClusterId>,
-    /// Newest version of the event format that the node can decode.
+    /// Highest feature level that the node can decode.
     pub level: u32,
     pub term: Term,
     pub leader: Option<NodeId>,

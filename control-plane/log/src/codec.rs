@@ -65,7 +65,7 @@ pub enum DecodeError {
     #[error("snapshot format version {0} is not supported")]
     SnapshotVersion(u32),
     #[error(
-        "the snapshot uses event format level {committed}, but this version supports only up to level {understood}"
+        "the snapshot uses feature level {committed}, but this version supports only up to level {understood}"
     )]
     Level { committed: u32, understood: u32 },
     #[error("the snapshot checksum does not match")]

@@ -11,14 +11,14 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
 use takt_domain::CommandId;
-use takt_domain::cluster::{ClusterId, Command, outdated_node};
+use takt_domain::cluster::{ClusterId, Command, outdated_nodes};
 use takt_kit::Tasks;
 use uuid::Uuid;
 
 use crate::handle::{Leader, LogHandle};
 use crate::members::MembershipManager;
 use crate::metrics::{Metrics, PeerLabel};
-use crate::proposer::Proposal;
+use crate::proposer::{Proposal, ProposeError};
 use crate::types::RaftMembership;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ pub(crate) async fn run_leader_housekeeping(
 /// Exports Raft's metrics, and stops the task group if this node cannot continue.
 ///
 /// Fails if Raft has stopped because of a storage error or a panic. Without that failure, a node with a broken disk
-/// would return errors forever and never be restarted. Also fails as soon as the cluster's event format level is higher
+/// would return errors forever and never be restarted. Also fails as soon as the cluster's feature level is higher
 /// than this version supports, even before an unsupported event arrives.
 pub(crate) async fn monitor_raft(
     members: MembershipManager,
@@ -159,7 +159,8 @@ async fn raise_format_level(handle: &LogHandle) {
         .map(|member| member.description.as_ref().map(|status| status.level))
         .collect();
     let supported = announced.and_then(|levels| levels.into_iter().min());
-    let is_usable = |level: &u32| *level > committed && outdated_node(&state, *level).is_none();
+    let is_usable =
+        |level: &u32| *level > committed && outdated_nodes(&state, *level).next().is_none();
     if let Some(level) = supported.filter(is_usable) {
         let command = Command::RaiseLevel { level };
         propose_cluster_command(handle, id, command, Some(surveyed)).await;
@@ -186,6 +187,8 @@ async fn propose_cluster_command(
     };
     match handle.submit_proposal(proposal, required_membership).await {
         Ok(answer) => tracing::info!(revision = answer.revision.0, what = %name, "recorded"),
+        // The disk monitor reports this, and housekeeping retries every second.
+        Err(ProposeError::DiskFull) => {}
         Err(error) => {
             tracing::warn!(%error, what = %name, "cannot record a cluster event in the control log yet")
         }

@@ -11,7 +11,7 @@ use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
     ReflectMessage as _, Value,
 };
-use takt_domain::cluster::{self, outdated_node};
+use takt_domain::cluster::{self, outdated_nodes};
 use takt_domain::nodes::NodeName;
 use takt_domain::{Event, State};
 use takt_wire::levels::LevelMark;
@@ -174,7 +174,7 @@ fn check_mark(state: &State, mark: &LevelMark) -> Result<(), LevelError> {
         mark.value.unwrap_or(field).to_owned()
     };
 
-    if let Some(node) = outdated_node(state, mark.level) {
+    if let Some((node, _)) = outdated_nodes(state, mark.level).next() {
         return Err(LevelError::OutdatedNode {
             feature: feature(),
             node: node.clone(),

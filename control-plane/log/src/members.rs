@@ -76,7 +76,7 @@ pub enum MembershipChangeError {
     )]
     Removed(NodeId),
     #[error(
-        "node `{node}` supports event format levels up to {announced}, but the cluster uses level \
+        "node `{node}` supports feature levels up to {announced}, but the cluster uses level \
          {committed}; upgrade the node to a newer version"
     )]
     Level {
@@ -144,7 +144,7 @@ pub struct ClusterStatus {
     pub node: NodeId,
     pub term: Term,
     pub leader: Option<NodeId>,
-    /// Version of the event format that the cluster uses. Commands that need a newer version are rejected.
+    /// Feature level of the cluster. Commands that need a higher level are rejected.
     pub level: u32,
     pub members: Vec<Member>,
 }

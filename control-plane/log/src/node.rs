@@ -182,7 +182,7 @@ pub enum OpenError {
     )]
     Diverged { path: PathBuf, revision: Revision },
     #[error(
-        "the cluster uses event format level {committed}, but this version supports only up to level \
+        "the cluster uses feature level {committed}, but this version supports only up to level \
          {announced}; start a newer version"
     )]
     Level { announced: u32, committed: u32 },
@@ -503,7 +503,7 @@ fn open_storage_blocking(
     Ok((store, machine))
 }
 
-/// Returns `OpenError::Level` if `source` was caused by a snapshot in a newer event format than this build supports,
+/// Returns `OpenError::Level` if `source` was caused by a snapshot of a higher feature level than this build supports,
 /// as can happen after a downgrade. Otherwise returns `None`.
 fn as_format_level_error(source: &io::Error) -> Option<OpenError> {
     let DecodeError::Level {

@@ -62,7 +62,7 @@ pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, StoredSnapsho
 pub(crate) struct LogStore {
     database: Arc<RwLock<Option<Database>>>,
     disk: Disk,
-    /// Newest version of the event format that this node supports. A snapshot in a newer version is rejected.
+    /// Highest feature level that this node supports. A snapshot of a higher level is rejected.
     pub(crate) level: u32,
     write_queue: Arc<WriteQueue>,
     slots: Arc<Mutex<SnapshotSlotAllocator>>,

@@ -5,6 +5,7 @@ mod limits;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use takt_domain::cluster::outdated_nodes;
 use takt_domain::ledger::invoice;
 use takt_domain::licences::{self, entitlements};
 use takt_domain::{ResourceKey, ResourceKind, State, TenantStatus, jobs, ledger, nodes, ring};
@@ -72,6 +73,11 @@ fn collect_problems(
             "nodes are lost",
         );
         needs.extend(lost);
+        needs.extend(collapse_long_list(
+            outdated_node_problems(state),
+            ResourceKind::Node,
+            "nodes are too old for this cluster",
+        ));
     }
     if may(PermissionVerb::Read, PermissionResource::Ring)? {
         needs.extend(unowned_partition_problems(state, call.now()));
@@ -186,6 +192,20 @@ fn voter_problems(cluster: &ClusterStatus) -> Vec<wire::Need> {
         critical_problem(&subject, what, member.address.as_str())
     });
     leaderless.into_iter().chain(silent).collect()
+}
+
+/// Returns a problem for each running node that is below the cluster's feature level.
+fn outdated_node_problems(state: &State) -> Vec<wire::Need> {
+    let problems = outdated_nodes(state, state.cluster.level).map(|(name, node)| {
+        let subject = ResourceKey::named(ResourceKind::Node, name.to_string());
+        let what = format!("Node {name} is too old for this cluster");
+        let why = "It ignores the settings that its version does not know. Upgrade or stop it.";
+        wire::Need {
+            since: node.since.0,
+            ..critical_problem(&subject, what, why)
+        }
+    });
+    problems.collect()
 }
 
 fn lost_node_problems(state: &State) -> Vec<wire::Need> {

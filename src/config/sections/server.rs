@@ -23,7 +23,7 @@ pub(crate) struct ServerConfig {
     pub(crate) tls: Option<ListenerTlsConfig>,
     /// CORS settings, or `None` if browsers may not call the API from other origins.
     pub(crate) cors: Option<CorsConfig>,
-    /// Patterns for the public host names that browsers may use without credentials. `None` if the key is not set.
+    /// Patterns for the public host names that browsers may use without credentials.
     pub(crate) allowed_hosts: Vec<String>,
 }
 

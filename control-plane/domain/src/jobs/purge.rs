@@ -1,8 +1,7 @@
 //! The grace period of a deleted tenant.
 //!
 //! The deletion queues the tenant's purge job with a later start time. A tenant has at most one
-//! purge job, so no planner can queue an earlier one. Every release respects both rules, so the
-//! grace period also applies during an upgrade and after a rollback (ADR 43).
+//! purge job, so no planner can queue an earlier one. See ADR 43.
 
 use std::time::Duration;
 

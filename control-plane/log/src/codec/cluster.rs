@@ -1,4 +1,4 @@
-//! Stored form of the events and state about the Raft cluster itself, such as its ID and its event format version.
+//! Stored form of the events and state about the Raft cluster itself, such as its ID and its feature level.
 
 use takt_domain::cluster::{Cluster, Event, FIRST_LEVEL};
 use takt_domain::time::ClockJump;

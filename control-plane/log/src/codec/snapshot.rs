@@ -63,7 +63,7 @@ pub(crate) fn write_snapshot<E>(
 }
 
 /// Reads and verifies a whole snapshot, and returns the state and its position in the Raft log. Fails if the snapshot
-/// needs a newer version of the event format than `max_level`.
+/// needs a higher feature level than `max_level`.
 pub(crate) fn read_snapshot(
     source: impl Read,
     max_level: u32,

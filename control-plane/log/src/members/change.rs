@@ -63,7 +63,7 @@ impl MembershipManager {
     }
 
     /// Waits for a learner to catch up, then promotes it to voter if it supports the cluster's
-    /// event format level. It may have restarted with an older version since it was added.
+    /// feature level. It may have restarted with an older version since it was added.
     pub(crate) async fn promote(&self, node: NodeId) -> Result<(), MembershipChangeError> {
         self.ensure_leader().await?;
         let Some(address) = self.address_of(node) else {
@@ -187,7 +187,7 @@ impl MembershipManager {
         })
     }
 
-    /// Commits a membership with a new learner. Removes the learner again if the event format level
+    /// Commits a membership with a new learner. Removes the learner again if the feature level
     /// has risen above its own meanwhile.
     ///
     /// An earlier check cannot see a new level that is in the log but not committed yet. This check

@@ -670,7 +670,7 @@ fn heartbeat(node: &str) -> control::Heartbeat {
         roles: vec![control::NodeRole::Ingester.into()],
         zone: "a".into(),
         build: "1.0.0".into(),
-        feature_level: 8,
+        feature_level: takt_log::LEVEL,
         address: "localhost:9095".into(),
         ..control::Heartbeat::default()
     }

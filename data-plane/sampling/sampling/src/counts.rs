@@ -34,7 +34,7 @@ pub struct PolicyEffectCount {
 /// The counts that one sampler has made for one tenant and day since it started.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SamplerCounts {
-    /// A random ID that tells these counts from those of other samplers. Samplers of earlier releases report none.
+    /// A random ID that tells these counts from those of other samplers.
     #[serde(default)]
     pub id: u64,
     /// Whether a saved copy is complete: the sampler has stopped, or saves the counts again as soon as they change.

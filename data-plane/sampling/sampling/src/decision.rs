@@ -299,7 +299,7 @@ pub fn encode(decisions: &[(TraceId, SamplingDecision)]) -> Vec<u8> {
 }
 
 /// Marks the end of the decisions in a journal record that also has other data. The marker is not a valid decision, so
-/// older releases stop decoding at it.
+/// the two cannot be confused.
 pub const END_OF_DECISIONS: [u8; BYTES] = [0xff; BYTES];
 
 /// Decodes the output of [`encode`]. Also returns the bytes that follow [`END_OF_DECISIONS`].

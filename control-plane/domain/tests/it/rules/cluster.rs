@@ -1,4 +1,4 @@
-//! Tests of the commands that set the cluster's ID and event format level.
+//! Tests of the commands that set the cluster's ID and feature level.
 
 use takt_domain::Event;
 use takt_domain::cluster::{ClusterError, ClusterId, Command, Event as Fact, FIRST_LEVEL};

@@ -1,4 +1,4 @@
-//! Tests that the event format level does not rise above the level of a node that is joining.
+//! Tests that the feature level does not rise above the level of a node that is joining.
 
 use std::time::Duration;
 

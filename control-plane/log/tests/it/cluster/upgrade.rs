@@ -1,4 +1,4 @@
-//! Tests a rolling upgrade to a build with a higher event format level, and its rollback, while commands keep running.
+//! Tests a rolling upgrade to a build with a higher feature level, and its rollback, while commands keep running.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl Cluster {
         eventually("commands", || async { done() >= wanted }).await;
     }
 
-    /// Restarts a voter as a build with the event format level `level`, and runs enough commands for it to take a
+    /// Restarts a voter as a build with the feature level `level`, and runs enough commands for it to take a
     /// snapshot.
     async fn restart(&mut self, node: u64, level: u32) {
         let mut nodes = self.nodes.iter();

@@ -97,7 +97,7 @@ impl Node {
                 roles: [Role::Ingester].into(),
                 zone: Zone::new("a").unwrap(),
                 build: "1.0.0".into(),
-                feature_level: 1,
+                feature_level: takt_log::LEVEL,
                 address: "localhost:9095".into(),
             },
         };

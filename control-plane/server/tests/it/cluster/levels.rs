@@ -97,8 +97,11 @@ async fn an_old_node_outside_the_control_plane_is_named() {
     let error = delete(&nodes[1], 1).await.unwrap_err();
     assert_eq!(reason(&error), "MEMBER_LEVEL");
     assert!(error.message().contains("`edge` is too old"), "{error}");
+    let needs = crate::needs(&nodes[1].routes).await;
+    assert_eq!(needs, ["Node edge is too old for this cluster"]);
 
     start_distributor(NEXT_LEVEL).await;
+    assert_eq!(crate::needs(&nodes[1].routes).await, [""; 0]);
     delete(&nodes[1], 1).await.unwrap();
 }
 

@@ -125,7 +125,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             .await
         {
             self.record_work(tenant);
-            tracing::warn!(%tenant, message = status.message(), "cannot update the tenant's decision segments; queries are not affected. If the control plane's leader runs an older version, upgrade it");
+            tracing::warn!(%tenant, message = status.message(), "cannot update the tenant's decision segments; queries are not affected");
         }
         Ok(if changes.rebuild.is_empty() {
             again

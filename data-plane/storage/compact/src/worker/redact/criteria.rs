@@ -233,7 +233,7 @@ mod tests {
         let error = run(&fixture, &job).await.unwrap_err();
         assert!(matches!(error, JobError::Permanent(_)), "{error}");
         assert_eq!(fixture.blocks().await.metas[0].block, fixture.block);
-        // An earlier release takes the reference for a query.
+        // The reference can never pass for a query.
         assert!(TraceSelector::new(&[&job.query], TimeRange::ALL).is_err());
     }
 }
