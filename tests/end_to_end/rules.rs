@@ -2,6 +2,7 @@
 
 mod alertmanager;
 mod incidents;
+mod labels;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -5,15 +5,16 @@ use std::slice;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use prost::Message as _;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use takt_incidents::Incidents;
-use takt_model::{TenantId, TimeRange, UnixNano, format_float};
+use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_query::request::MetricsRequest;
 use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
 use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
+use takt_trace::label::readable_label;
 use takt_traceql::{Hint, SPAN_TIME_HINT, Static};
 use takt_wire::tempopb::PartialStatus;
 
@@ -98,7 +99,7 @@ impl RuleQuery {
 
         let tenants = slice::from_ref(&self.tenant);
         let request = instant_request(&self.expr, window);
-        let response = takt_query::query_instant(context, tenants, request).await;
+        let response = takt_query::query_with_text_labels(context, tenants, request).await;
         let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
         if response.status() == PartialStatus::Partial {
             return Err(RuleQueryError::Partial(response.message));
@@ -143,20 +144,6 @@ fn with_default_span_time(text: &str, window: TimeRange) -> String {
 }
 
 fn label_pair(label: KeyValue) -> (String, String) {
-    (
-        label.key,
-        label.value.map_or_else(String::new, format_label_value),
-    )
-}
-
-/// Formats a label value: a scalar as plain text, and anything else as JSON.
-fn format_label_value(value: AnyValue) -> String {
-    match value.value {
-        None => String::new(),
-        Some(Value::StringValue(text)) => text,
-        Some(Value::BoolValue(value)) => value.to_string(),
-        Some(Value::IntValue(value)) => value.to_string(),
-        Some(Value::DoubleValue(value)) => format_float(value),
-        Some(value) => serde_json::to_string(&value).unwrap_or_default(),
-    }
+    let encoded = label.value.unwrap_or_default().encode_to_vec();
+    (label.key, readable_label(&encoded).unwrap_or_default())
 }

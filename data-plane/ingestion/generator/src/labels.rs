@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use takt_model::sanitise_label_name;
+pub(crate) use takt_trace::label::{MAX_VALUE_BYTES, sanitize_value};
 
 /// The label that distinguishes the series of different generators.
 pub(crate) const INSTANCE: &str = "__metrics_gen_instance";
@@ -13,8 +14,6 @@ pub(crate) const UPPER_BOUND: &str = "le";
 /// limit.
 pub(crate) const OVERFLOW: &str = "metric_overflow\0true\0";
 pub(crate) const OVERFLOW_VALUE: &str = "__cardinality_overflow__";
-/// Maximum bytes of a label value, which equals Tempo's default. Longer values are truncated.
-pub(crate) const MAX_VALUE_BYTES: usize = 2048;
 const MAX_NAME_BYTES: usize = 1024;
 /// Maximum size of a label set in bytes. A span with a larger set is counted in the overflow series. [`push`] stops
 /// adding labels beyond this size, which limits the cost of a span with a large resource.
@@ -34,22 +33,6 @@ pub(crate) fn push(labels: &mut String, name: &str, value: &str) {
 pub(crate) fn pairs(labels: &str) -> impl Iterator<Item = (&str, &str)> {
     let mut parts = labels.split('\0');
     std::iter::from_fn(move || Some((parts.next()?, parts.next()?)))
-}
-
-/// Converts bytes to a label value: valid UTF-8 without NUL characters, of at most [`MAX_VALUE_BYTES`].
-#[inline]
-pub(crate) fn sanitize_value(bytes: &[u8]) -> Cow<'_, str> {
-    if bytes.len() <= MAX_VALUE_BYTES
-        && !bytes.contains(&0)
-        && let Ok(text) = str::from_utf8(bytes)
-    {
-        return Cow::Borrowed(text);
-    }
-    // Include three more bytes, so that a character that crosses the limit is still valid.
-    let begin = &bytes[..bytes.len().min(MAX_VALUE_BYTES + 3)];
-    let mut text = String::from_utf8_lossy(begin).replace('\0', "\u{fffd}");
-    text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
-    Cow::Owned(text)
 }
 
 /// Truncates `text` to at most `bytes` bytes, at a character boundary.

@@ -39,6 +39,7 @@ mod series;
 mod span_times;
 mod step_values;
 mod sum;
+mod text_labels;
 pub(crate) mod weight;
 
 pub use accumulate::{

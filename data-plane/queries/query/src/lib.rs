@@ -42,7 +42,9 @@ pub use operations::querier_service::QuerierService;
 pub use operations::recent_service::RecentSpansService;
 pub use operations::scan;
 pub use operations::search::{SearchRun, plan_search, search};
-pub use operations::series::{MetricsRun, plan_metrics, query_instant, query_range, to_instant};
+pub use operations::series::{
+    MetricsRun, plan_metrics, query_instant, query_range, query_with_text_labels, to_instant,
+};
 pub use operations::tags::{TagNamesResult, tag_names, tag_values_v1, tag_values_v2};
 pub use operations::trace_by_id::{TraceResult, find_trace, trace_diff, trace_view};
 pub use takt_query_log::{ReadApi, ReadRequest, SlowQuery};

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use takt_model::{CostAttributeScope, CostAttributionLabel};
 
+use crate::label::readable_label;
 use crate::scan::RESOURCE_SPANS;
-use crate::walk::AnyValue;
 use crate::wire::{ProtobufError, ProtobufReader, parse_resource_or_scope_header};
 
 const SCOPE_SPANS: u32 = 2;
@@ -114,7 +114,7 @@ fn read_label_values(
         while let Some((number, part)) = parts.next()? {
             match number {
                 1 => key = part.bytes(number)?,
-                2 => text = scalar_to_string(part.bytes(number)?),
+                2 => text = readable_label(part.bytes(number)?),
                 _ => {}
             }
         }
@@ -130,17 +130,6 @@ fn read_label_values(
     Ok(values)
 }
 
-/// Formats an encoded `AnyValue` as text. Returns `None` for arrays, maps, bytes and empty values.
-fn scalar_to_string(value: &[u8]) -> Option<String> {
-    match AnyValue::decode(value)? {
-        AnyValue::String(text) => Some(String::from_utf8_lossy(text).into_owned()),
-        AnyValue::Bool(flag) => Some(flag.to_string()),
-        AnyValue::Int(number) => Some(number.to_string()),
-        AnyValue::Float(number) => Some(number.to_string()),
-        AnyValue::Array(_) | AnyValue::Map(_) | AnyValue::Bytes(_) => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -149,6 +138,27 @@ mod tests {
 
     use super::*;
     use crate::arbitrary::request;
+
+    #[test]
+    fn an_array_becomes_a_readable_label() {
+        use serde_json::json;
+        use takt_test_spans::prelude::{WithAttributes as _, encode, service, span};
+
+        let labels: CostAttributionLabels = r#"{ "span.team": "" }"#.parse().unwrap();
+        for (value, expected) in [
+            (json!(["red"]), Some("red")),
+            (json!([7]), Some("7")),
+            (json!(["red", 7]), Some(r#"["red",7]"#)),
+            (json!({ "name": "red" }), Some(r#"{"name":"red"}"#)),
+            (json!([]), None),
+        ] {
+            let spans = [span(1_u64, 1).with_attribute("team", value)];
+            let bytes = encode([service("app", spans)]);
+            let parts = bytes_by_labels(&bytes, labels.labels()).unwrap();
+            let values = vec![expected.map(str::to_owned)];
+            assert_eq!(parts, BTreeMap::from([(values, bytes.len() as u64)]));
+        }
+    }
 
     proptest! {
         #[test]

@@ -19,6 +19,7 @@ pub mod decode;
 pub mod dict;
 pub mod encode;
 pub mod filter;
+pub mod label;
 pub mod projection;
 pub mod reorder;
 pub mod rollup;

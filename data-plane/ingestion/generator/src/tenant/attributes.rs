@@ -2,16 +2,11 @@
 
 use std::borrow::Cow;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use takt_model::format_float;
 use takt_trace::Dict;
-use takt_trace::walk::{self, AnyValue, SpanHeader};
+use takt_trace::label::format_value;
+use takt_trace::walk::{AnyValue, SpanHeader};
 
-use crate::labels::{self, MAX_VALUE_BYTES};
-
-/// Maximum nesting depth of arrays and maps. Deeper values are written as `null`.
-const MAX_DEPTH: usize = 8;
+use crate::labels;
 
 /// The names of the attributes to extract.
 #[derive(Debug, Default)]
@@ -136,19 +131,15 @@ impl<'a> AttributeValues<'a> {
 impl<'a> LabelValue<'a> {
     #[inline]
     fn decode(encoded: &'a [u8]) -> Option<Self> {
-        let (kind, text) = match AnyValue::decode(encoded)? {
-            AnyValue::String(text) => (ValueType::String, labels::sanitize_value(text)),
-            AnyValue::Bool(flag) => (ValueType::Bool, if flag { "true" } else { "false" }.into()),
-            AnyValue::Int(number) => (ValueType::Int, number.to_string().into()),
-            AnyValue::Float(number) => (ValueType::Float, format_float(number).into()),
-            AnyValue::Bytes(bytes) => (ValueType::Other, encode_base64(bytes).into()),
-            AnyValue::Array(_) | AnyValue::Map(_) => {
-                let mut text = String::new();
-                write_json(&mut text, encoded, MAX_DEPTH);
-                text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
-                (ValueType::Other, text.into())
-            }
+        let value = AnyValue::decode(encoded)?;
+        let kind = match value {
+            AnyValue::String(_) => ValueType::String,
+            AnyValue::Bool(_) => ValueType::Bool,
+            AnyValue::Int(_) => ValueType::Int,
+            AnyValue::Float(_) => ValueType::Float,
+            AnyValue::Bytes(_) | AnyValue::Array(_) | AnyValue::Map(_) => ValueType::Other,
         };
+        let text = format_value(&value, encoded);
         Some(Self { text, kind })
     }
 }
@@ -199,41 +190,4 @@ fn bloom_filter_bit(name: &[u8]) -> u128 {
 /// Returns the seconds between two times in nanoseconds, or 0 if `to` is before `from`.
 pub(super) fn seconds_between(from: u64, to: u64) -> f64 {
     to.saturating_sub(from) as f64 / 1e9
-}
-
-fn encode_base64(bytes: &[u8]) -> String {
-    STANDARD.encode(&bytes[..bytes.len().min(MAX_VALUE_BYTES / 4 * 3)])
-}
-
-/// Appends a value as JSON. Stops soon after `out` becomes too long for a label value.
-fn write_json(out: &mut String, encoded: &[u8], depth: usize) {
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let mut nested = |brackets: [char; 2],
-                      all: &mut dyn Iterator<Item = (Option<&[u8]>, &[u8])>| {
-        out.push(brackets[0]);
-        for (at, (key, value)) in all.enumerate() {
-            if out.len() > MAX_VALUE_BYTES {
-                break;
-            }
-            out.extend((at > 0).then_some(','));
-            out.extend(key.map(|key| quoted(&labels::sanitize_value(key)) + ":"));
-            write_json(out, value, depth - 1);
-        }
-        out.push(brackets[1]);
-    };
-    match AnyValue::decode(encoded).filter(|_| depth > 0) {
-        None => out.push_str("null"),
-        Some(AnyValue::Array(array)) => nested(
-            ['[', ']'],
-            &mut walk::array_items(array).map(|it| (None, it)),
-        ),
-        Some(AnyValue::Map(map)) => nested(
-            ['{', '}'],
-            &mut walk::key_value_pairs(map).map(|(key, it)| (Some(key), it)),
-        ),
-        Some(_) => out.extend(LabelValue::decode(encoded).map(|value| match value.kind {
-            ValueType::String | ValueType::Other => quoted(&value.text),
-            ValueType::Bool | ValueType::Int | ValueType::Float => value.text.into_owned(),
-        })),
-    }
 }

@@ -61,6 +61,8 @@ pub struct MetricsRun {
     /// series may remove them. Nor are they if spans count at their end, because a very long span
     /// can end after the time by which its block is sorted. A stream cannot withdraw a sample.
     can_stream_samples: bool,
+    /// Whether values that give the same Prometheus label are one series.
+    has_text_labels: bool,
     /// The samples at or after this time have already been streamed.
     sent_from: UnixNano,
     /// Reserves the memory of the latest response.
@@ -93,6 +95,23 @@ pub async fn query_instant(
     request: request::MetricsRequest,
 ) -> Result<QueryInstantResponse, QueryError> {
     let mut run = plan_metrics(context, tenants, request).await?;
+    while run.advance().await? {}
+    Ok(to_instant(run.finish_range().await?))
+}
+
+/// Like [`query_instant`], for a rule. Values that give the same Prometheus label are one series,
+/// before any comparison, `topk` or arithmetic applies.
+///
+/// # Errors
+/// As [`query_range`].
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn query_with_text_labels(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: request::MetricsRequest,
+) -> Result<QueryInstantResponse, QueryError> {
+    let mut run = plan_metrics(context, tenants, request).await?;
+    run.has_text_labels = true;
     while run.advance().await? {}
     Ok(to_instant(run.finish_range().await?))
 }
@@ -150,6 +169,7 @@ pub async fn plan_metrics(
             && request.max_series == 0
             && !options.by_end_time,
         request,
+        has_text_labels: false,
         sent_from: UnixNano::MAX,
         response_lease: None,
     })
@@ -393,9 +413,15 @@ impl MetricsRun {
         let mut partials = std::mem::take(partials);
         self.response_lease = None;
         let plan = Arc::clone(self.run.query_plan());
+        let has_text_labels = self.has_text_labels;
         let make = move |handle: &QueryHandle| {
             let metrics = require_metrics(&plan)?;
             partials.iter_mut().for_each(PartialMetrics::normalize);
+            if has_text_labels {
+                for (plan, partial) in metrics.plans.iter().zip(partials.iter_mut()) {
+                    plan.merge_groups_by_text(partial);
+                }
+            }
             let mut series = with_eval_context(TimeRange::ALL, None, handle, |scope| {
                 evaluate(&metrics.expr, &metrics.plans, &partials, scope)
             })?;
