@@ -1,6 +1,6 @@
 //! The life cycle of alerts: pending, firing, resolved and finally removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use takt_model::UnixNano;
@@ -114,6 +114,7 @@ impl Alerts {
             }
         }
         self.keep_labels_of_incidents(&mut found);
+        self.keep_labels_with_values(rule, &mut found);
 
         self.0.retain(|labels, alert| {
             let present = found.remove(labels);
@@ -152,6 +153,42 @@ impl Alerts {
             let revised = revised.map(|(labels, _)| labels.clone());
             if let Some(new) = revised.and_then(|it| found.remove(&it)) {
                 found.insert(labels.clone(), new);
+            }
+        }
+    }
+
+    /// Gives the alerts in `found` the labels of their active alerts, if these differ only where
+    /// the rule uses `$value`. Otherwise each new value would restart `for`, or page again.
+    fn keep_labels_with_values(&self, rule: &AlertRule, found: &mut BTreeMap<Labels, Alert>) {
+        let none = BTreeMap::new();
+        let names: Vec<&str> = rule
+            .labels
+            .iter()
+            .filter(|(_, text)| text.expand(0.0, &none) != text.expand(f64::INFINITY, &none))
+            .map(|(name, _)| name.as_str())
+            .collect();
+        if names.is_empty() {
+            return;
+        }
+        let without_values = |labels: &Labels| {
+            let names = names.iter();
+            names.fold(labels.clone(), |rest, name| rest.with(*name, ""))
+        };
+
+        let mut appeared: BTreeSet<&Labels> = found.keys().collect();
+        for (labels, _) in self.active() {
+            appeared.remove(labels);
+        }
+        let mut appeared: BTreeMap<Labels, Labels> = appeared
+            .into_iter()
+            .map(|labels| (without_values(labels), labels.clone()))
+            .collect();
+        for (labels, _) in self.active() {
+            if !found.contains_key(labels)
+                && let Some(new) = appeared.remove(&without_values(labels))
+                && let Some(alert) = found.remove(&new)
+            {
+                found.insert(labels.clone(), alert);
             }
         }
     }

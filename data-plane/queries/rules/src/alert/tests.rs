@@ -314,3 +314,23 @@ fn each_record_keeps_its_alert_whatever_the_causes_of_the_others() {
     let different_causes = [record("a", "db"), record("b", "api")];
     assert_eq!(firing(&[&different_causes, &same_cause]), ["api b", "db a"]);
 }
+
+#[test]
+fn a_value_in_a_label_neither_restarts_for_nor_pages_again() {
+    let rule = rule(r#","for":"2m","labels":{"first":"{{ $value | humanize }}"}"#);
+    let mut alerts = Alerts::default();
+    for (number, value) in (0..).zip([1.0, 2.0, 3.0, 4.0]) {
+        let found = [series("a", value), series("b", value * 10.0)];
+        alerts.evaluate(&rule, minute(number), &found).unwrap();
+        assert_eq!(alerts.is_firing(), number >= 2);
+    }
+
+    let labels = Vec::from_iter(alerts.0.keys().map(Labels::to_string));
+    let expected = [
+        r#"{alertname="Slow", first="1", s="a"}"#,
+        r#"{alertname="Slow", first="10", s="b"}"#,
+    ];
+    assert_eq!(labels, expected);
+    let values = Vec::from_iter(alerts.active().map(|(_, alert)| alert.value));
+    assert_eq!(values, [4.0, 40.0]);
+}
