@@ -122,7 +122,12 @@ impl Settings {
         let ruler = ruler::read_section(fields, &server, &multitenancy)
             .filter(|_| target.has(ProcessRole::QueryFrontend));
         let of_builders = ingest.kafka.as_ref().map(|it| it.consumer_group.as_str());
-        let generator = generator::read_section(fields, &server, of_builders);
+        let generator = generator::read_section(fields, &server, &multitenancy, of_builders);
+        let tenant_label = generator.settings.tenant_label.clone();
+        let ruler = ruler.map(|ruler| takt_rules::Settings {
+            series_tenant_label: tenant_label.filter(|_| multitenancy.enabled),
+            ..ruler
+        });
         let canary = canary::read_section(fields, &server, &receivers, &target);
         if let Some(canary) = &canary {
             canary.check(fields, callers.auth, &multitenancy);

@@ -426,6 +426,25 @@ fn rules_are_evaluated_only_where_that_is_enabled() {
 }
 
 #[test]
+fn with_multitenancy_generated_and_recorded_series_get_a_tenant_label() {
+    let tenants = "multitenancy: { enabled: true }\n";
+    let named = "metrics_generator: { registry: { inject_tenant_id_as: org } }\n";
+    for (parts, generated, recorded) in [
+        (["", ""], None, None),
+        (["", named], Some("org"), None),
+        ([tenants, ""], Some("takt_tenant"), Some("takt_tenant")),
+        ([tenants, named], Some("org"), Some("org")),
+    ] {
+        let text = parts.concat() + "ruler: { enabled: true }";
+        let config = read(&text).unwrap();
+        let generator = &config.settings.generator.settings;
+        let ruler = config.settings.ruler.as_ref().unwrap();
+        assert_eq!(generator.tenant_label.as_deref(), generated, "{text}");
+        assert_eq!(ruler.series_tenant_label.as_deref(), recorded, "{text}");
+    }
+}
+
+#[test]
 fn console_sign_in_can_have_a_client_secret_and_scopes() {
     let auth = |fields: &str| format!("control: {{ auth: {{ {fields} }} }}");
     for scopes in ["[openid, groups]", "openid groups"] {

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use takt_generator::remote_write::{Endpoint, Version};
-use takt_generator::{Settings, is_usable_label_name};
+use takt_generator::{Settings, TENANT_LABEL, is_usable_label_name};
 use takt_model::ByteSize;
 
-use super::{ServerConfig, ruler};
+use super::{MultitenancyConfig, ServerConfig, ruler};
 use crate::config::fields::SectionReader;
 
 /// Label names that generated series already use, and that configured labels therefore cannot have.
@@ -45,6 +45,7 @@ pub(crate) struct GeneratorConfig {
 pub(super) fn read_section(
     fields: &mut SectionReader<'_>,
     server: &ServerConfig,
+    multitenancy: &MultitenancyConfig,
     of_builders: Option<&str>,
 ) -> GeneratorConfig {
     let doc = "Span metrics and service graphs, for tenants with the `metrics_generator.processors` override. See docs/generator.md.";
@@ -56,7 +57,7 @@ pub(super) fn read_section(
         if of_builders == Some(&consumer_group) {
             fields.reject_field("consumer_group", "must differ from `ingest.kafka.consumer_group`, which the block builders use");
         }
-        let mut settings = fields.section("registry", "Settings that apply to all generated series.", read_series_registry_settings);
+        let mut settings = fields.section("registry", "Settings that apply to all generated series.", |fields| read_series_registry_settings(fields, multitenancy));
         settings.max_bytes = max_memory.as_usize();
         settings.edge_wait = fields.section("processor", "", |fields| {
             fields.section("service_graphs", "", |fields| fields.value("wait", "10s", "How long the service graph waits for the server span that matches a client span, or the reverse."))
@@ -74,12 +75,16 @@ pub(super) fn read_section(
     })
 }
 
-fn read_series_registry_settings(fields: &mut SectionReader<'_>) -> Settings {
+fn read_series_registry_settings(
+    fields: &mut SectionReader<'_>,
+    multitenancy: &MultitenancyConfig,
+) -> Settings {
     let settings = Settings {
         collection_interval: fields.value("collection_interval", "15s", "How often the metrics generator produces samples and saves its progress."),
         stale_duration: fields.value("stale_duration", "15m", "How long a series can go without a matching span before it is removed."),
         external_labels: read_external_labels(fields),
-        tenant_label: fields.optional_value("inject_tenant_id_as", "none", "If set, Takt adds a label with this name to every series, with the tenant ID as its value. Use it for destinations without multi-tenancy, such as Prometheus."),
+        tenant_label: fields.optional_value("inject_tenant_id_as", "`takt_tenant` with multi-tenancy, otherwise none", "Name of the label that has the tenant ID in every generated series. With multi-tenancy, the series of recording rules also get this label.")
+            .or_else(|| multitenancy.enabled.then(|| TENANT_LABEL.to_owned())),
         ..Settings::default()
     };
     if settings.collection_interval < MIN_INTERVAL {

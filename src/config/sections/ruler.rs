@@ -38,6 +38,7 @@ pub(super) fn read_section(
                 .map(|endpoint| BTreeMap::from([(ALERTMANAGER.to_owned(), endpoint)]))
                 .unwrap_or_default(),
             webhooks: BTreeMap::new(),
+            series_tenant_label: None,
             remote_write: read_endpoint(fields, "remote_write_url", "remote_write_authorization", "none: recording rules fail with an error", "Prometheus remote write URL for recorded series, such as `http://prometheus:9090/api/v1/write`. The tenant is sent in `X-Scope-OrgID`."),
             request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to an Alertmanager, a webhook or the remote write endpoint."),
             retry_for: fields.value("retry_for", "1m", "How long recorded samples are retried, and a notification whose content the receiver rejects. Other notifications are retried until they are delivered."),

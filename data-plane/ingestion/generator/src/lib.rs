@@ -43,6 +43,9 @@ pub use metrics::Metrics;
 pub use scrape::Scrape;
 pub use state::GeneratorState;
 
+/// The label that names the tenant of an alert or a series if multi-tenancy is enabled.
+pub const TENANT_LABEL: &str = "takt_tenant";
+
 /// Process-wide settings of the generators. Each tenant's [overrides](takt_model::GeneratorLimits) select its metrics.
 #[derive(Debug, Clone)]
 pub struct Settings {

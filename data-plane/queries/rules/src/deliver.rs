@@ -88,7 +88,8 @@ impl Deliveries {
 
         let mut samples = None;
         if let Some(endpoint) = &settings.remote_write {
-            let client = DeliveryClient::new(remote_write::delivery_target(endpoint), settings)?;
+            let target = remote_write::delivery_target(endpoint, settings);
+            let client = DeliveryClient::new(target, settings)?;
             let queue = SampleQueue::spawn(client, settings, metrics, failing, tasks);
             samples = Some(queue);
         }

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use takt_model::TenantId;
 use takt_model::rules::attribute_to_label_name;
 
 /// The label that contains the metric name.
@@ -61,6 +62,20 @@ impl Labels {
             self.0.insert(name, value);
         }
         self
+    }
+
+    /// Adds the tenant as the label `label`. An existing label of that name gets the prefix
+    /// `exported_`, as in Prometheus, so that label sets which differ only in it stay distinct.
+    pub(crate) fn with_tenant(&self, label: &str, tenant: &TenantId) -> Self {
+        let own = Self::default().with(label, tenant.as_str());
+        self.iter().fold(own, |all, (name, value)| {
+            let prefix = name.strip_suffix(label);
+            if prefix.is_some_and(|it| it.trim_start_matches("exported_").is_empty()) {
+                all.with(format!("exported_{name}"), value)
+            } else {
+                all.with(name, value)
+            }
+        })
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {

@@ -34,6 +34,8 @@ pub struct Settings {
     pub webhooks: BTreeMap<String, Webhook>,
     /// The endpoint for recorded samples. Without one, recording rules fail.
     pub remote_write: Option<Endpoint>,
+    /// The name of a label for the tenant ID, if recorded series should have one.
+    pub series_tenant_label: Option<String>,
     /// How long one request to an endpoint may take.
     pub request_timeout: Duration,
     /// How long samples are retried, and a notification that the receiver rejects while it accepts
@@ -73,6 +75,7 @@ impl Default for Settings {
             alertmanagers: BTreeMap::new(),
             webhooks: BTreeMap::new(),
             remote_write: None,
+            series_tenant_label: None,
             request_timeout: Duration::from_secs(10),
             retry_for: Duration::from_secs(60),
             queue_capacity: 20_000,

@@ -6,6 +6,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue};
 use reqwest::Url;
 use serde::Serialize;
+use takt_generator::TENANT_LABEL;
 use takt_model::TenantId;
 
 use super::DeliveryTarget;
@@ -14,10 +15,6 @@ use crate::labels::Labels;
 use crate::links::rule_url;
 use crate::settings::{Endpoint, Settings};
 use crate::timestamp::rfc3339;
-
-/// The label that names an alert's tenant if multi-tenancy is enabled. Alertmanager identifies an
-/// alert by its labels alone, so without this one, a tenant could resolve another tenant's alert.
-const TENANT_LABEL: &str = "takt_tenant";
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -58,8 +55,10 @@ fn encode(
     let alerts: Vec<_> = notifications
         .iter()
         .map(|notice| PostableAlert {
+            // Alertmanager identifies an alert by its labels alone, so without this one, a tenant
+            // could resolve another tenant's alert.
             labels: if multitenancy {
-                with_tenant_label(&notice.labels, tenant)
+                notice.labels.with_tenant(TENANT_LABEL, tenant)
             } else {
                 notice.labels.clone()
             },
@@ -70,19 +69,6 @@ fn encode(
         })
         .collect();
     serde_json::to_vec(&alerts).expect("texts and maps of texts are JSON")
-}
-
-/// Adds [`TENANT_LABEL`]. An alert's own label of that name gets the prefix `exported_`, as in
-/// Prometheus, so that alerts which differ only in that label stay distinct.
-fn with_tenant_label(labels: &Labels, tenant: &TenantId) -> Labels {
-    let own = Labels::default().with(TENANT_LABEL, tenant.as_str());
-    labels.iter().fold(own, |all, (name, value)| {
-        if name.trim_start_matches("exported_") == TENANT_LABEL {
-            all.with(format!("exported_{name}"), value)
-        } else {
-            all.with(name, value)
-        }
-    })
 }
 
 /// Appends path segments to a URL.
