@@ -148,7 +148,7 @@ pub enum InvalidRule {
         max = crate::format_duration(MAX_DURATION)
     )]
     OutOfRange { field: &'static str, min: Duration },
-    #[error("`limit` must be from 1 to {MAX_LIMIT}")]
+    #[error("`limit` must be at most {MAX_LIMIT}")]
     Limit,
     #[error("`{0}` is allowed only in alerting rules, but this is a recording rule")]
     AlertsOnly(&'static str),

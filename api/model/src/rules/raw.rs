@@ -119,12 +119,12 @@ impl Group {
         let interval = time("interval", self.interval, MIN_INTERVAL)?;
         let query_window = time("query_window", self.query_window, MIN_INTERVAL)?;
         let query_offset = time("query_offset", self.query_offset, Duration::ZERO)?;
-        if self
-            .limit
-            .is_some_and(|limit| limit == 0 || limit > MAX_LIMIT)
-        {
-            return Err(invalid(InvalidRule::Limit));
-        }
+        let limit = match self.limit {
+            // In Prometheus, 0 means no limit.
+            Some(0) => Some(MAX_LIMIT),
+            Some(limit) if limit > MAX_LIMIT => return Err(invalid(InvalidRule::Limit)),
+            limit => limit,
+        };
         let rules = self.rules.into_iter().zip(1..).map(|(mut rule, number)| {
             for (label, value) in &self.labels {
                 rule.labels
@@ -147,7 +147,7 @@ impl Group {
             interval,
             query_window,
             query_offset,
-            limit: self.limit,
+            limit,
             labels: self.labels,
         })
     }

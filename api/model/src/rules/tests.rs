@@ -88,12 +88,20 @@ fn what_is_wrong_is_named_with_its_place() {
 }
 
 #[test]
+fn a_limit_of_zero_allows_the_most_series() {
+    let groups = read(r#"[{"name":"g","limit":0}]"#).unwrap();
+    assert_eq!(groups[0].max_series(), MAX_LIMIT);
+    // Release 0.3.0 cannot read a limit of 0.
+    assert!(groups.to_string().contains(r#""limit":10000"#), "{groups}");
+}
+
+#[test]
 fn groups_are_bounded_and_named_once() {
     let twice = r#"[{"name":"g","rules":[]},{"name":"g","rules":[]}]"#;
     assert_eq!(read(twice), Err(RuleError::GroupTwice("g".into())));
     for field in [
         r#""interval":"10ms""#,
-        r#""limit":0"#,
+        r#""limit":10001"#,
         r#""query_window":"0""#,
     ] {
         let text = format!(r#"[{{"name":"g",{field},"rules":[]}}]"#);
