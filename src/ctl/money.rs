@@ -115,9 +115,22 @@ pub(super) fn format_fixed_point(number: i128, places: usize, min_places: usize)
     text.trim_end_matches('.').to_owned()
 }
 
-/// Formats an amount, always with a decimal point, so that a command does not read it back as millionths.
-pub(super) fn format_amount(millionths: i128) -> String {
-    format_fixed_point(millionths, 6, 2)
+/// Returns the decimal places of a currency, or two if it is unknown.
+fn decimal_places(currency: Option<Currency>) -> usize {
+    currency.map_or(2, Currency::decimal_places)
+}
+
+/// Formats an amount without rounding, and with at least the decimal places of its currency.
+pub(super) fn format_amount(millionths: i128, currency: Option<Currency>) -> String {
+    format_fixed_point(millionths, 6, decimal_places(currency))
+}
+
+/// Formats an estimate after its currency `code`, rounded to that currency's decimal places.
+pub(super) fn format_estimate(millionths: i64, code: &str) -> String {
+    let places = decimal_places(Currency::new(code).ok());
+    let step: i128 = std::iter::repeat_n(10_i128, 6 - places).product();
+    let rounded = (i128::from(millionths) + step / 2) / step;
+    format!("{code} {}", format_fixed_point(rounded, places, places))
 }
 
 pub(super) fn format_percentage(millionths: i128) -> String {
@@ -176,7 +189,7 @@ pub(super) fn small_amount_warnings(request: &MessageDescriptor, document: &Valu
             // A small number with a decimal point and without quotes is rejected instead.
             BillingValueKind::Money if is_small != value.is_f64() => warnings.push(format!(
                 "`{name}` is {number} millionths, which is {}; for {number} whole units, write \"{number}.00\"",
-                format_amount(number.into())
+                format_amount(number.into(), None)
             )),
             BillingValueKind::TaxRate if is_small => warnings.push(format!(
                 "`{name}` is {number} parts per million, which is {}; for {number} percent, write {number}%",
@@ -190,9 +203,13 @@ pub(super) fn small_amount_warnings(request: &MessageDescriptor, document: &Valu
 }
 
 /// Formats a tax rate, or an amount without its currency. Returns `None` for other values.
-pub(super) fn format_value(field: &FieldDescriptor, value: &Reflected) -> Option<String> {
+pub(super) fn format_value(
+    field: &FieldDescriptor,
+    value: &Reflected,
+    currency: Option<Currency>,
+) -> Option<String> {
     match BillingValueKind::for_field(field)? {
-        BillingValueKind::Money => Some(format_amount(value.as_i64()?.into())),
+        BillingValueKind::Money => Some(format_amount(value.as_i64()?.into(), currency)),
         BillingValueKind::TaxRate => Some(format_percentage(value.as_u32()?.into())),
     }
 }
@@ -222,8 +239,8 @@ pub(super) fn format_with_currency(
     };
     Some(match currency {
         _ if field.supports_presence() && !message.has_field(field) => String::new(),
-        Some(currency) => format!("{currency} {}", format_amount(millionths)),
-        None => format_amount(millionths),
+        Some(currency) => format!("{currency} {}", format_amount(millionths, Some(currency))),
+        None => format_amount(millionths, None),
     })
 }
 
@@ -269,7 +286,7 @@ mod tests {
     #[test]
     fn what_is_shown_reads_back_as_the_same_value() {
         let amounts = [0, 5, -70_000, 5_950_000, 500_000_000];
-        let shown = amounts.map(|it: i64| format_amount(it.into()));
+        let shown = amounts.map(|it: i64| format_amount(it.into(), None));
         assert_eq!(shown, ["0.00", "0.000005", "-0.07", "5.95", "500.00"]);
         assert_eq!(
             shown.map(|it| BillingValueKind::Money.parse(&it).unwrap()),
@@ -278,6 +295,14 @@ mod tests {
         assert_eq!(
             [0, 88_750, 100_000].map(format_percentage),
             ["0%", "8.875%", "10%"]
+        );
+    }
+
+    #[test]
+    fn an_estimate_is_rounded_to_the_digits_of_its_currency() {
+        assert_eq!(
+            ["JPY", "EUR", "KWD"].map(|code| format_estimate(10_504_600, code)),
+            ["JPY 11", "EUR 10.50", "KWD 10.505"]
         );
     }
 

@@ -124,7 +124,7 @@ fn format_text(message: &DynamicMessage) -> Result<String> {
                     .fields()
                     .any(|(other, _)| other != field && other.kind() == field.kind())
                 {
-                    scalars.push([column_heading(&field), format_key_values(inner)]);
+                    scalars.push([column_heading(&field), format_key_values(inner, None)]);
                 } else {
                     text.push_str(&format_resource(inner));
                 }
@@ -399,11 +399,20 @@ fn format_field(
     currency: Option<Currency>,
 ) -> String {
     money::format_with_currency(message, field, currency)
-        .unwrap_or_else(|| format_value(field, &message.get_field(field)))
+        .unwrap_or_else(|| format_in_currency(field, &message.get_field(field), currency))
 }
 
 /// Formats a value without truncating it.
 pub(super) fn format_value(field: &FieldDescriptor, value: &Value) -> String {
+    format_in_currency(field, value, None)
+}
+
+/// Formats a value whose amounts are in `currency`, unless they name their own.
+fn format_in_currency(
+    field: &FieldDescriptor,
+    value: &Value,
+    currency: Option<Currency>,
+) -> String {
     match (field.kind(), value) {
         (_, Value::U64(nanos)) if field.full_name() == LAST_USE => text::format_date(*nanos),
         (Kind::Fixed64, Value::U64(nanos)) => text::format_time(*nanos),
@@ -418,7 +427,7 @@ pub(super) fn format_value(field: &FieldDescriptor, value: &Value) -> String {
             let code = i32::try_from(*code).map_or(tonic::Code::Unknown, tonic::Code::from_i32);
             format!("{code:?}")
         }
-        (_, value) => format_inline(field, value),
+        (_, value) => format_inline(field, value, currency),
     }
 }
 
@@ -431,26 +440,34 @@ fn truncate_cell(text: String) -> String {
 }
 
 /// Formats a value on one line: lists with commas, and maps and messages as `a=b`.
-fn format_inline(field: &FieldDescriptor, value: &Value) -> String {
+fn format_inline(field: &FieldDescriptor, value: &Value, currency: Option<Currency>) -> String {
     let number = value.as_u64().or_else(|| value.as_u32().map(u64::from));
     let with_unit = number.and_then(|number| text::format_with_unit(field.name(), number));
-    if let Some(text) = with_unit.or_else(|| money::format_value(field, value)) {
+    if let Some(text) = with_unit.or_else(|| money::format_value(field, value, currency)) {
         return text;
     }
     match value {
         Value::List(items) => {
-            let items: Vec<String> = items.iter().map(|item| format_value(field, item)).collect();
+            let items: Vec<String> = items
+                .iter()
+                .map(|item| format_in_currency(field, item, currency))
+                .collect();
             items.join(",")
         }
         Value::Map(map) => {
             let mut pairs: Vec<String> = map
                 .iter()
-                .map(|(key, value)| format!("{}={}", key_text(key), format_inline(field, value)))
+                .map(|(key, value)| {
+                    let key = key_text(key);
+                    // Sums are listed by currency.
+                    let currency = Currency::new(&key).ok().or(currency);
+                    format!("{key}={}", format_inline(field, value, currency))
+                })
                 .collect();
             pairs.sort_unstable();
             pairs.join(",")
         }
-        Value::Message(message) => format_key_values(message),
+        Value::Message(message) => format_key_values(message, currency),
         Value::Bool(value) => value.to_string(),
         Value::I32(value) | Value::EnumNumber(value) => value.to_string(),
         Value::I64(value) => value.to_string(),
@@ -469,16 +486,19 @@ fn format_inline(field: &FieldDescriptor, value: &Value) -> String {
 
 /// Formats the fields that are set in a message as `name=value` pairs. If the only one is a message in a `oneof`, the
 /// format is `name: …`. A `Subject`, which identifies a resource, is shown as its values without names.
-fn format_key_values(message: &DynamicMessage) -> String {
+fn format_key_values(message: &DynamicMessage, currency: Option<Currency>) -> String {
+    let currency = money::currency_of(message).or(currency);
     let descriptor = message.descriptor();
     let set: Vec<(FieldDescriptor, &Value)> = message.fields().collect();
     if descriptor.full_name() == SUBJECT {
-        let words = set.iter().map(|(field, value)| format_value(field, value));
+        let words = set
+            .iter()
+            .map(|(field, value)| format_in_currency(field, value, currency));
         return words.collect::<Vec<_>>().join(" ");
     }
     match set.as_slice() {
         [(field, Value::Message(inner))] if field.containing_oneof().is_some() => {
-            format!("{}: {}", field.name(), format_key_values(inner))
+            format!("{}: {}", field.name(), format_key_values(inner, currency))
                 .trim_end()
                 .to_owned()
         }
@@ -487,9 +507,17 @@ fn format_key_values(message: &DynamicMessage) -> String {
         set => {
             let pairs = set.iter().map(|(field, value)| match value {
                 Value::Message(inner) => {
-                    format!("{}={{{}}}", field.name(), format_key_values(inner))
+                    format!(
+                        "{}={{{}}}",
+                        field.name(),
+                        format_key_values(inner, currency)
+                    )
                 }
-                value => format!("{}={}", field.name(), format_value(field, value)),
+                value => format!(
+                    "{}={}",
+                    field.name(),
+                    format_in_currency(field, value, currency)
+                ),
             });
             pairs.collect::<Vec<_>>().join(" ")
         }

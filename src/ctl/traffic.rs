@@ -3,7 +3,7 @@
 use prost_reflect::Value;
 use takt_wire::takt::admin::v1::{Cost, Rejection, TenantTraffic};
 
-use super::money::format_fixed_point;
+use super::money::format_estimate;
 use super::table::format_table;
 use crate::query::units::DisplayUnit;
 
@@ -49,10 +49,9 @@ fn format_row(traffic: TenantTraffic) -> [String; HEADINGS.len()] {
     ]
 }
 
-/// Formats the cost of usage, which budgets also refer to, rounded to two decimal places.
+/// Formats the cost of usage, which budgets also refer to, rounded to its currency's decimal places.
 fn format_cost(cost: &Cost) -> String {
-    let hundredths = (i128::from(cost.usage) + 5_000) / 10_000;
-    format!("{} {}", cost.currency, format_fixed_point(hundredths, 2, 2))
+    format_estimate(cost.usage, &cost.currency)
 }
 
 fn format_rejection(rejection: &Rejection) -> String {

@@ -6,7 +6,7 @@ use takt_wire::takt::admin::v1::{
     GetVolumeResponse, ListRemediesResponse, Remedy, SamplingRemedyAction, VolumeRow,
 };
 
-use super::money::format_fixed_point;
+use super::money::format_estimate;
 use super::table::format_table;
 use crate::query::units::format_bytes;
 
@@ -75,10 +75,10 @@ fn format_remedy(remedy: &Remedy) -> String {
     let saving = remedy.saving.clone().unwrap_or_default();
     let money = match saving.amount {
         0 => format!("It saves no money. {}", saving.zero_reason),
-        amount => {
-            let amount = format_fixed_point((i128::from(amount) + 5_000) / 10_000, 2, 2);
-            format!("That is about {} {amount}.", saving.currency)
-        }
+        amount => format!(
+            "That is about {}.",
+            format_estimate(amount, &saving.currency)
+        ),
     };
     format!(
         "{}\n  Saves an estimated {} received and {} kept in 30 days ({:.0}% of the kept bytes).\n  {money}\n  {}\n",

@@ -32,7 +32,8 @@ impl Display for DisplayReasonSuffix<'_> {
     }
 }
 
-/// Displays an amount in millionths of a currency unit as money, without rounding and with at least two decimals.
+/// Displays an amount in millionths of a currency unit as money, without rounding and with at least the currency's
+/// decimal places.
 pub(crate) struct Money(pub(crate) Currency, pub(crate) i64);
 
 impl Display for Money {
@@ -42,16 +43,17 @@ impl Display for Money {
         write!(
             f,
             "{currency} {sign}{}",
-            format_amount(amount.unsigned_abs())
+            format_amount(amount.unsigned_abs(), currency.decimal_places())
         )
     }
 }
 
-fn format_amount(millionths: u64) -> String {
+fn format_amount(millionths: u64, min_places: usize) -> String {
     let digits = format!("{:06}", millionths % 1_000_000);
-    let (cents, rest) = digits.split_at(2);
-    let rest = rest.trim_end_matches('0');
-    format!("{}.{cents}{rest}", format_thousands(millionths / 1_000_000))
+    let fraction = digits.trim_end_matches('0');
+    let whole = format_thousands(millionths / 1_000_000);
+    let text = format!("{whole}.{fraction:0<min_places$}");
+    text.trim_end_matches('.').to_owned()
 }
 
 /// Formats a number with commas as thousands separators.

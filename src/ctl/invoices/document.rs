@@ -1,5 +1,6 @@
 //! An invoice as a text document for its recipient.
 
+use takt_domain::ledger::Currency;
 use takt_wire::takt::admin::v1::{Invoice, InvoiceLine, InvoiceLineKind};
 use takt_wire::takt::control::log::v1::InvoiceStanding;
 
@@ -61,15 +62,16 @@ fn format_charges(invoice: &Invoice) -> String {
     let (taxes, charges): (Vec<_>, Vec<_>) =
         lines.partition(|line| line.kind() == InvoiceLineKind::Tax);
 
+    let currency = Currency::new(&invoice.currency).ok();
     let headings = ["Item", "Quantity", "Price", invoice.currency.as_str()];
     let mut rows = vec![headings.map(str::to_owned)];
-    rows.extend(charges.into_iter().map(line_row));
+    rows.extend(charges.into_iter().map(|line| line_row(line, currency)));
     rows.push(Default::default());
     if !taxes.is_empty() {
-        rows.push(amount_row("Total without tax", invoice.net));
-        rows.extend(taxes.into_iter().map(line_row));
+        rows.push(amount_row("Total without tax", invoice.net, currency));
+        rows.extend(taxes.into_iter().map(|line| line_row(line, currency)));
     }
-    rows.push(amount_row("Total", invoice.total));
+    rows.push(amount_row("Total", invoice.total, currency));
 
     let width = rows.iter().map(|[.., amount]| amount.len()).max();
     let width = width.unwrap_or_default();
@@ -79,13 +81,13 @@ fn format_charges(invoice: &Invoice) -> String {
     format_table(&rows)
 }
 
-fn line_row(line: &InvoiceLine) -> [String; 4] {
+fn line_row(line: &InvoiceLine, currency: Option<Currency>) -> [String; 4] {
     let title = match line.kind() {
-        InvoiceLineKind::Usage => return usage_row(line),
+        InvoiceLineKind::Usage => return usage_row(line, currency),
         InvoiceLineKind::Tax => &format!(
             "Tax, {} of {}",
             format_percentage(line.tax_ppm.into()),
-            format_amount(line.tax_base.into())
+            format_amount(line.tax_base.into(), currency)
         ),
         InvoiceLineKind::Minimum => "Minimum charge top-up",
         InvoiceLineKind::Credit => "Credit",
@@ -93,15 +95,15 @@ fn line_row(line: &InvoiceLine) -> [String; 4] {
         InvoiceLineKind::Purchase => "Commitment",
         InvoiceLineKind::Unspecified => "Other",
     };
-    amount_row(title, line.amount)
+    amount_row(title, line.amount, currency)
 }
 
-fn amount_row(title: &str, amount: i64) -> [String; 4] {
-    let amount = format_amount(amount.into());
+fn amount_row(title: &str, amount: i64, currency: Option<Currency>) -> [String; 4] {
+    let amount = format_amount(amount.into(), currency);
     [title.to_owned(), String::new(), String::new(), amount]
 }
 
-fn usage_row(line: &InvoiceLine) -> [String; 4] {
+fn usage_row(line: &InvoiceLine, currency: Option<Currency>) -> [String; 4] {
     let mut title = format!("{} ({})", line.name, line.dimension.replace('_', " "));
     if line.tier > 0 {
         title = format!("{title}, tier {}", line.tier + 1);
@@ -110,12 +112,12 @@ fn usage_row(line: &InvoiceLine) -> [String; 4] {
         title = format!("{title}, from {}", line.from);
     }
 
-    let price = format_amount(line.unit_price.into());
+    let price = format_amount(line.unit_price.into(), currency);
     [
         title,
         format_quantity(line, line.quantity),
         format!("{price} per {}", format_quantity(line, line.unit)),
-        format_amount(line.amount.into()),
+        format_amount(line.amount.into(), currency),
     ]
 }
 
@@ -139,6 +141,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn amounts_have_the_digits_of_their_currency() {
+        for (currency, total) in [("JPY", " 11000\n"), ("KWD", " 11000.000\n")] {
+            let text = format_invoice(&Invoice {
+                currency: currency.to_owned(),
+                total: 11_000_000_000,
+                ..Invoice::default()
+            });
+            assert!(text.ends_with(total), "{text}");
+        }
+    }
+
+    #[test]
     fn usage_is_shown_exactly_in_the_unit_of_its_price() {
         let line = InvoiceLine {
             name: "ingest".to_owned(),
@@ -152,7 +166,7 @@ mod tests {
         };
         let title = "ingest (received bytes), tier 2";
         assert_eq!(
-            usage_row(&line),
+            usage_row(&line, None),
             [title, "1.500000001 GB", "0.40 per 1 GB", "0.60"]
         );
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use takt_domain::ledger::Currency;
 use takt_wire::takt::admin::v1::Invoice;
 use takt_wire::takt::control::log::v1::InvoiceStanding;
 
@@ -25,13 +26,14 @@ pub(super) fn format_csv(invoices: &[Invoice], names: &BTreeMap<String, String>)
             number => number.to_string(),
         };
         let name = names.get(&invoice.tenant).map_or("", String::as_str);
+        let currency = Currency::new(&invoice.currency).ok();
         writer.write_record([
             number,
             escape_csv_cell(&invoice.tenant),
             escape_csv_cell(name),
             invoice.period.clone(),
             invoice.currency.clone(),
-            format_amount(invoice.total.into()),
+            format_amount(invoice.total.into(), currency),
             standing_label(invoice.standing()).to_owned(),
             escape_csv_cell(&invoice.card),
             format_date(invoice.drafted_at),
@@ -39,8 +41,8 @@ pub(super) fn format_csv(invoices: &[Invoice], names: &BTreeMap<String, String>)
             format_date(invoice.settled_at),
             escape_csv_cell(&invoice.reference),
             invoice.invoice.clone(),
-            format_amount(invoice.net.into()),
-            format_amount(invoice.tax.into()),
+            format_amount(invoice.net.into(), currency),
+            format_amount(invoice.tax.into(), currency),
             escape_csv_cell(&invoice.cost_centre),
             format_date(invoice.due_at),
         ])?;

@@ -43,6 +43,16 @@ fn tables_show_money_as_money_and_json_shows_millionths() {
 }
 
 #[test]
+fn tables_show_the_digits_of_each_currency() {
+    let invoice = json!({ "currency": "JPY", "total": 11_000_000 });
+    let sums = json!({ "JPY": 11_000_000, "KWD": 1_500_000 });
+    let list = json!({ "invoices": [invoice], "sums": sums });
+    let shown = table(&response("ListInvoicesResponse", list));
+    assert!(shown.contains("JPY 11\n"), "{shown}");
+    assert!(shown.contains("JPY=11,KWD=1.500\n"), "{shown}");
+}
+
+#[test]
 fn a_sample_rate_of_zero_is_shown() {
     let spec = json!({ "rule": { "probabilistic": { "share": 0 } } });
     let policy = response("GetPolicyResponse", json!({ "policy": { "spec": spec } }));

@@ -95,7 +95,8 @@ export const BILLIONTHS = percentOf(10n ** 9n);
 
 /** Returns the unit of an amount in micro-units. People type whole currency units. `currency` is empty if unknown. */
 export const signedMoney = (currency = ""): Unit => ({
-  format: (value) => `${currency} ${value < 0n ? `−${formatUnitPrice(-value)}` : formatUnitPrice(value)}`.trim(),
+  format: (value) =>
+    `${currency} ${value < 0n ? `−${formatUnitPrice(-value, currency)}` : formatUnitPrice(value, currency)}`.trim(),
   parse: (text) => parseAmount(withoutCurrency(text, currency)),
   hint: INVALID_NUMBER_MESSAGE,
 });

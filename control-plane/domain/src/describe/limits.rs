@@ -49,7 +49,7 @@ pub(super) fn format_limit(name: &str, value: &str) -> String {
     let quantity = match value.parse() {
         Err(_) => return value.to_owned(),
         Ok(0) if field.zero_is_unbounded => return "unlimited".to_owned(),
-        Ok(number) if name == "budget.amount" => format_amount(number),
+        Ok(number) if name == "budget.amount" => format_amount(number, 2),
         Ok(number) if field.unit == "bytes" => format_size(number),
         Ok(number) => format_thousands(number),
     };

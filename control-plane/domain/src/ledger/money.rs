@@ -53,6 +53,15 @@ impl Currency {
         }
     }
 
+    /// Returns the number of decimal places with which amounts are shown. Codes that are not money have two.
+    #[must_use]
+    pub fn decimal_places(self) -> usize {
+        match self.micros_per_minor_unit() {
+            1 => 2,
+            micros => 6 - micros.ilog10() as usize,
+        }
+    }
+
     pub(super) fn bytes(self) -> [u8; 3] {
         self.0
     }

@@ -125,7 +125,7 @@ function InvoiceLineRow(props: {
       <td>
         {usage && (
           <>
-            {formatUnitPrice(line.unitPrice)}
+            {formatUnitPrice(line.unitPrice, currency)}
             <small>per {formatBilledQuantity(line.unit, line.unit, line.dimension)}</small>
           </>
         )}

@@ -21,7 +21,7 @@ export function invoicesToCsv(invoices: Invoice[], names: ReadonlyMap<string, st
         names.get(it.tenant) ?? "",
         it.period,
         it.currency,
-        formatPlainAmount(it.total),
+        formatPlainAmount(it.total, it.currency),
         states[it.standing],
         it.card,
       ],
@@ -32,7 +32,8 @@ export function invoicesToCsv(invoices: Invoice[], names: ReadonlyMap<string, st
         it.reference,
         it.invoice,
       ],
-      ...[formatPlainAmount(it.net), formatPlainAmount(it.tax), it.costCentre, formatIsoDate(it.dueAt)],
+      ...[it.net, it.tax].map((amount) => formatPlainAmount(amount, it.currency)),
+      ...[it.costCentre, formatIsoDate(it.dueAt)],
     ]
       .map(escapeCell)
       .join(","),

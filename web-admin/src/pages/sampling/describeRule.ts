@@ -24,7 +24,7 @@ export function describePolicyOptions(spec: PolicySpec, currency?: string): stri
     ...(shadow ? ["shadow mode (counted, not applied)"] : []),
     ...(maxSpansPerSecond !== undefined ? [`at most ${formatCount(maxSpansPerSecond)} spans per second`] : []),
     ...(maxAmountPerMonth !== undefined
-      ? [`costs at most ${currency ? `${currency} ` : ""}${formatUnitPrice(maxAmountPerMonth)} per month`]
+      ? [`costs at most ${currency ? `${currency} ` : ""}${formatUnitPrice(maxAmountPerMonth, currency)} per month`]
       : []),
     ...(maxBytesPerSecond !== undefined
       ? [
