@@ -20,7 +20,7 @@ use documents::ResourceDocument;
 
 use super::call::{AdminClient, reason_code};
 use super::schema::{AdminSchema, CHANGE, MethodCommand, ServiceCommand};
-use super::{flags, show, warnings};
+use super::{flags, money, show, warnings};
 
 /// A prepared request that creates, changes or deletes one resource.
 struct ApplyStep<'a> {
@@ -210,6 +210,9 @@ fn build_step<'a>(
     };
     // Validate the request before any dry run is sent.
     flags::message_from_json(verb.method.input(), step.json.clone())?;
+    if !document.is_json {
+        money::reject_ambiguous_numbers(&verb.method.input(), &step.json)?;
+    }
     warnings::print_unit_warnings(&verb.method.input(), &step.json);
     Ok((step, left_out))
 }

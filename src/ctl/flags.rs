@@ -237,6 +237,7 @@ pub(super) fn build_request(verb: &MethodCommand, matches: &ArgMatches) -> Resul
         set_at_path(&mut json, &flag.path, value)?;
     }
     policies::normalize_policy_request(verb.method.name(), &mut json)?;
+    money::reject_ambiguous_numbers(&verb.method.input(), &json)?;
     warnings::print_unit_warnings(&verb.method.input(), &json);
     message_from_json(verb.method.input(), json)
 }
@@ -288,7 +289,7 @@ fn parse_flag_values(field: &FieldDescriptor, values: &[&str]) -> Result<Value> 
             .into());
     }
     match money::BillingValueKind::for_field(field) {
-        // Keep the value as written, so that the warning about small values can tell `5` from `0.000005`.
+        // Keep the value as written, so that the check for ambiguous numbers can tell `5` from `0.000005`.
         Some(unit) => unit.parse(text).map(|_| text.into()),
         None => parse_single_value(&field.kind(), text),
     }

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind as FieldKind, MessageDescriptor};
 use serde_json::{Map, Value};
 
-use super::{policies, text};
+use super::{money, policies, text};
 use crate::input::encoding::read_file_or_stdin;
 use crate::input::scalar;
 use crate::input::yaml::{self, Error, YamlEntry, YamlNode, YamlValue};
@@ -17,9 +17,37 @@ pub(super) fn read_message_file(
     descriptor: &MessageDescriptor,
     file: &str,
 ) -> anyhow::Result<Value> {
-    let root = yaml::parse(&read_file_or_stdin(file)?);
-    root.and_then(|root| convert_message(descriptor, &root))
+    let source = read_file_or_stdin(file)?;
+    yaml::parse(&source)
+        .and_then(|root| convert_document(descriptor, &root, &source))
         .with_context(|| format!("cannot parse `{file}`"))
+}
+
+/// Whether a document is JSON, in which a whole number always counts millionths, as in the API.
+pub(super) fn is_json(source: &str) -> bool {
+    serde_json::from_str::<Value>(source).is_ok()
+}
+
+/// Converts `root`, which was parsed from `source`, to a message. The millionths of JSON become decimals, so that they
+/// are not rejected as ambiguous once they are merged with flags.
+///
+/// # Errors
+/// Fails if a field is unknown or has an invalid value.
+pub(super) fn convert_document(
+    descriptor: &MessageDescriptor,
+    root: &YamlNode,
+    source: &str,
+) -> Result<Value, Error> {
+    let mut document = convert_message(descriptor, root)?;
+    if is_json(source) {
+        money::convert_to_decimals(descriptor, &mut document);
+        if let Some(of) = policies::nested_policy_set_descriptor(descriptor)
+            && let Some(set) = document.get_mut("set")
+        {
+            money::convert_to_decimals(&of, set);
+        }
+    }
+    Ok(document)
 }
 
 /// Converts a mapping to a message.
@@ -261,7 +289,8 @@ fields:
             json.map(|json| json["amount"].clone())
         };
         assert_eq!(amount("5.95"), Ok(json!(5_950_000)));
-        assert_eq!(amount("5950000.00"), Ok(json!(5_950_000)));
+        assert_eq!(amount("5950000"), Ok(json!(5_950_000)));
+        assert!(amount("5950000.00").unwrap_err().contains("ambiguous"));
         assert!(amount("5.00").unwrap_err().contains("ambiguous"));
     }
 

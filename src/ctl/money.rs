@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value as Reflected};
-use serde_json::Value;
-use takt_domain::ledger::Currency;
+use serde_json::{Map, Value};
+use takt_domain::ledger::{Currency, MAX_AMOUNT};
 
 use super::text::{self, LeafField};
 use super::update::get_nested_message;
@@ -13,6 +13,11 @@ use super::update::get_nested_message;
 const BUDGET: &str = "takt.admin.v1.Budget";
 /// Name of the only override whose value is an amount of money.
 const BUDGET_OVERRIDE: &str = "budget.amount";
+/// Name of the only field of a sampling policy that is an amount of money.
+const POLICY_BUDGET: &str = "max_amount_per_month";
+/// Millionths in a currency unit.
+const UNIT: i64 = 1_000_000;
+const CENT: i64 = UNIT / 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BillingValueKind {
@@ -26,6 +31,8 @@ impl BillingValueKind {
         let file = field.parent_file();
         let is_billing = ["/ledger.proto", "/costs.proto"].map(|end| file.name().ends_with(end));
         match text::value_kind(field) {
+            Kind::Uint64 if field.name() == POLICY_BUDGET => Some(Self::Money),
+            Kind::Int64 if field.name() == "amount" => Some(Self::Money),
             _ if !is_billing.contains(&true) => None,
             Kind::Int64 => Some(Self::Money),
             Kind::Uint32 if field.name().ends_with("ppm") => Some(Self::TaxRate),
@@ -39,7 +46,8 @@ impl BillingValueKind {
             .parent_file()
             .name()
             .ends_with("/overrides.proto");
-        let is_budget = is_override && leaf.name == BUDGET_OVERRIDE;
+        let is_budget = (is_override && leaf.name == BUDGET_OVERRIDE)
+            || (*leaf.kind == Kind::Uint64 && is_cost_budget(leaf.field, leaf.currency));
         Self::for_field(leaf.field).or_else(|| is_budget.then_some(Self::Money))
     }
 
@@ -53,9 +61,9 @@ impl BillingValueKind {
     pub(super) fn help(self) -> &'static str {
         match self {
             Self::Money => {
-                "Also accepts an amount with a decimal point: `5.00` is the same as `5000000`."
+                "On the command line, write the amount with a decimal point, such as `5.00`."
             }
-            Self::TaxRate => "Also accepts a percentage: `19%` is the same as `190000`.",
+            Self::TaxRate => "On the command line, write a percentage, such as `19%`.",
         }
     }
 
@@ -81,16 +89,48 @@ impl BillingValueKind {
         }
     }
 
-    /// Whether a value in millionths is implausibly small. A user who writes `19` for a tax rate probably means 19%,
-    /// not 19 millionths.
-    fn is_implausibly_small(self, leaf: &LeafField<'_>, millionths: i64) -> bool {
-        let min = match self {
-            Self::Money if leaf.field.name() == "unit_price" => 100,
-            Self::Money => 10_000,
-            Self::TaxRate => 1_000,
+    /// Whether a person could mean a whole number as units or as percent, rather than as millionths.
+    ///
+    /// That is so for a price that would be less than a cent, and for another amount that would be less than 100 cents.
+    /// A currency without cents, such as the yen, has larger numbers, so its unit takes the place of the cent.
+    fn is_ambiguous(self, leaf: &LeafField<'_>, number: i64) -> bool {
+        let coin = leaf
+            .currency
+            .map_or(CENT, Currency::micros_per_minor_unit)
+            .max(CENT);
+        let max = match self {
+            Self::Money if leaf.field.name() == "unit_price" => coin - 1,
+            Self::Money => 100 * coin - 1,
+            Self::TaxRate => 100,
         };
-        (1..min).contains(&millionths.unsigned_abs())
+        (1..=max).contains(&number.saturating_abs())
     }
+
+    /// Returns the error message for an ambiguous whole number, with a spelling for each of its meanings.
+    fn describe_ambiguity(self, number: i64) -> String {
+        let millionths = self.format_as_input(number.into(), None);
+        match self {
+            Self::Money => format!(
+                "{number} is ambiguous; write `\"{number}.00\"` for an amount in whole units, or `\"{millionths}\"` for millionths"
+            ),
+            Self::TaxRate => format!(
+                "{number} is ambiguous; write `{number}%` for percent, or `{millionths}` for parts per million"
+            ),
+        }
+    }
+
+    /// Formats a value so that a command reads it back unchanged. Even an amount in yen thus has a decimal point.
+    fn format_as_input(self, millionths: i128, currency: Option<Currency>) -> String {
+        match self {
+            Self::Money => format_fixed_point(millionths, 6, decimal_places(currency).max(1)),
+            Self::TaxRate => format_percentage(millionths),
+        }
+    }
+}
+
+/// Whether a field belongs to a budget for money, rather than for bytes.
+fn is_cost_budget(field: &FieldDescriptor, currency: Option<Currency>) -> bool {
+    field.parent_message().full_name() == BUDGET && currency.is_some()
 }
 
 /// Multiplies a decimal number by ten to the power of `places`. Returns `None` unless the result is a whole number.
@@ -164,8 +204,9 @@ pub(super) fn convert_to_millionths(leaf: &LeafField<'_>, value: &mut Value) -> 
     // Programs write whole numbers of millionths as `5.0`, and people write amounts as `5.00`.
     if unit == BillingValueKind::Money && value.is_f64() && !text.contains('.') {
         ensure!(
-            !unit.is_implausibly_small(leaf, millionths),
-            "`{value}` without quotes is ambiguous; write `\"{text}.00\"` for an amount, or `{text}` for millionths"
+            !(1..=MAX_AMOUNT / UNIT).contains(&millionths.saturating_abs()),
+            "without quotes, {}",
+            unit.describe_ambiguity(millionths)
         );
     }
     if millionths < 0 && *leaf.kind != Kind::Int64 {
@@ -175,31 +216,42 @@ pub(super) fn convert_to_millionths(leaf: &LeafField<'_>, value: &mut Value) -> 
     Ok(())
 }
 
-/// Returns a warning for each amount or tax rate in a request that is a suspiciously small whole number. The API reads
-/// whole numbers as millionths, which the user probably did not intend.
-pub(super) fn small_amount_warnings(request: &MessageDescriptor, document: &Value) -> Vec<String> {
-    let mut warnings = Vec::new();
-    let _infallible = text::for_each_leaf(request, &mut document.clone(), &mut |leaf, value| {
-        let number = scalar_text(value).and_then(|text| text.parse::<i64>().ok());
-        let (Some(unit), Some(number)) = (BillingValueKind::for_leaf(leaf), number) else {
-            return Ok(());
-        };
-        let (name, is_small) = (leaf.name, unit.is_implausibly_small(leaf, number));
-        match unit {
-            // A small number with a decimal point and without quotes is rejected instead.
-            BillingValueKind::Money if is_small != value.is_f64() => warnings.push(format!(
-                "`{name}` is {number} millionths, which is {}; for {number} whole units, write \"{number}.00\"",
-                format_amount(number.into(), None)
-            )),
-            BillingValueKind::TaxRate if is_small => warnings.push(format!(
-                "`{name}` is {number} parts per million, which is {}; for {number} percent, write {number}%",
-                format_percentage(number.into())
-            )),
-            BillingValueKind::Money | BillingValueKind::TaxRate => {}
+/// Returns the kind and the number of a value that is an amount or a tax rate, written as a whole number.
+fn whole_number(leaf: &LeafField<'_>, value: &Value) -> Option<(BillingValueKind, i64)> {
+    let unit = BillingValueKind::for_leaf(leaf)?;
+    Some((unit, scalar_text(value)?.parse().ok()?))
+}
+
+/// Checks the amounts and tax rates in a document that a person may have written.
+///
+/// # Errors
+/// Fails if one is a whole number that could mean millionths as well as units or percent.
+pub(super) fn reject_ambiguous_numbers(
+    message: &MessageDescriptor,
+    document: &Value,
+) -> Result<()> {
+    text::for_each_leaf(
+        message,
+        &mut document.clone(),
+        &mut |leaf, value| match whole_number(leaf, value) {
+            Some((unit, number)) if unit.is_ambiguous(leaf, number) => {
+                bail!("`{}`: {}", leaf.name, unit.describe_ambiguity(number))
+            }
+            _ => Ok(()),
+        },
+    )
+}
+
+/// Rewrites the millionths in a document as decimals and percentages, which are never ambiguous.
+pub(super) fn convert_to_decimals(message: &MessageDescriptor, document: &mut Value) {
+    let _infallible = text::for_each_leaf(message, document, &mut |leaf, value| {
+        if let Some((unit, number)) = whole_number(leaf, value)
+            && !value.is_f64()
+        {
+            *value = unit.format_as_input(number.into(), leaf.currency).into();
         }
         Ok(())
     });
-    warnings
 }
 
 /// Formats a tax rate, or an amount without its currency. Returns `None` for other values.
@@ -209,7 +261,11 @@ pub(super) fn format_value(
     currency: Option<Currency>,
 ) -> Option<String> {
     match BillingValueKind::for_field(field)? {
-        BillingValueKind::Money => Some(format_amount(value.as_i64()?.into(), currency)),
+        BillingValueKind::Money => {
+            let signed = value.as_i64().map(i128::from);
+            let millionths = signed.or_else(|| value.as_u64().map(i128::from))?;
+            Some(format_amount(millionths, currency))
+        }
         BillingValueKind::TaxRate => Some(format_percentage(value.as_u32()?.into())),
     }
 }
@@ -221,13 +277,20 @@ pub(super) fn currency_of(message: &DynamicMessage) -> Option<Currency> {
     own.or_else(|| currency_of(&get_nested_message(message, "grant")?))
 }
 
+/// Like [`currency_of`], for the `fields` of a message in JSON.
+pub(super) fn currency_in(fields: &Map<String, Value>) -> Option<Currency> {
+    let named = |name: &str| Currency::new(fields.get(name)?.as_str()?).ok();
+    let own = named("currency").or_else(|| named("of"));
+    own.or_else(|| currency_in(fields.get("grant")?.as_object()?))
+}
+
 /// Formats a field that is an amount of money, such as `EUR 5.95`. Returns `None` for other fields.
 pub(super) fn format_with_currency(
     message: &DynamicMessage,
     field: &FieldDescriptor,
     currency: Option<Currency>,
 ) -> Option<String> {
-    let is_budget = field.parent_message().full_name() == BUDGET && currency.is_some();
+    let is_budget = is_cost_budget(field, currency);
     let millionths = match *message.get_field(field) {
         Reflected::I64(number)
             if BillingValueKind::for_field(field) == Some(BillingValueKind::Money) =>
@@ -307,24 +370,24 @@ mod tests {
     }
 
     #[test]
-    fn only_whole_numbers_that_are_implausible_are_warned_of() {
-        let terms = request("SetTermsRequest");
-        let count = |terms_json: Value| {
-            small_amount_warnings(&terms, &json!({ "terms": terms_json })).len()
+    fn only_whole_numbers_that_could_mean_either_are_rejected() {
+        let card = |currency: &str, minimum: i64, price: i64| {
+            let prices = json!({ "a": { "tiers": [{ "unitPrice": price }] } });
+            let list = json!({ "minimum": minimum, "prices": prices });
+            let card = json!({ "currency": currency, "list": list });
+            reject_ambiguous_numbers(&request("UpdateRateCardRequest"), &card).is_ok()
         };
-        assert_eq!(count(json!({ "minimum": "5", "tax_ppm": 19 })), 2);
-        assert_eq!(
-            count(json!({ "minimum": "0.000005", "tax_ppm": "0.01%" })),
-            0
-        );
-        assert_eq!(count(json!({ "minimum": 0, "tax_ppm": 190_000 })), 0);
-        assert_eq!(count(json!({ "minimum": 5_000_000 })), 0);
-        assert_eq!(count(json!({ "minimum": 5_000_000.0 })), 1);
-        let tiers = json!([{ "unitPrice": 2 }, { "unit_price": 500 }]);
-        assert_eq!(
-            count(json!({ "overrides": { "a": { "tiers": tiers } } })),
-            1
-        );
+        assert!(card("EUR", 0, 0) && card("EUR", 1_000_000, 10_000));
+        assert!(!card("EUR", 999_999, 0) && !card("EUR", -5, 0) && !card("EUR", 0, 9_999));
+        assert!(card("JPY", 100_000_000, 1_000_000));
+        assert!(!card("JPY", 5_000_000, 0) && !card("JPY", 0, 15_000));
+
+        let tax = |rate: Value| {
+            let terms = json!({ "terms": { "tax_ppm": rate } });
+            reject_ambiguous_numbers(&request("SetTermsRequest"), &terms).is_ok()
+        };
+        assert!(tax(json!(0)) && tax(json!(190_000)) && tax(json!("0.0019%")));
+        assert!(!tax(json!(19)) && !tax(json!("100")));
     }
 
     #[test]
@@ -336,7 +399,8 @@ mod tests {
         };
         assert_eq!(read(json!(5)).unwrap(), "5");
         assert_eq!(read(json!(5.95)).unwrap(), "5950000");
-        assert_eq!(read(json!(5_950_000.0)).unwrap(), "5950000");
+        assert_eq!(read(json!(5_950_000_000.0)).unwrap(), "5950000000");
+        assert!(read(json!(5_950_000.0)).is_err());
         assert_eq!(read(json!("5.00")).unwrap(), "5000000");
         let error = format!("{:#}", read(json!(5.0)).unwrap_err());
         assert!(error.contains("write `\"5.00\"` for an amount"), "{error}");

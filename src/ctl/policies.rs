@@ -6,7 +6,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor};
 use serde_json::{Value, json};
 
 use super::schema::AdminSchema;
-use super::{flags, from_yaml, show, warnings};
+use super::{flags, from_yaml, money, show, warnings};
 use crate::input::yaml::YamlNode;
 
 const POLICY_SET: &str = "takt.admin.v1.PolicySet";
@@ -23,6 +23,7 @@ pub(crate) fn read_policy_set(file: &str) -> Result<Vec<u8>> {
     if let Some(set) = document.get_mut("set") {
         document = set.take();
     }
+    money::reject_ambiguous_numbers(&descriptor, &document)?;
     warnings::print_unit_warnings(&descriptor, &document);
     Ok(flags::message_from_json(descriptor, document)?.encode_to_vec())
 }

@@ -51,9 +51,11 @@ pub(super) fn format_response(message: &DynamicMessage, output: CtlOutputFormat)
             ) + "\n"
         }
         CtlOutputFormat::Yaml => {
+            let mut json = message_to_json(message)?;
+            money::convert_to_decimals(&message.descriptor(), &mut json);
             let yaml = serde_saphyr::to_string(&WithUnitComments {
                 field: "",
-                value: &message_to_json(message)?,
+                value: &json,
             })?;
             json_escape_controls(&yaml, LAYOUT_CHARACTERS)
         }
@@ -63,7 +65,7 @@ pub(super) fn format_response(message: &DynamicMessage, output: CtlOutputFormat)
     })
 }
 
-/// Serializes a field's value as YAML, with a comment after billionths and nanoseconds: `share: 300000000 # 30%`. The
+/// Serializes a field's value as YAML, with a comment after billionths and nanoseconds: `share: 300000000 # 30%`. These
 /// numbers stay as they are in the API, because programs read them.
 struct WithUnitComments<'a> {
     field: &'a str,

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use chrono::{DateTime, SecondsFormat, Utc};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
+use takt_domain::ledger::Currency;
 
 use super::{from_yaml, money};
 use crate::input::{scalar, yaml};
@@ -54,7 +55,7 @@ pub(super) fn parse(kind: &Kind, text: &str) -> Result<Value> {
             None => {
                 let root =
                     yaml::parse(text).with_context(|| format!("`{text}` is not JSON or YAML"))?;
-                from_yaml::convert_message(message, &root)
+                from_yaml::convert_document(message, &root, text)
                     .map_err(|error| anyhow!(error.message))?
             }
         },
@@ -72,6 +73,8 @@ pub(super) struct LeafField<'a> {
     pub(super) kind: &'a Kind,
     /// The field's name as written, or the key in a map.
     pub(super) name: &'a str,
+    /// The currency that the key in a map, or else the nearest enclosing message, names.
+    pub(super) currency: Option<Currency>,
 }
 
 /// Walks the JSON `document` as a `message`, including nested messages, and calls `visit` for each value that is not
@@ -84,9 +87,19 @@ pub(super) fn for_each_leaf(
     document: &mut Value,
     visit: &mut dyn FnMut(&LeafField<'_>, &mut Value) -> Result<()>,
 ) -> Result<()> {
+    visit_leaves(message, document, None, visit)
+}
+
+fn visit_leaves(
+    message: &MessageDescriptor,
+    document: &mut Value,
+    currency: Option<Currency>,
+    visit: &mut dyn FnMut(&LeafField<'_>, &mut Value) -> Result<()>,
+) -> Result<()> {
     let Value::Object(fields) = document else {
         return Ok(());
     };
+    let currency = money::currency_in(fields).or(currency);
     for (name, value) in fields {
         let Some(field) = &field_named(message, name) else {
             continue;
@@ -101,8 +114,19 @@ pub(super) fn for_each_leaf(
         };
         for (name, value) in values {
             match kind {
-                Kind::Message(inner) => for_each_leaf(inner, value, visit)?,
-                _ => visit(&LeafField { field, kind, name }, value)?,
+                Kind::Message(inner) => visit_leaves(inner, value, currency, visit)?,
+                _ => {
+                    let currency = Currency::new(name).ok().or(currency);
+                    visit(
+                        &LeafField {
+                            field,
+                            kind,
+                            name,
+                            currency,
+                        },
+                        value,
+                    )?;
+                }
             }
         }
     }
@@ -134,7 +158,9 @@ pub(super) fn value_kind(field: &FieldDescriptor) -> Kind {
 /// Fails if a value of such a field is invalid.
 pub(super) fn expand_shorthands(message: &MessageDescriptor, document: &mut Value) -> Result<()> {
     for_each_leaf(message, document, &mut |leaf, value| {
-        let LeafField { field, kind, name } = *leaf;
+        let LeafField {
+            field, kind, name, ..
+        } = *leaf;
         money::convert_to_millionths(leaf, value).with_context(|| format!("`{name}`"))?;
         match (kind, &*value) {
             (Kind::Enum(_) | Kind::Fixed64, Value::String(text)) => {

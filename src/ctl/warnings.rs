@@ -6,15 +6,14 @@ use prost_reflect::MessageDescriptor;
 use serde_json::Value;
 use takt_domain::overrides::retention_unit_warning;
 
-use super::{money, text};
+use super::text;
 
 /// Below this number of nanoseconds, a duration without a unit is probably meant in milliseconds or seconds.
 const MIN_PLAUSIBLE_NANOS: u64 = 100_000;
 
 /// Prints the warnings for a request to standard error, because a program may read standard output.
 pub(super) fn print_unit_warnings(request: &MessageDescriptor, document: &Value) {
-    let warnings = money::small_amount_warnings(request, document).into_iter();
-    for warning in warnings.chain(short_duration_warnings(request, document)) {
+    for warning in short_duration_warnings(request, document) {
         let _unimportant = writeln!(crate::terminal::stderr(), "warning: {warning}");
     }
 }

@@ -35,8 +35,8 @@ def write_billing(box: Sandbox, month: str) -> None:
     box.ctl("billing", "pay-invoice", TENANT, drafts[0]["invoice"], "--reference", "transfer 1")
     commitment = ["--currency", "EUR", "--amount", "100.00", "--from", month, "--through", "2199-12"]
     box.ctl("billing", "create-commitment", "books", *commitment, "--reason", "prepaid")
-    debit = "{account: ADJUSTMENTS, currency: EUR, amount: 350000}"
-    credit = "{account: RECEIVABLE, currency: EUR, amount: -350000}"
+    debit = json.dumps({"account": "ADJUSTMENTS", "currency": "EUR", "amount": 350000})
+    credit = json.dumps({"account": "RECEIVABLE", "currency": "EUR", "amount": -350000})
     box.ctl("ledger", "post-adjustment", "books", "--memo", "bank charges", "--lines", debit, "--lines", credit)
 
 

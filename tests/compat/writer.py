@@ -105,9 +105,9 @@ class Writer:
             (self.box.directory / f"{name}.token").write_text(created["secret"])
         ctl("token", "revoke", "revoked")
         ctl("policy", "create", "idle", "--name", "slow", "--rule", "{latency: {above_ns: 1000000000}}")
-        price = (
-            "ingest={dimension: received_bytes, unit: 1000, scheme: PRICE_SCHEME_GRADUATED, tiers: [{unitPrice: 4}]}"
-        )
+        # Every release reads a whole number in JSON as millionths.
+        ingest = {"dimension": "received_bytes", "unit": 1000, "scheme": "PRICE_SCHEME_GRADUATED"}
+        price = "ingest=" + json.dumps(ingest | {"tiers": [{"unitPrice": 4}]})
         ctl("billing", "update-rate-card", "standard", "--currency", "EUR", "--from", month, "--prices", price)
         ctl("billing", "grant-credit", "idle", "--currency", "EUR", "--amount", "2500000", "--reason", "outage")
 

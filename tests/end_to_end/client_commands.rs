@@ -57,7 +57,7 @@ async fn every_client_command_reads_the_token_file() {
 }
 
 #[tokio::test]
-async fn an_implausibly_small_amount_is_accepted_with_a_warning() {
+async fn an_ambiguous_amount_is_rejected_and_both_of_its_spellings_work() {
     let dir = directory();
     let server = start(&dir, "").await;
     server.admin().create_tenant("shop").await.unwrap();
@@ -65,10 +65,9 @@ async fn an_implausibly_small_amount_is_accepted_with_a_warning() {
         let credit = ["billing", "grant-credit", "shop", "--currency", "XTS"];
         complaint(&server, &[&credit[..], &["--amount", amount]].concat())
     };
-    assert_eq!(
-        grant("5"),
-        "warning: `amount` is 5 millionths, which is 0.000005; for 5 whole units, write \"5.00\"\n"
-    );
+    let error = grant("5");
+    assert!(error.contains("`amount`: 5 is ambiguous"), "{error}");
+    assert_eq!(grant("0.000005"), "");
     assert_eq!(grant("5.00"), "");
     let credits = ctl(&server, &["billing", "list-credits"]);
     assert!(

@@ -17,6 +17,8 @@ pub(super) struct ResourceDocument<'a> {
     /// Where the document is, for messages: its file, its position among the file's documents, its kind and its line.
     pub(super) location: String,
     pub(super) line: usize,
+    /// Whether the document is written in JSON, whose whole numbers are never ambiguous.
+    pub(super) is_json: bool,
     pub(super) noun: &'a ServiceCommand,
     pub(super) fields: Map<String, Value>,
 }
@@ -29,12 +31,31 @@ pub(super) fn read_documents<'a>(
     kinds: &'a [ServiceCommand],
     file: &str,
 ) -> Result<Vec<ResourceDocument<'a>>> {
-    let nodes = yaml::parse_documents(&read_file_or_stdin(file)?)
-        .with_context(|| format!("`{file}` is not valid YAML"))?;
+    let source = read_file_or_stdin(file)?;
+    let nodes =
+        yaml::parse_documents(&source).with_context(|| format!("`{file}` is not valid YAML"))?;
+    let json_lines = find_json_lines(&source);
     let numbered = nodes.iter().zip(1..);
     numbered
-        .map(|(node, number)| ResourceDocument::read(kinds, file, node, number))
+        .map(|(node, number)| {
+            let is_json = json_lines.contains(&node.position.line);
+            ResourceDocument::read(kinds, file, node, number, is_json)
+        })
         .collect()
+}
+
+/// Returns the numbers of the lines that belong to documents in JSON.
+fn find_json_lines(source: &str) -> BTreeSet<usize> {
+    let lines: Vec<&str> = source.lines().collect();
+    let (mut found, mut first) = (BTreeSet::new(), 1);
+    for document in lines.split(|line| line.trim_end() == "---") {
+        let end = first + document.len();
+        if from_yaml::is_json(&document.join("\n")) {
+            found.extend(first..end);
+        }
+        first = end + 1;
+    }
+    found
 }
 
 impl<'a> ResourceDocument<'a> {
@@ -43,6 +64,7 @@ impl<'a> ResourceDocument<'a> {
         file: &str,
         node: &YamlNode,
         number: usize,
+        is_json: bool,
     ) -> Result<Self> {
         let (location, line) = (format!("`{file}`, document {number}"), node.position.line);
         let yaml::YamlValue::Map(pairs) = &node.kind else {
@@ -75,6 +97,7 @@ impl<'a> ResourceDocument<'a> {
         Ok(Self {
             location: format!("{location} at line {line}"),
             line,
+            is_json,
             noun,
             fields,
         })

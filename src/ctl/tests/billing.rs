@@ -25,12 +25,12 @@ async fn what_is_not_named_of_prices_and_terms_stays() {
     let card = "billing update-rate-card standard";
     server
         .ctl(&format!(
-            "{card} --currency XTS --from 2023-11 --minimum 500 {INGEST}"
+            "{card} --currency XTS --from 2023-11 --minimum 0.0005 {INGEST}"
         ))
         .await;
     let list = last(
         &server,
-        &format!("{card} --from 2023-12 --minimum 700"),
+        &format!("{card} --from 2023-12 --minimum 0.0007"),
         "card.prices",
     )
     .await;
@@ -58,7 +58,7 @@ async fn what_is_not_named_of_prices_and_terms_stays() {
         let server = &server;
         async move { last(server, &format!("{set} {words}"), "account.terms").await["terms"].clone() }
     };
-    let first = terms("2023-11 --minimum 3").await;
+    let first = terms("2023-11 --minimum 0.000003").await;
     assert_eq!(
         (first["tax_ppm"].as_i64(), first["minimum"].as_i64()),
         (Some(190_000), Some(3))
@@ -96,6 +96,64 @@ async fn decimal_amounts_and_percentages_are_accepted() {
 }
 
 #[tokio::test]
+async fn an_ambiguous_whole_number_is_rejected_with_both_spellings() {
+    let terms = "billing set-terms a --from 2023-11";
+    let yen = "billing update-rate-card yen --currency JPY --from 2023-11";
+    let five = ["\"5.00\"", "\"0.000005\""];
+    for (command, flag, spellings) in [
+        (terms, "--minimum 5", five),
+        (terms, "--tax-ppm 19", ["`19%`", "`0.0019%`"]),
+        (yen, "--minimum 10000", ["\"10000.00\"", "\"0.01\""]),
+        ("overrides change --tenant a", "--set budget.amount=5", five),
+        ("policy update a all", "--max-amount-per-month 5", five),
+    ] {
+        let words = format!("{command} {flag}");
+        let refused = super::ask(&super::unused_endpoint(), &words)
+            .await
+            .unwrap_err();
+        assert_eq!(exit_code(&refused), EXIT_INVALID_ARGUMENTS);
+        let told = format!("{refused:#}");
+        assert!(spellings.iter().all(|it| told.contains(it)), "{told}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_in_json_keep_millionths_and_yaml_output_applies_again() {
+    let server = Server::start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let apply = format!("apply -f {} --yes", file.path().display());
+    let update = format!("billing update-rate-card -f {}", file.path().display());
+
+    let yaml = "card: yen\ncurrency: JPY\nfrom: 2023-11\nlist: { minimum: 500 }\n";
+    for (command, kind) in [(&update, ""), (&apply, "kind: rate-card\n")] {
+        std::fs::write(&file, format!("{kind}{yaml}")).unwrap();
+        let told = format!("{:#}", server.try_ctl(command).await.unwrap_err());
+        assert!(told.contains("`minimum`: 500 is ambiguous"), "{told}");
+    }
+
+    let card = r#""card": "yen", "currency": "JPY", "from": "2023-11", "list": {"minimum": 500}"#;
+    std::fs::write(&file, format!("{{{card}}}")).unwrap();
+    server.ctl(&update).await;
+    let prices = last(&server, "billing get-rate-card yen", "card.prices").await;
+    assert_eq!(prices["list"]["minimum"], 500);
+    let tenant = "kind: tenant\ntenant: a\n---\n";
+    std::fs::write(&file, format!(r#"{tenant}{{"kind": "rate-card", {card}}}"#)).unwrap();
+    let plan = server.ctl(&apply).await;
+    assert!(!plan.contains("rate-card"), "{plan}");
+
+    let change = "billing update-rate-card yen --from 2023-11 --minimum 10000.0";
+    server.ctl(change).await;
+    let shown = server.ctl("billing get-rate-card yen -o yaml").await;
+    let minimum = shown.lines().find(|line| line.contains("minimum:"));
+    let minimum = minimum.unwrap().trim();
+    assert!(minimum.contains("10000.0"), "{shown}");
+    let yaml = yaml.replace("minimum: 500", minimum);
+    std::fs::write(&file, format!("kind: rate-card\n{yaml}")).unwrap();
+    assert_eq!(server.ctl(&apply).await, "nothing to do\n");
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn an_invalid_amount_is_named_by_its_flag() {
     let credit = "billing grant-credit a --currency EUR --amount 2,50";
     let refused = super::ask(&super::unused_endpoint(), credit)
@@ -115,15 +173,15 @@ async fn concurrent_partial_updates_keep_each_others_values() {
     let set = "billing set-terms a --from 2023-11";
     server.ctl(&format!("{set} --card standard")).await;
     for value in 1..=10 {
-        let tax = format!("{set} --tax-ppm {value}");
-        let minimum = format!("{set} --minimum {value}");
+        let tax = format!("{set} --tax-ppm 0.{value:04}%");
+        let minimum = format!("{set} --minimum 0.{value:06}");
         tokio::join!(server.ctl(&tax), server.ctl(&minimum));
         let terms = &last(&server, "ledger get-account a", "account.terms").await["terms"];
         let found = ["tax_ppm", "minimum"].map(|field| terms[field].as_i64());
         assert_eq!(found, [Some(value); 2], "{terms}");
     }
     let stale = server
-        .try_ctl(&format!("{set} --minimum 1 --if-match 1"))
+        .try_ctl(&format!("{set} --minimum 1.00 --if-match 1"))
         .await;
     assert!(stale.unwrap_err().to_string().contains("VERSION_MISMATCH"));
     server.stop().await;

@@ -215,7 +215,7 @@ async fn a_monthly_budget_becomes_a_byte_rate_that_follows_the_price() {
     let set_price_per_kilobyte = |micros: u32| {
         let price = format!(
             "--prices=kept={{dimension: kept_bytes, unit: 1000, scheme: GRADUATED, \
-             tiers: [{{unitPrice: {micros}}}]}}"
+             tiers: [{{unitPrice: 0.{micros:06}}}]}}"
         );
         let command = ["billing", "update-rate-card", "list"];
         let options = ["--currency=EUR", &from, &price];
