@@ -53,6 +53,9 @@ fn describe_decision(body: &Value) -> String {
     );
     let reason = match (policy.is_null(), format_percent(body)) {
         (_, None) => String::new(),
+        (true, _) if body["share"] == 1.0 => {
+            ", because no policy dropped it and no active policy could keep traces".to_owned()
+        }
         (true, _) => ", because no policy matched the spans received by then".to_owned(),
         (false, Some(share)) => {
             format!(" by policy {name}, which keeps {share} of traces like it")

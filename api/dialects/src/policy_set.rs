@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 pub(crate) use takt_policy::rule::rule_type_name;
-use takt_policy::support::affects_tail_sampling;
+use takt_policy::support::{affects_tail_sampling, can_keep_traces};
 use takt_stored::policy_rule::Rule;
 use takt_stored::{AlwaysSampleRule, PolicyRule, PolicySpec};
 
@@ -65,8 +65,8 @@ pub(crate) fn flatten_and_rules(rules: &[PolicyRule]) -> Result<Vec<&Rule>> {
     Ok(all)
 }
 
-/// Calls `translate` for each policy that affects tail sampling, and returns the results. If there is no such policy,
-/// it translates one that keeps every trace.
+/// Calls `translate` for each policy that affects tail sampling, and returns the results. If none can keep traces,
+/// it also translates one that keeps every trace.
 ///
 /// A drop policy that cannot be translated is omitted with a warning. The export then keeps more traces, not fewer.
 pub(crate) fn export_policies<T>(
@@ -74,9 +74,14 @@ pub(crate) fn export_policies<T>(
     remarks: &mut TranslationWarnings,
     translate: impl Fn(&PolicySpec, &Rule, &mut TranslationWarnings) -> Result<T>,
 ) -> Result<Vec<T>> {
-    // Without policies every trace is kept.
-    let everything = (!specs.iter().any(affects_tail_sampling))
-        .then(|| new_policy_spec("everything".into(), ALWAYS));
+    let keeping = || specs.iter().filter(|spec| can_keep_traces(spec));
+    let everything = keeping().next().is_none().then(|| {
+        let names = specs.iter().map(|spec| spec.name.clone()).collect();
+        new_policy_spec(UniqueNameAllocator(names).allocate("everything"), ALWAYS)
+    });
+    if everything.is_none() && keeping().all(has_schedule) {
+        remarks.add("while no policy that keeps traces is active, Takt keeps all that no policy drops, but the other sampler does not");
+    }
     let mut all = Vec::new();
     for spec in specs.iter().chain(&everything) {
         remarks.with_policy_context(&spec.name, |remarks| {
@@ -97,12 +102,16 @@ pub(crate) fn export_policies<T>(
     Ok(all)
 }
 
+fn has_schedule(spec: &PolicySpec) -> bool {
+    spec.starts_at.or(spec.expires_at).is_some() || !spec.windows.is_empty()
+}
+
 fn check_schedule_for_export(
     spec: &PolicySpec,
     rule: &Rule,
     remarks: &mut TranslationWarnings,
 ) -> Result<()> {
-    if spec.starts_at.or(spec.expires_at).is_none() && spec.windows.is_empty() {
+    if !has_schedule(spec) {
         return Ok(());
     }
     if matches!(rule, Rule::Drop(_) | Rule::FirstMatch(_)) {

@@ -264,3 +264,21 @@ fn a_collectors_wait_and_its_other_samplers_are_remarked_on() {
     assert!(sampler.starts_with("`probabilistic_sampler/half`: not imported"));
     assert!(remarks("")[0].contains("waits 30s"));
 }
+
+#[test]
+fn a_set_that_only_drops_is_remarked_on_and_keeps_the_rest_when_exported() {
+    let document = "policies: [{name: everything, type: drop, drop: {drop_sub_policy: [{name: a, type: span_count, span_count: {min_spans: 99}}]}}]";
+    let Translation { value, remarks } = import(&yaml(document)).unwrap();
+    assert!(
+        remarks.concat().contains("the Collector drops every trace"),
+        "{remarks:?}"
+    );
+    assert_eq!(
+        collector(&value)[1],
+        yaml("{name: everything-2, type: always_sample}")
+    );
+    assert_eq!(
+        refinery(&value)[1],
+        yaml("{Name: everything-2, SampleRate: 1}")
+    );
+}

@@ -30,8 +30,8 @@ const HEALTH_CHECK: &str = r#"IsRootSpan() and IsMatch(name, "(/(health|healthz|
 pub enum Recommendation {
     /// A starter set that keeps errors, slow traces, examples of each call pattern, and 10% of the rest.
     ///
-    /// Once a tenant has a policy, traces that no policy keeps are dropped. A tenant without policies would therefore
-    /// lose most traces if it started with a single policy that keeps some.
+    /// Once a policy can keep traces, those that no policy keeps are dropped. A tenant would therefore lose most traces
+    /// if it started with a single policy that keeps some.
     Start(u64),
     Errors,
     Debug,
@@ -99,7 +99,7 @@ impl Recommendation {
         }
     }
 
-    /// Whether the recommendation can be offered to a tenant. `is_sampled` says whether the tenant already samples its
+    /// Whether the recommendation can be offered to a tenant. `is_sampled` says whether one of its policies can keep
     /// traces.
     #[must_use]
     pub fn is_applicable(self, is_sampled: bool) -> bool {
@@ -110,8 +110,8 @@ impl Recommendation {
         }
     }
 
-    /// Returns the policies to add to a tenant's set. A tenant that only drops health checks also needs a policy that
-    /// keeps its other traces.
+    /// Returns the policies to add to a tenant's set. A tenant that only drops health checks also gets a policy that
+    /// keeps its other traces, which a sampler of 0.3.0 would otherwise drop.
     #[must_use]
     pub fn policies_to_add(self, is_sampled: bool) -> Vec<PolicySpec> {
         let mut policies = self.policies();

@@ -1,9 +1,13 @@
-//! Determines which sampling policies Takt implements. The control plane's warnings and the sampler both use this
-//! module, so that they agree.
+//! Determines which sampling policies Takt implements, and which can keep traces. The control plane's warnings and the
+//! sampler both use this module, so that they agree.
 
+use takt_stored::adaptive_rule::Algorithm;
+use takt_stored::match_action::Action;
 use takt_stored::match_condition::Condition;
 use takt_stored::policy_rule::Rule;
-use takt_stored::{AnomalyDetector, AnomalyRule, PolicyRule, PolicySpec, PolicyStage};
+use takt_stored::{
+    AdaptiveRule, AnomalyDetector, AnomalyRule, PolicyRule, PolicySpec, PolicyStage,
+};
 
 use crate::head_sampling::HeadSamplingRule;
 
@@ -15,6 +19,41 @@ pub const ROOT_PREFIX: &str = "root.";
 #[must_use]
 pub fn affects_tail_sampling(spec: &PolicySpec) -> bool {
     !spec.shadow && matches!(spec.stage(), PolicyStage::Tail | PolicyStage::Unspecified)
+}
+
+/// Whether a policy keeps traces that meet its conditions. One that only drops does not, and nor does one whose sample
+/// rate is zero. While a tenant has no such policy that is active, it keeps every trace that no policy drops.
+#[must_use]
+pub fn can_keep_traces(spec: &PolicySpec) -> bool {
+    affects_tail_sampling(spec) && spec.rule.as_ref().is_some_and(rule_can_keep)
+}
+
+fn rule_can_keep(rule: &PolicyRule) -> bool {
+    match &rule.rule {
+        None | Some(Rule::Drop(_)) => false,
+        Some(Rule::Probabilistic(rule)) => rule.share > 0,
+        Some(Rule::Volumetric(rule)) => rule.share > 0,
+        Some(Rule::Adaptive(rule)) => adaptive_rule_can_keep(rule),
+        Some(Rule::And(rule)) => rule.policies.iter().all(rule_can_keep),
+        Some(Rule::Composite(rule)) => {
+            let mut rules = rule.parts.iter().filter_map(|part| part.rule.as_ref());
+            rules.any(rule_can_keep)
+        }
+        Some(Rule::FirstMatch(rule)) => {
+            let actions = rule.cases.iter().filter_map(|case| case.action.as_ref());
+            let mut actions = actions.chain(&rule.otherwise);
+            actions.any(|action| match &action.action {
+                None | Some(Action::Pass(_) | Action::Drop(_)) => false,
+                Some(Action::Keep(_) | Action::KeepOneIn(_)) => true,
+                Some(Action::KeepAdaptively(rule)) => adaptive_rule_can_keep(rule),
+            })
+        }
+        Some(_) => true,
+    }
+}
+
+fn adaptive_rule_can_keep(rule: &AdaptiveRule) -> bool {
+    !matches!(&rule.algorithm, Some(Algorithm::Percentage(rate)) if rate.share == 0)
 }
 
 /// Describes the first unimplemented feature that a policy uses, if any.

@@ -1,8 +1,9 @@
 //! The sampling policies of each tenant, which decide which traces are kept.
 //!
 //! A policy set is unordered: a trace is kept if any policy keeps it and none drops it. A trace that no policy keeps is
-//! dropped. However, every trace is kept if there are no policies, or only shadow and head sampling policies, which do
-//! not affect tail sampling. Every trace is also kept if a policy that does affect it uses an unimplemented feature.
+//! dropped. However, while no active policy can keep traces, every trace that no policy drops is kept. Shadow and head
+//! sampling policies do not affect tail sampling. Every trace is kept if a policy that does affect it uses an
+//! unimplemented feature.
 //!
 //! Policies are numbered from 1 within their tenant, and numbers are never reused. A number therefore identifies a
 //! policy permanently in metrics, decision segments and the history.

@@ -299,7 +299,7 @@ fn drops_all_traces_problem(set: &wire::OddPolicySet) -> Option<wire::Need> {
     let tenant = TenantId::new(&set.tenant).ok()?;
     let subject = ResourceKey::for_tenant(ResourceKind::PolicySet, &tenant);
     let what = format!("All traces of {tenant} are dropped");
-    let why = "None of its sampling policies keeps any traces.";
+    let why = "Its sampling policies drop every trace.";
     Some(critical_problem(&subject, what, why))
 }
 

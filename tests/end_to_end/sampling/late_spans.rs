@@ -213,6 +213,27 @@ async fn a_partly_kept_trace_is_completed_unless_a_drop_policy_matches_the_other
     );
 }
 
+#[tokio::test]
+async fn a_lone_drop_policy_keeps_the_other_traces_and_restores_one_that_fails_late() {
+    let dir = directory();
+    let server = start_with_tenant(&dir, QUICK).await;
+    let is_probe = json!({ "boolean_attribute": { "key": "probe", "value": true } });
+    let succeeds = json!({ "not": { "policy": errors_rule() } });
+    let rule = json!({ "drop": { "policies": [is_probe, succeeds] } });
+    create_policy(&server, "health", rule).await;
+
+    let [checkout, probe] = [1, 3].map(TestTrace);
+    let roots = [checkout.root(), probe.root().with_attribute("probe", true)];
+    send_spans(&server, roots).await;
+    assert_decided(&server, probe, "dropped", 1).await;
+    let explanation = wait_until_kept(&server, checkout, 1).await;
+    assert_eq!(explanation["share"], 1.0, "{explanation}");
+    assert!(explanation["policy"].is_null(), "{explanation}");
+
+    send_spans(&server, [probe.child(2).failed("unhealthy")]).await;
+    assert_eq!(wait_until_kept(&server, probe, 2).await["revived"], true);
+}
+
 /// Deletes the tenant, and asserts that both spans of `TRACE` are stored during the grace period.
 async fn assert_completed_while_deleted(server: &Server) {
     ctl(

@@ -1,6 +1,7 @@
 //! Imports a `tail_sampling` processor as sampling policies.
 
 use serde_json::Value;
+use takt_policy::support::can_keep_traces;
 use takt_stored::policy_rule::Rule;
 use takt_stored::{CompositeRule, PolicyRule, PolicySpec};
 
@@ -31,6 +32,9 @@ pub(crate) fn import(processor: &Value) -> Result<Translation<Vec<PolicySpec>>> 
         return Err(Error::new(
             "`policies` is empty: without policies the Collector drops every trace, while Takt keeps every trace; add at least one policy",
         ));
+    }
+    if !specs.iter().any(can_keep_traces) {
+        remarks.add("no policy can keep a trace, so the Collector drops every trace, while Takt keeps all that no policy drops; to drop them all, add a `drop` policy with the sub-policy `always_sample`");
     }
     let settings = processor.as_object().into_iter().flatten();
     let wait = processor["decision_wait"]

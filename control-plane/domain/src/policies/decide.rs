@@ -3,7 +3,7 @@
 use takt_model::{TenantId, UnixNano};
 use takt_policy::recommendation::Recommendation;
 use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
-use takt_policy::support::affects_tail_sampling;
+use takt_policy::support::can_keep_traces;
 use takt_stored::PolicyField;
 
 use super::budget::TenantPrices;
@@ -123,7 +123,7 @@ fn policies_with_recommendation(
     set: &PolicySet,
     recommendation: Recommendation,
 ) -> Result<Vec<DesiredPolicy>, PolicyError> {
-    let is_sampled = set.specs().any(affects_tail_sampling);
+    let is_sampled = set.specs().any(can_keep_traces);
     if !recommendation.is_applicable(is_sampled) {
         return Err(PolicyError::Stale(recommendation.to_string()));
     }

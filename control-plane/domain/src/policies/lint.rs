@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use takt_model::{UnixNano, named};
+use takt_policy::schedule::PolicySchedule;
 use takt_policy::support;
 
 use takt_stored::{PolicyStage, SpanStatus, WeekWindow};
@@ -39,7 +40,7 @@ named! {
         Broad => "BROAD",
         /// A value looks like a regular expression, but is compared as plain text.
         PatternAsText => "PATTERN_AS_TEXT",
-        /// No policy keeps anything, so that every trace is dropped.
+        /// The active policies drop every trace.
         KeepsNothing => "KEEPS_NOTHING",
         /// The policy uses a feature that is not implemented yet.
         NotCarriedOut => "NOT_CARRIED_OUT",
@@ -87,12 +88,12 @@ pub fn lint<'a>(set: impl IntoIterator<Item = &'a Spec>, now: UnixNano) -> Vec<L
     for (number, one) in valid.iter().enumerate() {
         findings.extend(lint_against_other_policies(number, one, &valid));
     }
-    if valid.iter().any(affects_tail_sampling) && !valid.iter().any(can_keep_traces) {
+    if drops_every_trace(&valid, now) {
         findings.push(LintFinding {
             policy: String::new(),
             kind: FindingKind::KeepsNothing,
             because_of: None,
-            message: "no policy keeps any traces, so every trace is dropped; add a policy that keeps a fraction of all traces"
+            message: "these policies drop every trace; narrow the `drop` policies, or add a policy that keeps a fraction of all traces"
                 .to_owned(),
         });
     }
@@ -342,6 +343,30 @@ fn affects_tail_sampling(one: &ValidPolicy<'_>) -> bool {
     !one.spec.shadow && one.spec.stage() == PolicyStage::Tail
 }
 
-fn can_keep_traces(one: &ValidPolicy<'_>) -> bool {
-    affects_tail_sampling(one) && !is_drop_policy(one.spec) && !matches_nothing(&one.normal_form)
+/// Returns whether the policies that are active at `now` certainly drop every trace. Either one of them drops all
+/// traces, or those that can keep traces match none that is not dropped.
+fn drops_every_trace(all: &[ValidPolicy<'_>], now: UnixNano) -> bool {
+    let mut active: Vec<&ValidPolicy<'_>> = all.iter().collect();
+    active.retain(|one| affects_tail_sampling(one));
+    if active
+        .iter()
+        .any(|one| support::unsupported_feature(one.spec).is_some())
+    {
+        return false;
+    }
+    active.retain(|one| PolicySchedule::from_spec(one.spec).is_active(now));
+    let (mut dropping, mut keeping) = (active.clone(), active);
+    dropping.retain(|one| is_drop_policy(one.spec));
+    keeping.retain(|one| support::can_keep_traces(one.spec));
+    let keeps_none = |one: &ValidPolicy<'_>| {
+        matches_nothing(&one.normal_form)
+            || has_contradiction(&one.normal_form)
+            || dropping
+                .iter()
+                .any(|other| matches_superset_of(&other.normal_form, &one.normal_form))
+    };
+    dropping
+        .iter()
+        .any(|one| matches_everything(&one.normal_form))
+        || (!keeping.is_empty() && keeping.into_iter().all(keeps_none))
 }

@@ -3,7 +3,7 @@
 
 use takt_domain::policies::{Command, DesiredPolicy, MAX_NAME_BYTES, Spec};
 use takt_policy::recommendation::{KEEP_THE_REST, drop_unless_failed, keep_the_rest};
-use takt_policy::support::affects_tail_sampling;
+use takt_policy::support::{affects_tail_sampling, can_keep_traces};
 use takt_wire::takt::admin::v1::{self as wire, SamplingRemedyAction as Action};
 use takt_wire::takt::control::log::v1::policy_rule::Rule;
 use takt_wire::takt::control::log::v1::{
@@ -82,7 +82,13 @@ impl<'a> TraceSelection<'a> {
 
     /// Returns `policies` with the remedy added. Returns `None` if other policies would override it.
     fn add_remedy(&self, action: Action, mut policies: Vec<Spec>) -> Option<Vec<Spec>> {
-        if !policies.iter().any(affects_tail_sampling) {
+        let needs_keep_the_rest = match action {
+            // This policy holds the sample rate.
+            Action::Sample => !policies.iter().any(can_keep_traces),
+            // Without this policy, a sampler of 0.3.0 would drop all other traces too.
+            _ => !policies.iter().any(affects_tail_sampling),
+        };
+        if needs_keep_the_rest && policies.iter().all(|spec| spec.name != KEEP_THE_REST) {
             policies.push(keep_the_rest());
         }
         match action {
@@ -113,10 +119,7 @@ impl<'a> TraceSelection<'a> {
     /// Lowers the sample rate in the policy [`KEEP_THE_REST`]. The highest rate wins, so this has an
     /// effect only if no other policy keeps traces.
     fn add_sampled_case(&self, policies: &mut [Spec]) -> Option<()> {
-        let mut keeping = policies.iter_mut().filter(|spec| {
-            let rule = spec.rule.as_ref().and_then(|rule| rule.rule.as_ref());
-            affects_tail_sampling(spec) && !matches!(rule, Some(Rule::Drop(_)))
-        });
+        let mut keeping = policies.iter_mut().filter(|spec| can_keep_traces(spec));
         let rest = keeping.next().filter(|spec| spec.name == KEEP_THE_REST)?;
         if keeping.next().is_some() {
             return None;

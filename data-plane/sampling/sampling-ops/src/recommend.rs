@@ -8,7 +8,7 @@ use takt_kit::ReadCaller;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_policy::recommendation::{Recommendation, SLOW_MILLIS};
 use takt_policy::sampling::PolicyId;
-use takt_policy::support::affects_tail_sampling;
+use takt_policy::support::{affects_tail_sampling, can_keep_traces};
 use takt_query::{Executor, InvalidRequest, QueryError, ReadRequest, RequestContext};
 use takt_sampling::TailPolicySet;
 use takt_wire::takt::admin::v1 as wire;
@@ -162,7 +162,7 @@ impl CandidatePolicies {
             Some(wire::Recommendation {
                 id: one.to_string(),
                 message: describe_benefit(one, backtest, kept, forecast)?,
-                policies: one.policies_to_add(self.own > 0),
+                policies: one.policies_to_add(self.is_sampled()),
                 forecast: Some(forecast),
                 dismissed: false,
             })
@@ -173,6 +173,10 @@ impl CandidatePolicies {
             kept: Some(kept),
             missing: backtest.missing.clone(),
         }
+    }
+
+    fn is_sampled(&self) -> bool {
+        self.specs[..self.own].iter().any(can_keep_traces)
     }
 
     /// Whether the recommendation suits the tenant, and the tenant has no similar policy yet.
@@ -191,7 +195,7 @@ impl CandidatePolicies {
             self.names.contains(&spec.name)
                 || self.specs[..self.own].iter().any(|own| is_like(own, spec))
         };
-        let is_sampled = self.own > 0;
+        let is_sampled = self.is_sampled();
         let added = recommendation.policies_to_add(is_sampled);
         recommendation.is_applicable(is_sampled) && !added.iter().any(is_there)
     }
@@ -205,7 +209,7 @@ impl CandidatePolicies {
         backtest.estimate_counts(|class| {
             let now = &class.outcomes[0];
             match recommendation {
-                Recommendation::Start(_) => concerns(class),
+                Recommendation::Start(_) => concerns(class) && now.vetoed_by.is_none(),
                 Recommendation::HealthChecks => now.is_kept && !concerns(class),
                 _ => now.is_kept || concerns(class) && now.vetoed_by.is_none(),
             }

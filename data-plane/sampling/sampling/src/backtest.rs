@@ -162,20 +162,14 @@ impl Backtest {
                 outcomes.map(move |(((trace, late), decision), [mut kept_by, shadows])| {
                     let late = late.filter(|_| !decision.is_kept);
                     let revived_by = late.and_then(|it| {
-                        policies.policy_triggering_restore(
-                            &it,
-                            second,
-                            decision.is_explicitly_dropped(),
-                        )
+                        policies.policy_triggering_restore(&it, second, decision.vetoed_by())
                     });
                     kept_by.extend(revived_by.filter(|by| !kept_by.contains(by)));
                     let outcome = BacktestOutcome {
                         is_kept: decision.is_kept || revived_by.is_some(),
                         had_a_chance: decision.threshold != Threshold::NEVER
                             || revived_by.is_some(),
-                        vetoed_by: decision
-                            .by
-                            .filter(|_| decision.is_explicitly_dropped() && revived_by.is_none()),
+                        vetoed_by: decision.vetoed_by().filter(|_| revived_by.is_none()),
                         kept_by,
                         shadows,
                         pattern: call_pattern_fingerprint(&trace.call_edges(), false),

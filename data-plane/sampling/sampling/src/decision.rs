@@ -43,6 +43,7 @@ pub struct SamplingDecision {
     /// The sampling threshold. A trace is kept if its 56-bit randomness value is at least this high.
     pub threshold: Threshold,
     /// The policy that decided. `None` if no policy voted to sample the trace and no policy dropped it explicitly.
+    /// Such a trace is kept only if no active policy can keep traces.
     pub by: Option<PolicyId>,
     pub weight: SamplingWeightMode,
     /// Version of the policy set that made the decision.
@@ -132,6 +133,11 @@ impl SamplingDecision {
     pub fn is_explicitly_dropped(&self) -> bool {
         self.timing == DecisionTiming::Due
             && matches!(self.policy_effect(), Some((_, PolicyEffect::Dropped)))
+    }
+
+    /// Returns the policy that dropped the trace explicitly, if any.
+    pub(crate) fn vetoed_by(&self) -> Option<PolicyId> {
+        self.by.filter(|_| self.is_explicitly_dropped())
     }
 
     /// Returns whether the sampler has copied all of the trace's spans that arrived before this decision.

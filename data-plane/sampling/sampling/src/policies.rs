@@ -51,6 +51,7 @@ struct Policy {
     name: String,
     /// Whether the policy's votes are only counted, and have no effect.
     is_shadow: bool,
+    can_keep_traces: bool,
     schedule: PolicySchedule,
     rule: CompiledSamplingRule,
 }
@@ -127,6 +128,7 @@ impl TailPolicySet {
                     id,
                     name,
                     is_shadow: spec.shadow,
+                    can_keep_traces: support::can_keep_traces(spec),
                     schedule: PolicySchedule::from_spec(spec),
                     rule,
                 }),
@@ -156,12 +158,20 @@ impl TailPolicySet {
             .any(|policy| !policy.is_shadow && policy.rule.uses_salted_hash())
     }
 
-    /// Returns whether a non-shadow policy that is active at `at` gives each trace a chance to be kept, except for
-    /// explicitly dropped traces. If not, estimates based on the kept traces can miss some kinds of trace.
+    /// Returns whether the policies that are active at `at` give each trace a chance to be kept, except for explicitly
+    /// dropped traces. If not, estimates based on the kept traces can miss some kinds of trace.
     #[must_use]
     pub fn can_keep_any_trace(&self, at: UnixNano) -> bool {
         let mut policies = self.policies_active_at(at);
         policies.any(|policy| !policy.is_shadow && policy.rule.can_keep_any_trace())
+            || self.keeps_by_default(at)
+    }
+
+    /// Returns whether every trace that no policy drops is kept, because no policy that is active at `at` can keep one.
+    fn keeps_by_default(&self, at: UnixNano) -> bool {
+        !self
+            .policies_active_at(at)
+            .any(|policy| policy.can_keep_traces)
     }
 
     /// Returns the name of the policy `id`, if it is in the set.
@@ -262,14 +272,19 @@ impl TailPolicySet {
                 }
             }
         }
+        let keeps_by_default = self.keeps_by_default(UnixNano::from_secs(second));
         let counts = counts.into_iter().zip(traces);
         counts
             .map(|(count, trace)| {
-                count
-                    .filter(|_| !trace.is_unevaluated)
-                    .map_or(SamplingDecision::UNTOUCHED, |count| {
+                count.filter(|_| !trace.is_unevaluated).map_or(
+                    SamplingDecision::UNTOUCHED,
+                    |mut count| {
+                        if keeps_by_default && !count.verdict.vetoed {
+                            count = PolicyVoteTally::KEPT_BY_DEFAULT;
+                        }
                         count.decision(trace, self.version)
-                    })
+                    },
+                )
             })
             .collect()
     }
@@ -296,17 +311,24 @@ impl TailPolicySet {
 
     /// Returns a policy that is certain to keep an already dropped trace, judging only by its `late` spans.
     ///
-    /// Returns `None` if the late spans make any policy certain to drop the trace. `is_vetoed` says that a policy
-    /// dropped the trace explicitly. The check is then stricter: the late spans must prove that no policy can drop the
-    /// trace.
+    /// Returns `None` if the late spans make any policy certain to drop the trace. `vetoed_by` is the policy that
+    /// dropped the trace explicitly, if any. The check is then stricter: the late spans must prove that no policy can
+    /// drop the trace. While traces are kept by default, that proof is enough, and the result is `vetoed_by` itself.
     pub(crate) fn policy_triggering_restore(
         &self,
         late: &TraceFeatures,
         second: u64,
-        is_vetoed: bool,
+        vetoed_by: Option<PolicyId>,
     ) -> Option<PolicyId> {
+        let at = UnixNano::from_secs(second);
+        if self.keeps_by_default(at) {
+            let mut active = self.policies_active_at(at);
+            let is_cleared =
+                active.all(|policy| policy.is_shadow || policy.rule.is_certain_not_to_drop(late));
+            return vetoed_by.filter(|_| is_cleared);
+        }
         self.policy_certain_to_keep(late, second, |rule| {
-            if is_vetoed {
+            if vetoed_by.is_some() {
                 rule.is_certain_not_to_drop(late)
             } else {
                 !rule.is_certain_to_drop(late)
@@ -352,6 +374,15 @@ impl PolicyVoteTally {
     const NONE: Self = Self {
         verdict: CombinedVote::NONE,
         plain: Threshold::NEVER,
+        salted: Threshold::NEVER,
+    };
+
+    const KEPT_BY_DEFAULT: Self = Self {
+        verdict: CombinedVote {
+            threshold: Threshold::ALWAYS,
+            ..CombinedVote::NONE
+        },
+        plain: Threshold::ALWAYS,
         salted: Threshold::NEVER,
     };
 

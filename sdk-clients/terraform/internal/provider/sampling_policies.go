@@ -44,7 +44,7 @@ type window struct {
 var samplingSets = kind[samplingSet]{
 	name: "sampling_policies",
 	keys: []string{"tenant"},
-	schema: schema.Schema{Description: "All sampling policies of a tenant, updated atomically. Traces that no policy keeps are dropped.", Attributes: attributes{
+	schema: schema.Schema{Description: "All sampling policies of a tenant, updated atomically. While an active policy can keep traces, those that no policy keeps are dropped.", Attributes: attributes{
 		"tenant": required.fixed("Tenant ID."),
 		"policies": objectMap("Sampling policies, keyed by name.", check{}, attributes{
 			"rule":        required.text("The rule that selects traces to keep or drop, as JSON. `takt ctl explain policy.spec.rule` describes its fields.", parses(policyRule)),

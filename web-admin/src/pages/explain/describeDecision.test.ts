@@ -13,6 +13,7 @@ test("what became of a trace is said with who decided it", () => {
   expect(describeOutcome({ outcome: "dropped", policy: errors })).toBe("Dropped by “errors”");
   expect(describeOutcome({ outcome: "dropped" })).toBe("Dropped because no policy kept it");
   expect(describeOutcome({ outcome: "kept" })).toBe("Kept");
+  expect(describeOutcome({ outcome: "kept", share: 1 })).toBe("Kept because no policy dropped it");
   expect(describeOutcome({ outcome: "kept", restored: true })).toBe("Dropped, then restored");
 });
 

@@ -12,12 +12,14 @@ export function describeOutcome({
   policy,
   restored,
   revived,
-}: Pick<SamplingDecision, "outcome" | "policy" | "restored" | "revived">): string {
+  share,
+}: Pick<SamplingDecision, "outcome" | "policy" | "restored" | "revived" | "share">): string {
   if (revived && policy) return `Dropped, then restored by “${policyLabel(policy)}”`;
   if (restored) return "Dropped, then restored";
   switch (outcome) {
     case "kept":
-      return policy ? `Kept by “${policyLabel(policy)}”` : "Kept";
+      if (policy) return `Kept by “${policyLabel(policy)}”`;
+      return share === 1 ? "Kept because no policy dropped it" : "Kept";
     case "dropped":
       return policy ? `Dropped by “${policyLabel(policy)}”` : "Dropped because no policy kept it";
     case "waiting":

@@ -13,7 +13,7 @@ export function ApplyRecommendationForm({ set: { tenant, version }, recommendati
   return (
     <ChangeForm
       title={`Apply a recommendation to ${tenant}`}
-      warning={others?.length === 0 && "After this change, traces that no policy keeps are dropped."}
+      warning={recommendation.id.startsWith("start") && "After this change, traces that no policy keeps are dropped."}
       method={PolicyService.method.applyRecommendation}
       request={{ tenant, recommendation: recommendation.id }}
       ifMatch={version}

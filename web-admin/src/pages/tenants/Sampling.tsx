@@ -46,8 +46,8 @@ export function TenantSamplingTab() {
       <header>
         <p>
           {policies.length
-            ? "A trace is kept if any policy keeps it, unless a drop policy matches it."
-            : "All traces are kept. After you add a policy, only traces that a policy keeps are stored."}
+            ? "A trace is kept if any policy keeps it, unless a drop policy matches it. While no active policy can keep traces, all that no policy drops are kept."
+            : "All traces are kept. After you add a policy that keeps traces, those that no policy keeps are dropped."}
           {day && policies.length > 0 && ` Kept ${day.when}: ${formatKeptFraction(day)}.`}
         </p>
         <ActionButton

@@ -44,9 +44,16 @@ fn main() -> ExitCode {
     println!(
         "| of {traces} traces | the Collector keeps | Takt keeps | decided differently |\n|---|--:|--:|--:|"
     );
-    let alone = policies
-        .iter()
-        .map(|it| (it["name"].as_str().unwrap(), json!([it])));
+    // With only a `drop` policy, the Collector keeps nothing, while Takt keeps the other traces.
+    let rest = json!({ "name": "the rest", "type": "always_sample" });
+    let alone = policies.iter().map(|it| {
+        let set = if it["type"] == "drop" {
+            json!([it, rest])
+        } else {
+            json!([it])
+        };
+        (it["name"].as_str().unwrap(), set)
+    });
     let mut exit = ExitCode::SUCCESS;
     for (name, policies) in alone.chain([("all together", json!(policies))]) {
         let config = json!({ "decision_wait": "1s", "num_traces": traces, "policies": policies });

@@ -218,7 +218,8 @@ fn every_condition_matches_what_it_says() {
             false,
         ),
         (share(100), true),
-        (share(0), false),
+        // No policy can keep a trace, so all are kept.
+        (share(0), true),
         // The trace state sets the randomness to the middle of its range, whatever the trace ID is.
         (share(50), true),
         (share(49), false),
@@ -397,7 +398,7 @@ fn a_policy_counts_when_it_is_in_force() {
         expires_at: Some(200 * hour),
         // Thursdays from 01:00 to 04:00.
         windows: vec![week(3 * 1440 + 60, 3 * 1440 + 240)],
-        ..policy(share(0))
+        ..policy(errors())
     };
     let set = [spec];
     for (at, weight) in [
@@ -415,6 +416,59 @@ fn a_policy_counts_when_it_is_in_force() {
             "{at}"
         );
     }
+}
+
+fn drop_if(condition: Stored) -> PolicySpec {
+    policy(Stored::Drop(DropRule {
+        policies: vec![rule(condition)],
+    }))
+}
+
+#[test]
+fn while_no_active_policy_can_keep_a_trace_all_that_none_drops_are_kept() {
+    let now = UnixNano::from_secs(3600);
+    let changed = |change: fn(&mut PolicySpec)| {
+        let mut spec = policy(latency(500, None));
+        change(&mut spec);
+        spec
+    };
+    let drop_case = case(
+        MatchScope::AnySpan,
+        vec![compare("cached", MatchOperator::Exists, &[])],
+        match_action::Action::Drop(MatchDrop {}),
+    );
+    for other in [
+        drop_if(latency(500, None)),
+        changed(|spec| spec.shadow = true),
+        changed(|spec| spec.stage = PolicyStage::Head.into()),
+        changed(|spec| spec.expires_at = Some(1)),
+        changed(|spec| spec.starts_at = Some(u64::MAX)),
+        changed(|spec| {
+            spec.windows = vec![WeekWindow {
+                from_minute: 0,
+                to_minute: 60,
+            }];
+        }),
+        policy(share(0)),
+        policy(Stored::FirstMatch(FirstMatchRule {
+            cases: vec![drop_case],
+            otherwise: None,
+        })),
+    ] {
+        let set = [drop_if(errors()), other];
+        let kept = decide_at(&set, vec![child_span(1)], now);
+        assert_eq!(
+            (kept.is_kept, kept.threshold, kept.weight, kept.by),
+            (true, Threshold::ALWAYS, SamplingWeightMode::Known, None),
+            "{set:?}"
+        );
+        let dropped = decide_at(&set, shop(), now);
+        assert_eq!((dropped.is_kept, dropped.by), (false, Some(PolicyId(1))));
+        assert!(policies(&set).can_keep_any_trace(now), "{set:?}");
+    }
+
+    let set = [policy(share(0)), policy(latency(500, None))];
+    assert!(!decide_at(&set, vec![child_span(1)], now).is_kept);
 }
 
 #[test]

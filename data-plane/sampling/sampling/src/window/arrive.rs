@@ -265,11 +265,9 @@ impl SamplingWindow {
             probed.add_span_to_trace(trace, *row);
         }
         for (id, (trace, dropped)) in late {
-            if let by @ Some(_) = policies.policy_triggering_restore(
-                &trace,
-                self.now.as_secs(),
-                dropped.is_explicitly_dropped(),
-            ) && self.cache.try_admit_pending_restore(tenant)
+            if let by @ Some(_) =
+                policies.policy_triggering_restore(&trace, self.now.as_secs(), dropped.vetoed_by())
+                && self.cache.try_admit_pending_restore(tenant)
             {
                 let (from, version) = (offset.max(self.resumed.ahead), policies.version);
                 let revived = SamplingDecision {

@@ -58,7 +58,8 @@ proptest! {
         prop_assert_eq!(lint(&specs, UnixNano(now)), lint(&other, UnixNano(now)));
     }
 
-    /// Removing a policy that `lint` reports as unreachable, shadowed, duplicate or contradictory changes no decision.
+    /// Removing a policy that `lint` reports as unreachable, shadowed, duplicate or contradictory changes no decision,
+    /// unless it is the last one that can keep traces.
     #[test]
     fn what_is_unreachable_makes_no_difference(rules in akin(), traces in prop::collection::vec(trace(), 16)) {
         let specs: Vec<Spec> = rules.into_iter().enumerate().map(|(number, rule)| spec_of(&format!("p{number}"), rule)).collect();
@@ -69,6 +70,9 @@ proptest! {
                 continue;
             }
             let without: Vec<Spec> = specs.iter().filter(|spec| spec.name != finding.policy).cloned().collect();
+            if keeps_by_default(&specs) != keeps_by_default(&without) {
+                continue;
+            }
             for trace in &traces {
                 prop_assert_eq!(decided(&specs, trace), decided(&without, trace), "{:?}", finding);
             }
@@ -88,11 +92,31 @@ struct Trace {
     randomness: u64,
 }
 
-/// A trace is kept if any policy keeps it and none drops it.
+/// A trace is kept if no policy drops it, and either a policy keeps it or none can keep traces.
 fn decided(specs: &[Spec], trace: &Trace) -> bool {
     let rules = specs.iter().map(|spec| said(spec.rule.as_ref().unwrap()));
     let matching: Vec<&Rule> = rules.filter(|rule| keeps(rule, trace)).collect();
-    !matching.is_empty() && !matching.iter().any(|rule| matches!(rule, Rule::Drop(_)))
+    let is_dropped = matching.iter().any(|rule| matches!(rule, Rule::Drop(_)));
+    !is_dropped && (!matching.is_empty() || keeps_by_default(specs))
+}
+
+fn keeps_by_default(specs: &[Spec]) -> bool {
+    !specs
+        .iter()
+        .any(|spec| can_keep(spec.rule.as_ref().unwrap()))
+}
+
+fn can_keep(rule: &PolicyRule) -> bool {
+    match said(rule) {
+        Rule::Drop(_) => false,
+        Rule::Probabilistic(rule) => rule.share > 0,
+        Rule::And(rule) => rule.policies.iter().all(can_keep),
+        Rule::Composite(rule) => rule
+            .parts
+            .iter()
+            .any(|part| can_keep(part.rule.as_ref().unwrap())),
+        _ => true,
+    }
 }
 
 fn said(message: &PolicyRule) -> &Rule {

@@ -216,14 +216,21 @@ fn of_two_that_are_the_same_the_later_by_name_is_the_duplicate() {
 }
 
 #[test]
-fn a_set_that_only_drops_keeps_nothing() {
+fn a_set_keeps_nothing_only_if_it_drops_every_trace() {
     let drop = || rule("drop", drop_all([route(&["/a"])]));
-    assert_eq!(findings(&[drop()]), [": KEEPS_NOTHING"]);
+    assert_eq!(findings(&[drop()]), Vec::<String>::new());
+    assert_eq!(findings(&[drop(), share("p", 0)]), ["p: UNREACHABLE"]);
+    assert_eq!(
+        findings(&[drop(), rule("p", route(&["/a"]))]),
+        [": KEEPS_NOTHING", "p: SHADOWED drop"]
+    );
+    let all = || rule("all", drop_all([super::ALWAYS]));
+    assert_eq!(findings(&[all()]), [": KEEPS_NOTHING", "all: BROAD"]);
     let shadow = Spec {
         shadow: true,
-        ..drop()
+        ..all()
     };
-    assert_eq!(findings(&[shadow]), Vec::<String>::new());
+    assert_eq!(findings(&[shadow]), ["all: BROAD"]);
 }
 
 #[test]
