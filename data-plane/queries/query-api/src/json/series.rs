@@ -19,6 +19,7 @@ pub(super) fn write_response(
         metrics,
         status,
         message,
+        step,
     } = response;
     let samples: usize = series.iter().map(|it| it.samples.len()).sum();
     out.bytes.reserve(samples * SAMPLE_BYTES);
@@ -34,6 +35,7 @@ pub(super) fn write_response(
         metrics: metrics.clone(),
         status: *status,
         message: message.clone(),
+        step: *step,
     })?;
     if !series.is_empty() && rest != b"{}" {
         out.bytes.push(b',');
@@ -125,7 +127,7 @@ mod tests {
         });
 
         // Each bit of `fields` decides whether one field has a value.
-        for fields in 0_usize..1 << 7 {
+        for fields in 0_usize..1 << 8 {
             let count = |bit: usize| fields >> bit & 1;
             let series = TimeSeries {
                 labels: vec![attribute("k", "{"); count(0)],
@@ -137,6 +139,7 @@ mod tests {
                 metrics: (count(4) == 1).then(SearchMetrics::default),
                 status: i32::from(count(5) == 1),
                 message: "\"".repeat(count(6)),
+                step: u64::from(count(7) == 1),
             };
 
             let mut out = JsonWriter::default();

@@ -33,10 +33,10 @@ fn chunk_by_size<T>(items: Vec<T>, max_bytes: usize, size: impl Fn(&T) -> usize)
     parts
 }
 
-/// Implements `SplitResponse` by splitting the list `$items`. Every part has the progress metrics, but only the last
-/// part has the remaining fields.
+/// Implements `SplitResponse` by splitting the list `$items`. Every part has the progress metrics and the
+/// `$shared` fields, but only the last part has the remaining fields.
 macro_rules! split {
-    ($response:ty, $items:ident, $size:expr) => {
+    ($response:ty, $items:ident, $size:expr $(, $shared:ident)*) => {
         impl SplitResponse for $response {
             fn into_parts(mut self, max_bytes: usize) -> Vec<Self> {
                 let mut lists = chunk_by_size(std::mem::take(&mut self.$items), max_bytes, $size);
@@ -45,6 +45,7 @@ macro_rules! split {
                     let mut part = Self::default();
                     part.$items = list;
                     part.metrics.clone_from(&self.metrics);
+                    $(part.$shared = self.$shared;)*
                     part
                 });
                 let mut parts: Vec<Self> = before.collect();
@@ -56,7 +57,7 @@ macro_rules! split {
 }
 
 split!(SearchResponse, traces, Message::encoded_len);
-split!(QueryRangeResponse, series, Message::encoded_len);
+split!(QueryRangeResponse, series, Message::encoded_len, step);
 split!(SearchTagsResponse, tag_names, String::len);
 split!(SearchTagValuesResponse, tag_values, String::len);
 split!(SearchTagValuesV2Response, tag_values, Message::encoded_len);
@@ -136,11 +137,13 @@ mod tests {
             metrics: metrics.clone(),
             status: PartialStatus::Partial.into(),
             message: "cut".into(),
+            step: 60,
         };
         let parts = whole.into_parts(1);
         let said: Vec<_> = parts.iter().map(|part| part.message.as_str()).collect();
         assert_eq!(said, ["", "", "cut"]);
         assert!(parts.iter().all(|part| part.metrics == metrics));
+        assert!(parts.iter().all(|part| part.step == 60));
         assert_eq!(SearchResponse::default().into_parts(1).len(), 1);
     }
 }

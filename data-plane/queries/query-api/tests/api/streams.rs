@@ -128,7 +128,21 @@ async fn samples_of_all_messages_are_those_of_the_answer() {
         assert_eq!(merged, last, "{query}");
         assert!(!merged.is_empty(), "{query}");
         assert!(messages.len() > 2, "{query}: {} messages", messages.len());
+        assert!(messages.iter().all(|it| it.step == asked().step), "{query}");
     }
+    fixture.close().await;
+}
+
+/// Grafana needs the step to draw a gap where a series has no sample.
+#[tokio::test]
+async fn only_a_range_response_has_a_step() {
+    let (fixture, _) = fixture().await;
+    let parameters = "q=%7B%7D%20%7C%20avg_over_time(duration)&start=60&end=360&step=60s";
+    let range = format!("/api/metrics/query_range?{parameters}");
+    assert_eq!(fixture.get(&range).await.json()["step"], "60000000000");
+
+    let instant = format!("/api/metrics/query?{parameters}");
+    assert!(fixture.get(&instant).await.json()["step"].is_null());
     fixture.close().await;
 }
 

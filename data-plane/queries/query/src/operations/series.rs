@@ -371,6 +371,7 @@ impl MetricsRun {
             metrics: Some(respond::to_search_metrics(&self.run.progress)),
             status: status.into(),
             message: missing.join("; "),
+            step: self.request.step,
         })
     }
 
@@ -378,6 +379,7 @@ impl MetricsRun {
     pub async fn next_range_update(&mut self) -> Result<QueryRangeResponse, QueryError> {
         let mut reply = QueryRangeResponse {
             metrics: Some(respond::to_search_metrics(&self.run.progress)),
+            step: self.request.step,
             ..QueryRangeResponse::default()
         };
         if let QueryPlan::Metrics(metrics) = &**self.run.query_plan()

@@ -185,6 +185,7 @@ pub(crate) fn instant_to_range(
         metrics: remote.metrics,
         status: remote.status,
         message: remote.message,
+        ..QueryRangeResponse::default()
     }
 }
 
