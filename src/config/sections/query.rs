@@ -200,7 +200,7 @@ fn read_trace_by_id(fields: &mut SectionReader<'_>) -> TraceByIdSettings {
         |fields| TraceByIdSettings {
             span_pruning_enabled: fields.value(
                 "span_pruning_enabled",
-                "false",
+                "true",
                 "Whether requests can set `span_pruning=true`, which replaces groups of similar spans with summary spans.",
             ),
             span_pruning_enabled_by_default: fields.value(

@@ -14,7 +14,9 @@ use takt_query::{
 };
 use takt_trace_view::llm;
 use takt_trace_view::outline::TraceOutline;
-use takt_wire::tempopb::{PartialStatus, SearchTagValuesV2Response, TraceByIdResponse};
+use takt_wire::tempopb::{
+    PartialStatus, PruneStatus, SearchTagValuesV2Response, TraceByIdResponse,
+};
 
 use crate::json::{self, NamedMessage};
 
@@ -196,7 +198,8 @@ pub(crate) fn encode_trace_v2(
     form: ResponseFormat,
     found: &EncodedTrace,
 ) -> Result<EncodedResponse, QueryError> {
-    let status = if found.partial_reasons.is_empty() {
+    let reasons = [&found.partial_reasons[..], &found.omissions.notices].concat();
+    let status = if reasons.is_empty() {
         PartialStatus::Complete
     } else {
         PartialStatus::Partial
@@ -205,7 +208,8 @@ pub(crate) fn encode_trace_v2(
         trace: None,
         metrics: Some(found.metrics.clone()),
         status: status.into(),
-        message: found.partial_reasons.join("; "),
+        message: reasons.join("; "),
+        prune_status: found.omissions.prune_status.into(),
     };
     let response = match form {
         ResponseFormat::Protobuf => {
@@ -231,16 +235,22 @@ pub(crate) fn encode_trace_v2(
             &TraceOutline::from_trace(&takt_trace_view::decode_trace(&found.proto)?),
         )?,
     };
-    Ok(with_partial_result_header(response, &found.partial_reasons))
+    let mut metadata = QueryResponse::new((), found.partial_reasons.clone());
+    metadata.limit_notices.clone_from(&found.omissions.notices);
+    Ok(with_headers(response, metadata_headers(&metadata)))
 }
 
 fn trace_v2_json(found: &EncodedTrace, around: &TraceByIdResponse) -> Result<String, QueryError> {
     let trace = takt_trace::encode::to_tempo_json(&found.proto).map_err(encoding_error)?;
     let metrics = serde_json::to_string(&found.metrics).map_err(encoding_error)?;
     let mut out = format!(r#"{{"trace":{trace},"metrics":{metrics}"#);
-    if !found.partial_reasons.is_empty() {
+    if !around.message.is_empty() {
         let message = serde_json::to_string(&around.message).map_err(encoding_error)?;
         let _ = write!(out, r#","status":"PARTIAL","message":{message}"#);
+    }
+    if found.omissions.prune_status != PruneStatus::NotPruned {
+        let status = found.omissions.prune_status.as_str_name();
+        let _ = write!(out, r#","pruneStatus":"{status}""#);
     }
     out.push('}');
     Ok(out)

@@ -19,7 +19,7 @@ mod value;
 
 use prost::Message as _;
 use takt_engine::EvalAborted;
-use takt_wire::tempopb::Trace;
+use takt_wire::tempopb::{PruneStatus, Trace};
 
 use filter::SpanFilter;
 use pruning::{PruneOutcome, PruningOptions};
@@ -40,14 +40,21 @@ pub struct TraceTransform {
     pub pruning: Option<PruningOptions>,
 }
 
+/// What a [`TraceTransform`] has left out of a trace.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Omissions {
+    /// Messages for the user that explain why the result lacks some spans.
+    pub notices: Vec<String>,
+    pub prune_status: PruneStatus,
+}
+
 impl TraceTransform {
     #[must_use]
     pub fn is_noop(&self) -> bool {
         self.filter.is_none() && self.pruning.is_none()
     }
 
-    /// Filters and then prunes an encoded trace. Returns the encoded result, and messages for the user that explain why
-    /// the result lacks some spans.
+    /// Filters and then prunes an encoded trace. Returns the encoded result, and what it lacks.
     ///
     /// # Errors
     /// Fails if the trace cannot be decoded, or `keep_going` returns false.
@@ -55,13 +62,13 @@ impl TraceTransform {
         &self,
         mut proto: Vec<u8>,
         keep_going: &dyn Fn() -> bool,
-    ) -> Result<(Vec<u8>, Vec<String>), Error> {
-        let mut missing = Vec::new();
+    ) -> Result<(Vec<u8>, Omissions), Error> {
+        let mut omissions = Omissions::default();
         if let Some(filter) = &self.filter
             && let Some(kept) = filter.apply(&proto, keep_going)?
         {
             proto = kept;
-            missing.push(
+            omissions.notices.push(
                 "Trace filtered, only a subset of spans matching the filter is returned".to_owned(),
             );
         }
@@ -69,18 +76,22 @@ impl TraceTransform {
             let mut trace = decode_trace(&proto)?;
             match pruning.apply(&mut trace) {
                 PruneOutcome::Unchanged => {}
-                PruneOutcome::AlreadyPruned => missing.push(
-                    "the trace was pruned before it was stored: some of its spans are summaries, and the original spans are not available".to_owned(),
-                ),
+                PruneOutcome::AlreadyPruned => {
+                    omissions.prune_status = PruneStatus::PrunedOnWrite;
+                    omissions.notices.push(
+                        "the trace was pruned before it was stored: some of its spans are summaries, and the original spans are not available".to_owned(),
+                    );
+                }
                 PruneOutcome::Pruned => {
                     proto = trace.encode_to_vec();
-                    missing.push(
+                    omissions.prune_status = PruneStatus::PrunedOnRead;
+                    omissions.notices.push(
                         "similar spans were replaced by summary spans in this response: set `span_pruning=false` to get all spans".to_owned(),
                     );
                 }
             }
         }
-        Ok((proto, missing))
+        Ok((proto, omissions))
     }
 }
 

@@ -170,13 +170,7 @@ mod tests {
     use super::*;
 
     fn viewed(query: &str) -> Result<TraceTransform, String> {
-        let settings = Settings {
-            trace_by_id: takt_query::TraceByIdSettings {
-                span_pruning_enabled: true,
-                ..Default::default()
-            },
-            ..Settings::default()
-        };
+        let settings = Settings::default();
         parse_transform(&Params::parse(query), &settings).map_err(|error| error.to_string())
     }
 
@@ -264,10 +258,10 @@ mod tests {
         );
         assert_eq!(viewed("").unwrap().pruning, None);
         let asked = Params::parse("span_pruning=1");
+        let mut disabled = Settings::default();
+        disabled.trace_by_id.span_pruning_enabled = false;
         assert!(
-            parse_transform(&asked, &Settings::default())
-                .unwrap()
-                .is_noop(),
+            parse_transform(&asked, &disabled).unwrap().is_noop(),
             "not enabled"
         );
     }

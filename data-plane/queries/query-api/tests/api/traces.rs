@@ -168,8 +168,28 @@ fn repetitive() -> Vec<fixture::Span> {
 }
 
 #[tokio::test]
-async fn like_spans_are_pruned_only_where_that_is_enabled() {
+async fn a_request_can_prune_spans_by_default_and_that_is_not_missing_data() {
     let fixture = Fixture::open(Settings::default());
+    fixture.fill(&[repetitive()], Where::Live).await;
+    let whole = fixture.get("/api/v2/traces/6").await.json();
+    assert_eq!(names(&whole).len(), 7);
+    assert!(whole["pruneStatus"].is_null(), "{whole}");
+
+    let strict = [(takt_query_api::FAIL_ON_MISSING_DATA_HEADER, "true")];
+    let path = "/api/v2/traces/6?span_pruning=true";
+    let pruned = fixture.ask(path, &strict).await;
+    assert_eq!(pruned.status, 200, "{}", pruned.text());
+    assert_eq!(names(&pruned.json()), ["query", "root"]);
+    assert_eq!(pruned.json()["pruneStatus"], "PRUNED_ON_READ");
+    assert!(pruned.partial.unwrap().contains("summary spans"));
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn like_spans_are_pruned_only_where_that_is_enabled() {
+    let mut disabled = Settings::default();
+    disabled.trace_by_id.span_pruning_enabled = false;
+    let fixture = Fixture::open(disabled);
     fixture.fill(&[repetitive()], Where::Live).await;
     assert_eq!(
         names(
@@ -185,7 +205,6 @@ async fn like_spans_are_pruned_only_where_that_is_enabled() {
 
     let settings = Settings {
         trace_by_id: TraceByIdSettings {
-            span_pruning_enabled: true,
             span_pruning_enabled_by_default: true,
             ..TraceByIdSettings::default()
         },

@@ -1,11 +1,13 @@
 //! Query results, and the headers that carry their metadata between Takt and its clients or other cells.
 
+use takt_trace_view::Omissions;
 use takt_wire::tempopb::TraceByIdMetrics;
 
 /// Response header that lists why a result is partial, if the response message has no field for the reasons.
 pub const PARTIAL_HEADER: &str = "x-takt-partial";
 /// Response header that is set if a result is partial only because it has reached its limit on
-/// traces, names or values. No data is missing from such a result.
+/// traces, names or values, or because the request has filtered or pruned a trace. No data is
+/// missing from such a result.
 pub const LIMIT_ONLY_HEADER: &str = "x-takt-limit-only";
 /// Response header that lists warnings about the query.
 pub const WARNING_HEADER: &str = "x-takt-warning";
@@ -66,6 +68,8 @@ pub struct EncodedTrace {
     pub proto: Vec<u8>,
     pub metrics: TraceByIdMetrics,
     pub partial_reasons: Vec<String>,
+    /// What the request's own filter and pruning have left out. It does not count as missing data.
+    pub omissions: Omissions,
 }
 
 /// Appends `more` to `messages`, skipping duplicates.

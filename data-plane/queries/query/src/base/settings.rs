@@ -61,7 +61,7 @@ pub struct Settings {
 }
 
 /// Settings of `/api/v2/traces/{id}`.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub struct TraceById {
     /// Whether requests may use span pruning.
     pub span_pruning_enabled: bool,
@@ -136,6 +136,16 @@ impl Default for Settings {
             querier_timeout: Duration::from_secs(30),
             serve_jobs: false,
             metrics: Metrics::default(),
+        }
+    }
+}
+
+impl Default for TraceById {
+    fn default() -> Self {
+        Self {
+            span_pruning_enabled: true,
+            span_pruning_enabled_by_default: false,
+            not_found_after: Duration::ZERO,
         }
     }
 }

@@ -196,6 +196,7 @@ async fn find_trace_in_sources(
             proto,
             metrics,
             partial_reasons,
+            ..EncodedTrace::default()
         },
         truncated_at,
         is_incomplete: is_oversized || truncated_at.is_some(),

@@ -31,7 +31,7 @@ pub async fn trace_view(
     let running = context.begin_query(tenants);
     let mut lease = running.handle().new_memory_lease();
     lease.resize(proto.len().saturating_mul(DECODE_EXPANSION))?;
-    let (proto, missing) = context
+    let (proto, omissions) = context
         .workers()
         .run(running.handle(), move |handle| {
             let _lease = lease;
@@ -39,7 +39,7 @@ pub async fn trace_view(
         })
         .await?;
     found.trace.proto = proto;
-    found.trace.partial_reasons.extend(missing);
+    found.trace.omissions = omissions;
     Ok(found)
 }
 
