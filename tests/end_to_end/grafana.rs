@@ -118,3 +118,12 @@ fn the_data_source_enables_streaming_and_has_no_service_map() {
     let folder = &yaml("dashboards/takt.yaml")["providers"][0]["options"]["path"];
     assert_eq!(folder, "/etc/grafana/provisioning/dashboards");
 }
+
+#[test]
+fn the_data_source_rejects_missing_data() {
+    let sources = yaml("datasources/takt.yaml");
+    let source = &sources["datasources"][0];
+    let name = &source["jsonData"]["httpHeaderName1"];
+    assert_eq!(name, "X-Takt-Fail-On-Missing-Data");
+    assert_eq!(source["secureJsonData"]["httpHeaderValue1"], "true");
+}

@@ -11,3 +11,7 @@ datasources:
     jsonData:
       streamingEnabled: { search: true, metrics: true }
       nodeGraph: { enabled: true }
+      # Older plugins do not identify themselves as Grafana, and would show a partial count as complete.
+      httpHeaderName1: X-Takt-Fail-On-Missing-Data
+    secureJsonData:
+      httpHeaderValue1: "true"

@@ -1,14 +1,30 @@
-//! The request header that turns missing data into an error, for clients such as Grafana that do
-//! not show that a result is partial.
+//! Turns missing data into an error, for clients such as Grafana that do not show that a result is
+//! partial. That is the default for their metrics queries, and a request header overrides it.
 //!
 //! Grafana shows the body of any error response, and the message of any gRPC status. A metrics
 //! result reports missing data in its body, so [`takt_query::MetricsRun`] checks it itself.
 
-use http::HeaderMap;
+use http::header::USER_AGENT;
+use http::{Extensions, HeaderMap};
 use takt_query::{InvalidRequest, LIMIT_ONLY_HEADER, PARTIAL_HEADER, QueryError, RequestContext};
 
 /// The request header. Its value is `true` or `false`.
 pub const FAIL_ON_MISSING_DATA_HEADER: &str = "x-takt-fail-on-missing-data";
+
+/// A response extension for a trace that was found, and whose message says whether it is partial.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TraceWithStatus;
+
+pub(crate) fn is_from_grafana(request_headers: &HeaderMap) -> bool {
+    let agent = request_headers.get(USER_AGENT);
+    agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Grafana"))
+}
+
+/// Whether the client is Grafana and will itself mark the response as partial. Its data source
+/// sends the same headers with every request, so the header must not withhold such a response.
+pub(crate) fn is_marked_by_grafana(request_headers: &HeaderMap, response: &Extensions) -> bool {
+    response.get::<TraceWithStatus>().is_some() && is_from_grafana(request_headers)
+}
 
 /// Applies the header to `context`. Without the header, `context` keeps its setting, so that the
 /// requests of MCP tools inherit the setting of the MCP call.

@@ -5,6 +5,7 @@
 //! - A message that would be too large is split, and each part reports the progress. The result of an instant query
 //!   is never split.
 //! - If a message has no field for the reasons why a result is partial, they are sent in the trailers.
+//! - A metrics query fails if data is missing, unless the request's header accepts that.
 
 mod split;
 
@@ -58,7 +59,8 @@ impl StreamingService {
         method: &str,
         params: Params,
     ) -> Result<AdmittedGrpcCall, QueryError> {
-        let context = context_for_api(&self.0, request.extensions(), ReadApi::Grpc);
+        let context = context_for_api(&self.0, request.extensions(), ReadApi::Grpc)
+            .with_failure_on_missing_data(method.starts_with("MetricsQuery"));
         let headers = request.metadata().clone().into_headers();
         let describe = || describe_request(&format!("StreamingQuerier/{method}"), &params);
         let tenants = tenants_or_log_rejection(&context, &headers, describe)?;

@@ -12,10 +12,11 @@ datasources:
       # Takt answers gRPC on its HTTP port, so results appear while they are found.
       streamingEnabled: { search: true, metrics: true }
       nodeGraph: { enabled: true }
+      # Older plugins do not identify themselves as Grafana, and would show a partial count as complete.
+      httpHeaderName1: X-Takt-Fail-On-Missing-Data
       # Where multi-tenancy is on, name the tenant here and its value under `secureJsonData`:
-      # httpHeaderName1: X-Scope-OrgID
-      # To get an error when a result lacks data, name this header, with the value "true" under
-      # `secureJsonData`:
-      # httpHeaderName1: X-Takt-Fail-On-Missing-Data
+      # httpHeaderName2: X-Scope-OrgID
       # With `auth: required`, `basicAuth: true`, `basicAuthUser: TENANT`, and the token as `basicAuthPassword` under `secureJsonData`.
       # The service map reads Prometheus; without one, `serviceMap` stays away.
+    secureJsonData:
+      httpHeaderValue1: "true"

@@ -244,13 +244,16 @@ impl IncomingQuery {
         F: Future<Output = Result<Response, QueryError>>,
     {
         let Self {
-            context,
+            mut context,
             headers,
             path,
             query_string,
             form,
             logged_parameters,
         } = self;
+        if matches!(op, OperationLabel::Metrics) && missing_data::is_from_grafana(&headers) {
+            context = context.with_failure_on_missing_data(true);
+        }
         let describe = |params: &Params| {
             let extra = logged_parameters.iter();
             extra.fold(describe_request(&path, params), |request, (name, value)| {
@@ -291,7 +294,9 @@ impl IncomingQuery {
             context: read.context().clone(),
         };
         let result = read.run(Box::pin(work(call))).await.and_then(|response| {
-            missing_data::check_result(read.context(), response.headers())?;
+            if !missing_data::is_marked_by_grafana(&headers, response.extensions()) {
+                missing_data::check_result(read.context(), response.headers())?;
+            }
             if response.status().is_server_error() {
                 read.fail(&response.status().to_string());
             }

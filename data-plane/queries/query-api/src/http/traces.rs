@@ -11,6 +11,7 @@ use takt_query::QueryError;
 use super::ApiState;
 use super::queries::{AdmittedQuery, IncomingQuery, OperationLabel};
 use crate::caller::request_context;
+use crate::missing_data::TraceWithStatus;
 use crate::{request, response};
 
 pub(super) fn router() -> Router<ApiState> {
@@ -48,10 +49,13 @@ async fn trace_v2(Path(id): Path<String>, query: IncomingQuery) -> Response {
             let found =
                 takt_query::trace_view(&call.context, &call.tenants, &request, view).await?;
             let size = found.trace.proto.len();
-            call.encode_response(size, move |form| {
-                response::encode_trace_v2(form, &found.trace)
-            })
-            .await
+            let is_found = found.is_found();
+            let write = move |form| response::encode_trace_v2(form, &found.trace);
+            let mut encoded = call.encode_response(size, write).await?;
+            if is_found {
+                encoded.extensions_mut().insert(TraceWithStatus);
+            }
+            Ok(encoded)
         })
         .await
 }

@@ -9,6 +9,7 @@ use takt_wire::tempopb::{
 use tonic::{Response, Status, Streaming};
 
 use crate::fixture::{Fixture, Where};
+use crate::missing_data::lenient;
 use crate::{mcp, shop};
 
 const META: &str = "meta.json";
@@ -218,13 +219,13 @@ async fn streams_say_it_in_their_trailers_where_messages_have_no_place() {
         end,
     };
     let mut range = client
-        .metrics_query_range(range)
+        .metrics_query_range(lenient(range))
         .await
         .unwrap()
         .into_inner();
     let range = range.message().await.unwrap().unwrap().message;
     let mut instant = client
-        .metrics_query_instant(instant)
+        .metrics_query_instant(lenient(instant))
         .await
         .unwrap()
         .into_inner();

@@ -1,9 +1,11 @@
-//! Tests the header that turns missing data into an error.
+//! Tests when missing data is an error: by default, and with the header.
 
 use serde_json::json;
 use takt_query::Settings;
 use takt_query_api::FAIL_ON_MISSING_DATA_HEADER as HEADER;
-use takt_wire::tempopb::{QueryInstantRequest, SearchRequest, SearchTagsRequest};
+use takt_wire::tempopb::{
+    QueryInstantRequest, QueryRangeRequest, SearchRequest, SearchTagsRequest,
+};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::broken_block::{INDEX, OF_NAMES, OF_SPANS, with_broken};
@@ -12,14 +14,24 @@ use crate::sampling::count_path;
 use crate::{mcp, shop};
 
 const STRICT: &[(&str, &str)] = &[(HEADER, "true")];
+const GRAFANA: (&str, &str) = ("user-agent", "Grafana/13.1.0 (linux; amd64)");
 const REASON: &str = "the result is incomplete: one block was skipped";
 
-fn strict<T>(message: T) -> Request<T> {
+fn with_header<T>(message: T, value: &str) -> Request<T> {
     let mut request = Request::new(message);
     request
         .metadata_mut()
-        .insert(HEADER, "true".parse().unwrap());
+        .insert(HEADER, value.parse().unwrap());
     request
+}
+
+fn strict<T>(message: T) -> Request<T> {
+    with_header(message, "true")
+}
+
+/// Builds a gRPC request that accepts a partial result.
+pub(crate) fn lenient<T>(message: T) -> Request<T> {
+    with_header(message, "false")
 }
 
 fn search_with_limit(limit: u32) -> SearchRequest {
@@ -79,6 +91,66 @@ async fn missing_data_ends_a_stream_with_its_reason() {
         assert!(status.message().contains(REASON), "{status}");
     }
     drop(client);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn streamed_metrics_with_missing_data_fail_by_default() {
+    let fixture = with_broken(INDEX).await;
+    let mut client = fixture.client(&fixture.executor).await;
+    let instant = QueryInstantRequest {
+        query: "{ } | rate()".to_owned(),
+        start: 60_000_000_000,
+        end: 360_000_000_000,
+    };
+    let range = QueryRangeRequest {
+        query: instant.query.clone(),
+        start: instant.start,
+        end: instant.end,
+        step: 60_000_000_000,
+        ..QueryRangeRequest::default()
+    };
+    for result in [
+        outcome(client.metrics_query_range(range).await).await,
+        outcome(client.metrics_query_instant(instant).await).await,
+    ] {
+        let status = result.unwrap_err();
+        assert_eq!(status.code(), Code::Unavailable, "{status}");
+        assert!(status.message().contains(REASON), "{status}");
+    }
+    drop(client);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn only_the_metrics_of_grafana_fail_by_default_over_http() {
+    let fixture = with_broken(INDEX).await;
+    for (path, _) in OF_NAMES.iter().chain(OF_SPANS) {
+        let response = fixture.ask(path, &[GRAFANA]).await;
+        let is_metrics = path.starts_with("/api/metrics/");
+        let expected = if is_metrics { 503 } else { 200 };
+        assert_eq!(response.status, expected, "{path}: {}", response.text());
+        assert_eq!(response.text().contains(REASON), is_metrics, "{path}");
+
+        for headers in [&[GRAFANA, (HEADER, "false")][..], &[("user-agent", "curl")]] {
+            let response = fixture.ask(path, headers).await;
+            assert_eq!(response.status, 200, "{path}: {}", response.text());
+        }
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn grafana_gets_a_partial_trace_despite_the_header() {
+    let fixture = with_broken(INDEX).await;
+    let headers = [GRAFANA, (HEADER, "true")];
+    let found = fixture.ask("/api/v2/traces/3", &headers).await;
+    assert_eq!(found.status, 200, "{}", found.text());
+    assert_eq!(found.json()["status"], "PARTIAL");
+
+    // Grafana would report that this trace does not exist.
+    let unknown = fixture.ask("/api/v2/traces/abcdef", &headers).await;
+    assert_eq!(unknown.status, 503, "{}", unknown.text());
     fixture.close().await;
 }
 

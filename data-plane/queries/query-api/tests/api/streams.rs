@@ -167,6 +167,7 @@ async fn a_range_query_streams_no_series_beyond_its_limit() {
         max_series: 1,
         ..QueryRangeRequest::default()
     };
+    let request = crate::missing_data::lenient(request);
     let stream = streaming.metrics_query_range(request).await.unwrap();
     let messages: Vec<_> = stream.into_inner().try_collect().await.unwrap();
     let mut merged = Samples::new();

@@ -117,9 +117,9 @@ pub enum QueryError {
     /// Stored data is unreadable: a querier reported a bad block, or none of the query's blocks could be read.
     #[error("{0}")]
     Unreadable(String),
-    /// The result lacks data, and the caller has asked for an error instead of such a result.
+    /// The result lacks data, and the caller does not accept such a result.
     #[error(
-        "the result is incomplete: {0} (to get the partial result, remove the header `X-Takt-Fail-On-Missing-Data`)"
+        "the result is incomplete: {0} (to get the partial result, set the header `X-Takt-Fail-On-Missing-Data` to `false`)"
     )]
     MissingData(String),
     /// Another process rejected the job because it is short of memory.

@@ -241,6 +241,10 @@ impl Caller {
     fn request<T>(&self, message: T) -> Request<T> {
         let mut headers = HeaderMap::new();
         headers.insert(TENANT, self.tenants.clone());
+        headers.insert(
+            takt_query_api::FAIL_ON_MISSING_DATA_HEADER,
+            "false".parse().unwrap(),
+        );
         let metadata = MetadataMap::from_headers(headers);
         Request::from_parts(metadata, self.extensions.clone(), message)
     }

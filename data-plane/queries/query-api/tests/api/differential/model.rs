@@ -229,7 +229,7 @@ impl Api {
     }
 
     fn grpc_request<T>(&self, message: T) -> tonic::Request<T> {
-        let mut request = tonic::Request::new(message);
+        let mut request = crate::missing_data::lenient(message);
         if let Some(filter) = &self.filter {
             request.extensions_mut().insert(Arc::clone(filter));
         }
