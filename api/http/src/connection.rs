@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Request, Response};
@@ -19,7 +20,8 @@ use crate::idle::IdleTimeoutStream;
 use crate::keep_alive::HeaderTimer;
 use crate::linger::SharedSocketReader;
 use crate::max_age::ConnectionAge;
-use crate::{Peer, Settings, certificate_names};
+use crate::slots::ConnectionSlot;
+use crate::{Peer, Settings, certificate_names, in_flight};
 
 const MAX_STREAMS: u32 = 256;
 const MAX_HEADER_BYTES: u32 = 16 << 10;
@@ -68,15 +70,9 @@ where
     let reader = SharedSocketReader::new(reader);
     let stream = tokio::io::join(reader.clone(), writer);
     let slot = peer.slot.clone();
-    let rejected = async move {
-        match slot {
-            Some(slot) => slot.wait_for_rejection().await,
-            None => std::future::pending().await,
-        }
-    };
     let Some(tls) = &settings.tls else {
         let service = make_service(peer);
-        serve_http(stream, reader.clone(), settings, service, rejected, tasks).await;
+        serve_http(stream, reader.clone(), settings, service, slot, tasks).await;
         return match reader.first_byte() {
             Some(TLS_HANDSHAKE) => Err(TlsMismatch::Unexpected),
             _ => Ok(()),
@@ -94,10 +90,7 @@ where
             let names = own.map(|own| certificate_names(own)).unwrap_or_default();
             peer.names = names.into();
             let service = make_service(peer);
-            Box::pin(serve_http(
-                stream, reader, settings, service, rejected, tasks,
-            ))
-            .await;
+            Box::pin(serve_http(stream, reader, settings, service, slot, tasks)).await;
         }
         Ok(Err(_))
             if reader
@@ -117,7 +110,7 @@ async fn serve_http<S, B>(
     reader: SharedSocketReader,
     settings: &Settings,
     service: S,
-    rejected: impl Future<Output = ()>,
+    slot: Option<Arc<ConnectionSlot>>,
     tasks: Tasks,
 ) where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
@@ -125,12 +118,21 @@ async fn serve_http<S, B>(
     S::Future: Send,
     B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
 {
-    let stream = IdleTimeoutStream::new(stream, settings.read_timeout, settings.idle_timeout);
+    let stream = IdleTimeoutStream::new(stream, settings.read_timeout);
     let builder = connection_builder(settings, &reader, &tasks);
     let age = ConnectionAge::start(settings.max_connection_age);
     let service = {
-        let age = age.clone();
-        service_fn(move |request| age.clone().call(service.clone(), request))
+        let (age, slot) = (age.clone(), slot.clone());
+        service_fn(move |request| {
+            let begun = slot.as_deref().map(ConnectionSlot::begin_request);
+            in_flight::track(begun, age.clone().call(service.clone(), request))
+        })
+    };
+    let rejected = async move {
+        match slot {
+            Some(slot) => slot.wait_for_rejection().await,
+            None => std::future::pending().await,
+        }
     };
     let connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
@@ -179,7 +181,6 @@ fn connection_builder(
         .timer(HeaderTimer::new(reader.clone()))
         .header_read_timeout(settings.read_timeout)
         .max_buf_size(HTTP1_BUFFER);
-    let ping = settings.idle_timeout.map(|idle| idle / 2);
     builder
         .http2()
         .timer(TokioTimer::new())
@@ -187,7 +188,7 @@ fn connection_builder(
         .max_header_list_size(MAX_HEADER_BYTES)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(settings.connection_window)
-        .keep_alive_interval(ping.unwrap_or(PING_INTERVAL))
+        .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT);
     builder
 }

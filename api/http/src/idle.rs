@@ -1,4 +1,4 @@
-//! Closes connections on which the client has sent nothing for too long.
+//! Closes new connections on which the client has sent nothing for too long.
 
 use std::io;
 use std::pin::Pin;
@@ -20,8 +20,6 @@ const PREFACE_BYTES: usize = 24;
 pub(crate) struct IdleTimeoutStream<S> {
     pub(crate) stream: S,
     timeout: Duration,
-    /// Whether the timeout stops applying once the client has sent `PREFACE_BYTES` bytes.
-    may_idle: bool,
     bytes_read: usize,
     last_read: Instant,
     /// The idle timer. A read only updates `last_read`, which is cheaper than resetting the timer. If the timer then
@@ -30,14 +28,12 @@ pub(crate) struct IdleTimeoutStream<S> {
 }
 
 impl<S> IdleTimeoutStream<S> {
-    /// Wraps `stream`, so that a read fails when nothing has arrived for the time `idle`. If `idle` is `None`, the
-    /// timeout is `first` instead, and applies only until the client has sent `PREFACE_BYTES` bytes.
-    pub(crate) fn new(stream: S, first: Duration, idle: Option<Duration>) -> Self {
-        let timeout = idle.unwrap_or(first);
+    /// Wraps `stream`, so that a read fails when nothing has arrived for `timeout`. That applies only until the
+    /// client has sent `PREFACE_BYTES` bytes.
+    pub(crate) fn new(stream: S, timeout: Duration) -> Self {
         Self {
             stream,
             timeout,
-            may_idle: idle.is_none(),
             bytes_read: 0,
             last_read: Instant::now(),
             timer: Box::pin(tokio::time::sleep(timeout)),
@@ -45,7 +41,7 @@ impl<S> IdleTimeoutStream<S> {
     }
 
     fn poll_idle_timeout(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
-        if self.may_idle && self.bytes_read >= PREFACE_BYTES {
+        if self.bytes_read >= PREFACE_BYTES {
             return Poll::Pending;
         }
         loop {

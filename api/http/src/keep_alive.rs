@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use crate::linger::SharedSocketReader;
 
 /// The maximum time between two requests. The clients of Go and Rust keep an idle connection for 90
-/// seconds, and most load balancers for 60.
-pub(crate) const KEEP_ALIVE: Duration = Duration::from_mins(2);
+/// seconds, and most load balancers for 60. Google's keep it for 600, which cannot be changed.
+pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(620);
 
 /// The timer of one HTTP/1 connection. hyper starts a sleep whenever it waits for a request.
 #[derive(Debug)]

@@ -11,6 +11,7 @@ mod browser;
 mod certificate;
 mod connection;
 mod idle;
+mod in_flight;
 mod keep_alive;
 mod linger;
 mod long_url;
@@ -55,15 +56,13 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Maximum number of open connections. At the limit, the server closes a new connection at once, unless it can free
-    /// a slot: by closing an unauthenticated connection, or one of another address that has more than half of them.
+    /// a slot: by closing an unauthenticated or idle connection, or one of another address that has more than half of
+    /// them.
     pub max_connections: usize,
     /// Whether a connection counts as unauthenticated until its client presents credentials.
     pub authenticates: bool,
     /// Timeout for the TLS handshake, for the first bytes of a connection, and for the headers of a request.
     pub read_timeout: Duration,
-    /// How long a client may send nothing before its connection is closed. With `None`, a client can wait silently for
-    /// as long as a response takes.
-    pub idle_timeout: Option<Duration>,
     /// Age at which a client is told to replace its connection. Requests in flight still finish.
     pub max_connection_age: Option<Duration>,
     /// HTTP/2 flow-control window of one connection, in bytes. A larger window is faster on high-latency links.
@@ -80,7 +79,6 @@ impl Default for Settings {
             max_connections: 4096,
             authenticates: false,
             read_timeout: Duration::from_secs(30),
-            idle_timeout: None,
             max_connection_age: None,
             connection_window: 8 << 20,
             tls: None,

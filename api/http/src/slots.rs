@@ -4,17 +4,22 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use takt_kit::CredentialKey;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::Settings;
 
 /// Divides the connection limit to get the number of reserved slots. Once fewer slots are free, a credential that
 /// already has its fair share of connections gets no more.
 const RESERVED_DIVISOR: usize = 8;
+/// The idle time after which a credential that has its fair share can replace a connection. Most clients no longer
+/// reuse a connection after this time.
+const ABANDONED_AFTER: Duration = Duration::from_mins(2);
 
 /// Counts the open connections of one port, and enforces its limit. Each connection occupies one slot.
 #[derive(Debug, Clone)]
@@ -40,7 +45,18 @@ struct OpenConnection {
     address: IpAddr,
     /// Whether the port requires credentials, and the client has not presented any yet.
     is_unauthenticated: bool,
+    credential: Option<CredentialKey>,
+    requests_in_flight: usize,
+    /// When the last request ended. It is `None` before the first request, and while one is in flight.
+    idle_since: Option<Instant>,
     evicted: Arc<Notify>,
+}
+
+/// A request of one connection, which is not idle until this value is dropped.
+#[derive(Debug)]
+pub(crate) struct RequestInFlight {
+    usage: Arc<Mutex<OpenConnections>>,
+    number: u64,
 }
 
 /// The slot of one connection. Dropping it frees the slot.
@@ -79,6 +95,9 @@ impl ConnectionSlots {
         let connection = OpenConnection {
             address,
             is_unauthenticated: self.authenticates,
+            credential: None,
+            requests_in_flight: 0,
+            idle_since: None,
             evicted: Arc::clone(&evicted),
         };
         usage.all.insert(number, connection);
@@ -95,7 +114,7 @@ impl ConnectionSlots {
     /// Marks a connection as authenticated, counts it for `credential`, and returns the credential.
     ///
     /// Returns `None` instead if the credential already has its fair share of connections, and more than seven eighths
-    /// of the slots are in use.
+    /// of the slots are in use, unless this connection can replace one that the credential has abandoned.
     fn try_count_for_credential(
         &self,
         number: u64,
@@ -109,7 +128,16 @@ impl ConnectionSlots {
         let count = count.unwrap_or_default();
         let share = self.max / (usage.by_credential.len() + 1);
         if count >= share && self.max - usage.all.len() < self.max / RESERVED_DIVISOR {
-            return None;
+            let abandoned = usage.longest_idle(|it| {
+                it.credential == Some(credential)
+                    && it
+                        .idle_since
+                        .is_some_and(|at| at.elapsed() >= ABANDONED_AFTER)
+            })?;
+            usage.remove(abandoned)?.evicted.notify_one();
+        }
+        if let Some(connection) = usage.all.get_mut(&number) {
+            connection.credential = Some(credential);
         }
         usage.by_credential.insert(credential, count + 1);
         Some(credential)
@@ -119,8 +147,9 @@ impl ConnectionSlots {
 impl OpenConnections {
     /// Chooses the connection of a full port that gives its slot to a new connection from `address`.
     ///
-    /// Unauthenticated connections go first, so that silent clients cannot block the port. One address, such as a
-    /// proxy's, may use every slot, but keeps more than half of them only while no other address needs one.
+    /// Unauthenticated connections go first, so that silent clients cannot block the port, and idle ones next. One
+    /// address, such as a proxy's, may use every slot, but keeps more than half of them only while no other address
+    /// needs one.
     fn choose_for_eviction(&self, address: IpAddr) -> Option<u64> {
         let mut counts = self.by_address.iter();
         let majority = counts.find(|(_, count)| 2 * **count > self.all.len());
@@ -131,9 +160,18 @@ impl OpenConnections {
         };
         let of_majority = oldest(&|it| it.is_unauthenticated && Some(it.address) == majority);
         if of_majority.is_some() || majority == Some(address) {
-            return of_majority;
+            return of_majority.or_else(|| self.longest_idle(|_| true));
         }
-        oldest(&|it| it.is_unauthenticated).or_else(|| oldest(&|it| Some(it.address) == majority))
+        oldest(&|it| it.is_unauthenticated)
+            .or_else(|| self.longest_idle(|_| true))
+            .or_else(|| oldest(&|it| Some(it.address) == majority))
+    }
+
+    /// Returns the number of the matching connection that has been idle for the longest time.
+    fn longest_idle(&self, matches: impl Fn(&OpenConnection) -> bool) -> Option<u64> {
+        let matching = self.all.iter().filter(|(_, it)| matches(it));
+        let idle = matching.filter_map(|(number, it)| Some((it.idle_since?, *number)));
+        idle.min().map(|(_, number)| number)
     }
 
     fn remove(&mut self, number: u64) -> Option<OpenConnection> {
@@ -144,6 +182,17 @@ impl OpenConnections {
 }
 
 impl ConnectionSlot {
+    pub(crate) fn begin_request(&self) -> RequestInFlight {
+        if let Some(connection) = self.slots.usage.lock().all.get_mut(&self.number) {
+            connection.requests_in_flight += 1;
+            connection.idle_since = None;
+        }
+        RequestInFlight {
+            usage: Arc::clone(&self.slots.usage),
+            number: self.number,
+        }
+    }
+
     /// Marks the connection as authenticated. The first call counts the connection towards the limit of `credential`.
     /// Returns `false` if that first credential had too many connections. The connection then closes after the
     /// response.
@@ -169,6 +218,15 @@ fn decrement_or_remove<K: Eq + Hash>(by: &mut HashMap<K, usize>, key: K) {
         Some(count) if count > 1 => by.insert(key, count - 1),
         Some(_) | None => by.remove(&key),
     };
+}
+
+impl Drop for RequestInFlight {
+    fn drop(&mut self) {
+        if let Some(connection) = self.usage.lock().all.get_mut(&self.number) {
+            connection.requests_in_flight -= 1;
+            connection.idle_since = (connection.requests_in_flight == 0).then(Instant::now);
+        }
+    }
 }
 
 impl Drop for ConnectionSlot {
@@ -236,6 +294,37 @@ mod tests {
         let handshake = slots.acquire([127, 0, 0, 2].into()).unwrap();
         let flood = [(); 10].map(|()| slots.acquire([127, 0, 0, 1].into()).unwrap());
         assert!(is_evicted(&flood[0]) && !is_evicted(&handshake));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_port_evicts_the_longest_idle_connection_but_no_busy_one() {
+        let (slots, address) = (slots(3, false), [127, 0, 0, 1].into());
+        let open = fill(&slots, address);
+        let _in_flight = open[0].begin_request();
+        for slot in open.iter().rev() {
+            drop(slot.begin_request());
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+
+        let _first = slots.acquire(address).unwrap();
+        assert!(is_evicted(&open[2]) && !is_evicted(&open[1]));
+        let _second = slots.acquire(address).unwrap();
+        assert!(is_evicted(&open[1]));
+        assert!(slots.acquire(address).is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_credential_at_its_limit_replaces_an_abandoned_connection() {
+        let (slots, address) = (slots(8, false), [127, 0, 0, 1].into());
+        let claim = |slot: &ConnectionSlot| slot.try_claim_credential_slot(CredentialKey(1));
+        let open = [(); 7].map(|()| slots.acquire(address).unwrap());
+        assert!(open.iter().all(claim));
+        drop(open[3].begin_request());
+        assert!(!claim(&slots.acquire(address).unwrap()));
+
+        tokio::time::advance(ABANDONED_AFTER).await;
+        assert!(claim(&slots.acquire(address).unwrap()));
+        assert!(is_evicted(&open[3]));
     }
 
     #[test]

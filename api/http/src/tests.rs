@@ -130,12 +130,42 @@ async fn an_idle_connection_stays_open_for_longer_than_clients_keep_it() {
     send_on(&mut stream).await;
 
     for _ in 0..2 {
-        skip(Duration::from_secs(90)).await;
+        skip(Duration::from_mins(10)).await;
         send_on(&mut stream).await;
     }
 
     skip(keep_alive::KEEP_ALIVE).await;
     assert_is_closed(stream).await;
+}
+
+#[tokio::test]
+async fn the_maximum_age_does_not_close_an_idle_connection() {
+    let settings = Settings {
+        max_connection_age: Some(Duration::from_mins(1)),
+        ..Settings::default()
+    };
+    let (address, port, _) = port(settings).await;
+    let mut stream = TcpStream::connect((address, port)).await.unwrap();
+    send_on(&mut stream).await;
+
+    skip(Duration::from_mins(10)).await;
+    send_on(&mut stream).await;
+    assert_is_closed(stream).await;
+}
+
+#[tokio::test]
+async fn an_idle_connection_gives_its_slot_to_a_new_one() {
+    let settings = Settings {
+        max_connections: 1,
+        ..Settings::default()
+    };
+    let (address, port, _) = port(settings).await;
+    let mut idle = TcpStream::connect((address, port)).await.unwrap();
+    send_on(&mut idle).await;
+
+    let mut new = TcpStream::connect((address, port)).await.unwrap();
+    send_on(&mut new).await;
+    assert_is_closed(idle).await;
 }
 
 #[tokio::test]

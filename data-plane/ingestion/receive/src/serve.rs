@@ -41,7 +41,6 @@ pub async fn serve(
         max_connections: settings.max_connections,
         authenticates: receiver.requires_auth(),
         read_timeout: settings.read_timeout,
-        idle_timeout: Some(settings.idle_timeout),
         max_connection_age: settings.max_connection_age,
         connection_window: CONNECTION_WINDOW,
         tls: receiver.tls(transport).cloned(),

@@ -24,8 +24,6 @@ pub struct Settings {
     pub max_connections: usize,
     /// Timeout for receiving one request, and for a TLS handshake.
     pub read_timeout: Duration,
-    /// How long a connection may be idle.
-    pub idle_timeout: Duration,
     /// Age at which a client is told to reconnect, or `None` for no limit.
     pub max_connection_age: Option<Duration>,
     /// TLS for the OTLP receivers; Jaeger and Zipkin have their own fields. If `None`, connections are not encrypted.
@@ -69,7 +67,6 @@ impl Settings {
             max_in_flight_bytes: IN_FLIGHT_FACTOR.saturating_mul(bytes.max(DEFAULT_REQUEST_BYTES)),
             max_connections: 1024,
             read_timeout: Duration::from_secs(30),
-            idle_timeout: Duration::from_secs(120),
             max_connection_age: Some(Duration::from_secs(60)),
             tls: None,
             jaeger_tls: None,

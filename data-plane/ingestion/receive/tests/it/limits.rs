@@ -21,7 +21,7 @@ const CLOCK_STEP: Duration = Duration::from_millis(300);
 
 /// Asserts that the server closes a connection on which the client says no more.
 async fn assert_is_closed(stream: TcpStream) {
-    let limit = 2 * Settings::default().idle_timeout;
+    let limit = 8 * Settings::default().read_timeout;
     let closed = fast_forward(CLOCK_STEP, tokio::time::timeout(limit, read_all(stream))).await;
     assert!(closed.is_ok(), "the connection is still open");
 }
