@@ -12,7 +12,7 @@ use crate::fixture::{Fixture, Where};
 use crate::missing_data::lenient;
 use crate::{mcp, shop};
 
-const META: &str = "meta.json";
+pub(crate) const META: &str = "meta.json";
 pub(crate) const INDEX: &str = "index";
 const DATA: &str = "data.parquet";
 

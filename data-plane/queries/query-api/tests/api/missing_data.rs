@@ -8,7 +8,7 @@ use takt_wire::tempopb::{
 };
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use crate::broken_block::{INDEX, OF_NAMES, OF_SPANS, with_broken};
+use crate::broken_block::{INDEX, META, OF_NAMES, OF_SPANS, with_broken};
 use crate::fixture::{Fixture, Where};
 use crate::sampling::count_path;
 use crate::{mcp, shop};
@@ -142,14 +142,14 @@ async fn only_the_metrics_of_grafana_fail_by_default_over_http() {
 
 #[tokio::test]
 async fn grafana_gets_a_partial_trace_despite_the_header() {
-    let fixture = with_broken(INDEX).await;
+    let fixture = with_broken(META).await;
     let headers = [GRAFANA, (HEADER, "true")];
     let found = fixture.ask("/api/v2/traces/3", &headers).await;
     assert_eq!(found.status, 200, "{}", found.text());
     assert_eq!(found.json()["status"], "PARTIAL");
 
     // Grafana would report that this trace does not exist.
-    let unknown = fixture.ask("/api/v2/traces/abcdef", &headers).await;
+    let unknown = fixture.ask("/api/v2/traces/7", &headers).await;
     assert_eq!(unknown.status, 503, "{}", unknown.text());
     fixture.close().await;
 }
