@@ -16,8 +16,8 @@ type Services struct {
 	// Manages the OpenID Connect (OIDC) issuers whose tokens Takt accepts.
 	OidcIssuer v1.OidcIssuerServiceClient
 	// Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
-	// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
-	// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
+	// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. Traces that no policy keeps are
+	// dropped. However, while no active policy can keep traces, all that no policy drops are kept.
 	Policy v1.PolicyServiceClient
 	// Reports problems that need an operator's attention.
 	Attention v1.AttentionServiceClient

@@ -1702,7 +1702,7 @@ pub enum PolicyOddity {
     Broad = 7,
     /// A value looks like a regular expression but is compared literally.
     PatternAsText = 8,
-    /// No policy keeps any trace, so every trace is dropped.
+    /// The active policies drop every trace.
     KeepsNothing = 9,
     /// The policy uses an unsupported feature. While it is in effect, Takt keeps all of the tenant's traces.
     NotCarriedOut = 10,
@@ -1758,8 +1758,8 @@ pub mod policy_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
-    /// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
-    /// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
+    /// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. Traces that no policy keeps are
+    /// dropped. However, while no active policy can keep traces, all that no policy drops are kept.
     #[derive(Debug, Clone)]
     pub struct PolicyServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2452,7 +2452,7 @@ pub struct TraceDecision {
     #[prost(enumeration = "DecisionOutcome", tag = "2")]
     pub outcome: i32,
     /// ID of the policy that decided. Unset for a dropped trace that no policy selected, and for a trace that Takt kept
-    /// without evaluating policies.
+    /// without evaluating policies, or because no active policy could keep traces.
     #[prost(uint32, optional, tag = "3")]
     pub policy_id: ::core::option::Option<u32>,
     /// Current name of that policy. Empty if the policy no longer exists.

@@ -57,6 +57,8 @@ pub struct TraceByIdResponse {
     pub status: i32,
     #[prost(string, tag = "4")]
     pub message: ::prost::alloc::string::String,
+    #[prost(enumeration = "PruneStatus", tag = "5")]
+    pub prune_status: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TraceByIdMetrics {
@@ -323,6 +325,9 @@ pub struct QueryRangeResponse {
     pub status: i32,
     #[prost(string, tag = "4")]
     pub message: ::prost::alloc::string::String,
+    /// Nanoseconds.
+    #[prost(uint64, tag = "5")]
+    pub step: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TimeSeries {
@@ -432,6 +437,37 @@ impl PartialStatus {
         match value {
             "COMPLETE" => Some(Self::Complete),
             "PARTIAL" => Some(Self::Partial),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PruneStatus {
+    NotPruned = 0,
+    /// The trace was stored with summary spans, so the original spans are not available.
+    PrunedOnWrite = 1,
+    /// Only this response has summary spans.
+    PrunedOnRead = 2,
+}
+impl PruneStatus {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::NotPruned => "NOT_PRUNED",
+            Self::PrunedOnWrite => "PRUNED_ON_WRITE",
+            Self::PrunedOnRead => "PRUNED_ON_READ",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "NOT_PRUNED" => Some(Self::NotPruned),
+            "PRUNED_ON_WRITE" => Some(Self::PrunedOnWrite),
+            "PRUNED_ON_READ" => Some(Self::PrunedOnRead),
             _ => None,
         }
     }

@@ -548,6 +548,80 @@ impl<'de> serde::Deserialize<'de> for PartialStatus {
         deserializer.deserialize_any(GeneratedVisitor)
     }
 }
+impl serde::Serialize for PruneStatus {
+    #[allow(deprecated)]
+    fn serialize<S>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error>
+    where
+        S: serde::Serializer,
+    {
+        let variant = match self {
+            Self::NotPruned => "NOT_PRUNED",
+            Self::PrunedOnWrite => "PRUNED_ON_WRITE",
+            Self::PrunedOnRead => "PRUNED_ON_READ",
+        };
+        serializer.serialize_str(variant)
+    }
+}
+impl<'de> serde::Deserialize<'de> for PruneStatus {
+    #[allow(deprecated)]
+    fn deserialize<D>(deserializer: D) -> std::result::Result<Self, D::Error>
+    where
+        D: serde::Deserializer<'de>,
+    {
+        const FIELDS: &[&str] = &[
+            "NOT_PRUNED",
+            "PRUNED_ON_WRITE",
+            "PRUNED_ON_READ",
+        ];
+
+        struct GeneratedVisitor;
+
+        impl serde::de::Visitor<'_> for GeneratedVisitor {
+            type Value = PruneStatus;
+
+            fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                write!(formatter, "expected one of: {:?}", &FIELDS)
+            }
+
+            fn visit_i64<E>(self, v: i64) -> std::result::Result<Self::Value, E>
+            where
+                E: serde::de::Error,
+            {
+                i32::try_from(v)
+                    .ok()
+                    .and_then(|x| x.try_into().ok())
+                    .ok_or_else(|| {
+                        serde::de::Error::invalid_value(serde::de::Unexpected::Signed(v), &self)
+                    })
+            }
+
+            fn visit_u64<E>(self, v: u64) -> std::result::Result<Self::Value, E>
+            where
+                E: serde::de::Error,
+            {
+                i32::try_from(v)
+                    .ok()
+                    .and_then(|x| x.try_into().ok())
+                    .ok_or_else(|| {
+                        serde::de::Error::invalid_value(serde::de::Unexpected::Unsigned(v), &self)
+                    })
+            }
+
+            fn visit_str<E>(self, value: &str) -> std::result::Result<Self::Value, E>
+            where
+                E: serde::de::Error,
+            {
+                match value {
+                    "NOT_PRUNED" => Ok(PruneStatus::NotPruned),
+                    "PRUNED_ON_WRITE" => Ok(PruneStatus::PrunedOnWrite),
+                    "PRUNED_ON_READ" => Ok(PruneStatus::PrunedOnRead),
+                    _ => Err(serde::de::Error::unknown_variant(value, FIELDS)),
+                }
+            }
+        }
+        deserializer.deserialize_any(GeneratedVisitor)
+    }
+}
 impl serde::Serialize for QueryInstantRequest {
     #[allow(deprecated)]
     fn serialize<S>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error>
@@ -1088,6 +1162,9 @@ impl serde::Serialize for QueryRangeResponse {
         if !self.message.is_empty() {
             len += 1;
         }
+        if self.step != 0 {
+            len += 1;
+        }
         let mut struct_ser = serializer.serialize_struct("tempopb.QueryRangeResponse", len)?;
         if !self.series.is_empty() {
             struct_ser.serialize_field("series", &self.series)?;
@@ -1103,6 +1180,11 @@ impl serde::Serialize for QueryRangeResponse {
         if !self.message.is_empty() {
             struct_ser.serialize_field("message", &self.message)?;
         }
+        if self.step != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("step", ToString::to_string(&self.step).as_str())?;
+        }
         struct_ser.end()
     }
 }
@@ -1117,6 +1199,7 @@ impl<'de> serde::Deserialize<'de> for QueryRangeResponse {
             "metrics",
             "status",
             "message",
+            "step",
         ];
 
         #[allow(clippy::enum_variant_names)]
@@ -1125,6 +1208,7 @@ impl<'de> serde::Deserialize<'de> for QueryRangeResponse {
             Metrics,
             Status,
             Message,
+            Step,
         }
         impl<'de> serde::Deserialize<'de> for GeneratedField {
             fn deserialize<D>(deserializer: D) -> std::result::Result<GeneratedField, D::Error>
@@ -1150,6 +1234,7 @@ impl<'de> serde::Deserialize<'de> for QueryRangeResponse {
                             "metrics" => Ok(GeneratedField::Metrics),
                             "status" => Ok(GeneratedField::Status),
                             "message" => Ok(GeneratedField::Message),
+                            "step" => Ok(GeneratedField::Step),
                             _ => Err(serde::de::Error::unknown_field(value, FIELDS)),
                         }
                     }
@@ -1173,6 +1258,7 @@ impl<'de> serde::Deserialize<'de> for QueryRangeResponse {
                 let mut metrics__ = None;
                 let mut status__ = None;
                 let mut message__ = None;
+                let mut step__ = None;
                 while let Some(k) = map_.next_key()? {
                     match k {
                         GeneratedField::Series => {
@@ -1199,6 +1285,14 @@ impl<'de> serde::Deserialize<'de> for QueryRangeResponse {
                             }
                             message__ = Some(map_.next_value()?);
                         }
+                        GeneratedField::Step => {
+                            if step__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("step"));
+                            }
+                            step__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
                     }
                 }
                 Ok(QueryRangeResponse {
@@ -1206,6 +1300,7 @@ impl<'de> serde::Deserialize<'de> for QueryRangeResponse {
                     metrics: metrics__,
                     status: status__.unwrap_or_default(),
                     message: message__.unwrap_or_default(),
+                    step: step__.unwrap_or_default(),
                 })
             }
         }

@@ -970,7 +970,7 @@ pub enum PolicyOddity {
     Broad = 7,
     /// A value looks like a regular expression but is compared literally.
     PatternAsText = 8,
-    /// No policy keeps any trace, so every trace is dropped.
+    /// The active policies drop every trace.
     KeepsNothing = 9,
     /// The policy uses an unsupported feature. While it is in effect, Takt keeps all of the tenant's traces.
     NotCarriedOut = 10,
@@ -1181,7 +1181,7 @@ pub struct TraceDecision {
     #[prost(enumeration = "DecisionOutcome", tag = "2")]
     pub outcome: i32,
     /// ID of the policy that decided. Unset for a dropped trace that no policy selected, and for a trace that Takt kept
-    /// without evaluating policies.
+    /// without evaluating policies, or because no active policy could keep traces.
     #[prost(uint32, optional, tag = "3")]
     pub policy_id: ::core::option::Option<u32>,
     /// Current name of that policy. Empty if the policy no longer exists.

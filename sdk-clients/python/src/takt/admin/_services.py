@@ -516,8 +516,8 @@ class Services:
         all tenants, and Takt's startup configuration."""
         self.policy = PolicyService(caller)
         """Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
-        matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
-        shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped."""
+        matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. Traces that no policy keeps are
+        dropped. However, while no active policy can keep traces, all that no policy drops are kept."""
         self.query = QueryService(caller)
         """Shows who has read a tenant's traces, and cancels running queries. Every method needs the scope `queries:audit`."""
         self.resource = ResourceService(caller)

@@ -254,7 +254,7 @@ type TraceDecision struct {
 	// Whether the trace was kept or dropped, or why there is no decision.
 	Outcome DecisionOutcome `protobuf:"varint,2,opt,name=outcome,proto3,enum=takt.admin.v1.DecisionOutcome" json:"outcome,omitempty"`
 	// ID of the policy that decided. Unset for a dropped trace that no policy selected, and for a trace that Takt kept
-	// without evaluating policies.
+	// without evaluating policies, or because no active policy could keep traces.
 	PolicyId *uint32 `protobuf:"varint,3,opt,name=policy_id,json=policyId,proto3,oneof" json:"policy_id,omitempty"`
 	// Current name of that policy. Empty if the policy no longer exists.
 	PolicyName string `protobuf:"bytes,4,opt,name=policy_name,json=policyName,proto3" json:"policy_name,omitempty"`

@@ -43,7 +43,7 @@ const (
 	PolicyOddity_POLICY_ODDITY_BROAD PolicyOddity = 7
 	// A value looks like a regular expression but is compared literally.
 	PolicyOddity_POLICY_ODDITY_PATTERN_AS_TEXT PolicyOddity = 8
-	// No policy keeps any trace, so every trace is dropped.
+	// The active policies drop every trace.
 	PolicyOddity_POLICY_ODDITY_KEEPS_NOTHING PolicyOddity = 9
 	// The policy uses an unsupported feature. While it is in effect, Takt keeps all of the tenant's traces.
 	PolicyOddity_POLICY_ODDITY_NOT_CARRIED_OUT PolicyOddity = 10

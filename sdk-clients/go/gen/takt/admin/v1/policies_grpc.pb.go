@@ -38,8 +38,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
-// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
-// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
+// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. Traces that no policy keeps are
+// dropped. However, while no active policy can keep traces, all that no policy drops are kept.
 type PolicyServiceClient interface {
 	// Returns all sampling policies of a tenant as one set.
 	GetPolicySet(ctx context.Context, in *GetPolicySetRequest, opts ...grpc.CallOption) (*GetPolicySetResponse, error)
@@ -207,8 +207,8 @@ func (c *policyServiceClient) DismissRecommendation(ctx context.Context, in *Dis
 // for forward compatibility.
 //
 // Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
-// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
-// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
+// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. Traces that no policy keeps are
+// dropped. However, while no active policy can keep traces, all that no policy drops are kept.
 type PolicyServiceServer interface {
 	// Returns all sampling policies of a tenant as one set.
 	GetPolicySet(context.Context, *GetPolicySetRequest) (*GetPolicySetResponse, error)

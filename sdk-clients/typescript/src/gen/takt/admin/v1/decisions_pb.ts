@@ -106,7 +106,7 @@ export type TraceDecision = Message<"takt.admin.v1.TraceDecision"> & {
 
   /**
    * ID of the policy that decided. Unset for a dropped trace that no policy selected, and for a trace that Takt kept
-   * without evaluating policies.
+   * without evaluating policies, or because no active policy could keep traces.
    *
    * @generated from field: optional uint32 policy_id = 3;
    */

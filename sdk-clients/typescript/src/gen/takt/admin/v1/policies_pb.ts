@@ -1197,7 +1197,7 @@ export enum PolicyOddity {
   PATTERN_AS_TEXT = 8,
 
   /**
-   * No policy keeps any trace, so every trace is dropped.
+   * The active policies drop every trace.
    *
    * @generated from enum value: POLICY_ODDITY_KEEPS_NOTHING = 9;
    */
@@ -1219,8 +1219,8 @@ export const PolicyOdditySchema: GenEnum<PolicyOddity> = /*@__PURE__*/
 
 /**
  * Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
- * matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
- * shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
+ * matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. Traces that no policy keeps are
+ * dropped. However, while no active policy can keep traces, all that no policy drops are kept.
  *
  * @generated from service takt.admin.v1.PolicyService
  */
