@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn an_array_becomes_a_readable_label() {
         use serde_json::json;
-        use takt_test_spans::prelude::{WithAttributes as _, encode, service, span};
+        use takt_test_spans::{WithAttributes as _, encode, service, span};
 
         let labels: CostAttributionLabels = r#"{ "span.team": "" }"#.parse().unwrap();
         for (value, expected) in [
