@@ -45,7 +45,6 @@ const DATA_FILES: &[&str] = &[
     "control-plane/log/src/store/reserved_file.rs",
     "control-plane/reconcile/src/generation.rs",
     "control-plane/reconcile/src/installation/local.rs",
-    "control-plane/reconcile/src/installation/startup.rs",
     "data-plane/ingestion/journal/src/disk.rs",
     "data-plane/ingestion/journal/src/local.rs",
     "data-plane/ingestion/journal/src/segment.rs",

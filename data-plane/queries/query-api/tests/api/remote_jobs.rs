@@ -160,6 +160,10 @@ fn child(trace: u64) -> Span {
 /// Returns the ID and the number of matching spans of each trace in a complete search result.
 fn matches(response: &Asked) -> Vec<String> {
     assert_eq!((response.status, &response.partial), (200, &None));
+    listed_traces(response)
+}
+
+fn listed_traces(response: &Asked) -> Vec<String> {
     let json = response.json();
     let traces = json["traces"].as_array().unwrap().iter().map(|trace| {
         let id = trace["traceID"].as_str().unwrap().trim_start_matches('0');
@@ -235,7 +239,9 @@ async fn a_search_for_roots_does_not_assemble_split_traces_that_are_too_old_for_
     fixture.store_spans(TenantId::SINGLE, &roots).await;
     let inspected_traces = async |query: &str| {
         let response = fixture.get(&search(query, "&limit=1")).await;
-        assert_eq!(matches(&response), ["43: 1"], "{query}");
+        assert_eq!(listed_traces(&response), ["43: 1"], "{query}");
+        let notice = response.partial.as_deref().unwrap();
+        assert!(notice.starts_with("the limit of 1 trace"), "{notice}");
         response.json()["metrics"]["inspectedTraces"].as_u64()
     };
 
