@@ -17,7 +17,9 @@ REBUILDING: Json = {
 
 
 def partition_files(fixture: Fixture) -> set[Path]:
-    return set(fixture.box.directory.glob("data/blocks/**/takt/partitions/*"))
+    """Leaves out the partitions of dropped traces, whose objects Takt deletes only every five minutes."""
+    files = fixture.box.directory.glob("data/blocks/**/takt/partitions/*")
+    return {file for file in files if "@dropped" not in file.parts}
 
 
 class Rebuild(unittest.TestCase):

@@ -26,8 +26,15 @@ def recorded(name: str) -> dict[str, Any]:
 
 def differences(expected: Any, actual: Any, path: str = "") -> list[str]:
     """Compares two JSON values. Objects in `actual` may have more keys, because responses gain fields."""
+    if path.endswith("/spec/scopes") and isinstance(actual, list):
+        # Scopes are a set. Release 06596fee listed two of them last.
+        expected, actual = sorted(expected), sorted(actual)
+
     if isinstance(expected, dict) and isinstance(actual, dict):
         pairs = [(key, value, actual.get(key)) for key, value in expected.items()]
+        if expected.get("state") == "TENANT_STATE_DELETING":
+            # The rise to feature level 9 writes an event about each such tenant.
+            pairs = [pair for pair in pairs if pair[0] != "version"]
     elif isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
         pairs = [(index, value, actual[index]) for index, value in enumerate(expected)]
     else:
