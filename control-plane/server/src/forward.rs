@@ -16,7 +16,7 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
-use http::header::AUTHORIZATION;
+use http::header::{AUTHORIZATION, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::BodyExt as _;
 use takt_kit::{ApiError, Clock, ErrorCode};
@@ -153,7 +153,9 @@ impl LeaderForwarder {
         let Ok(_permit) = self.permits.try_acquire() else {
             return busy_error().into_http();
         };
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        // Adding a command ID changes the length.
+        head.headers.remove(CONTENT_LENGTH);
         let body = match self.read_supported_body(method, body).await {
             Ok(body) => body,
             Err(status) => return status.into_http(),

@@ -126,6 +126,20 @@ fn create_policy(name: &str, scope: &str, tenant: &str) -> wire::CreateAccessPol
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_change_that_states_its_length_is_forwarded() {
+    let nodes = cluster(3).await;
+    // A gRPC message has a prefix of five bytes.
+    let length = 5 + prost::Message::encoded_len(&create("a"));
+    let mut request = tonic::Request::new(create("a"));
+    request
+        .metadata_mut()
+        .insert("content-length", length.into());
+
+    let mut tenants = follower(&nodes).await.tenants();
+    tenants.create_tenant(request).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_log_knows_where_a_call_came_from_that_was_passed_on() {
     let nodes = cluster(3).await;
     let follower = follower(&nodes).await;
