@@ -81,7 +81,7 @@ class Upgrade(unittest.TestCase):
 
                 self.ctl("log", "backup", "--to", backup)
                 roll_out("after")
-                supported = max(it["featureLevel"] for it in json.loads(self.ctl("node", "list"))["nodes"])
+                supported = max(it.get("level", 0) for it in self.cluster()["members"])
                 until("the feature level is the highest", lambda: self.feature_level() == supported)
                 self.flow(sending)
 
@@ -117,7 +117,10 @@ class Upgrade(unittest.TestCase):
         at_once(kubelet.start, pods)
 
     def feature_level(self):
-        return json.loads(self.ctl("cluster", "get"))["cluster"]["level"]
+        return self.cluster()["level"]
+
+    def cluster(self):
+        return json.loads(self.ctl("cluster", "get"))["cluster"]
 
     def ctl(self, *arguments):
         admin = self.kubelet.endpoints(self.services["takt-admin"], 3200)[0]

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
 use takt_domain::CommandId;
-use takt_domain::cluster::{ClusterId, Command, outdated_nodes};
+use takt_domain::cluster::{ClusterId, Command};
 use takt_kit::Tasks;
 use uuid::Uuid;
 
@@ -135,7 +135,7 @@ fn record_cluster_id_command(members: &MembershipManager) -> Option<(ClusterId, 
     (!known && !members.other_members().is_empty()).then_some((id, Command::Bootstrap { id }))
 }
 
-/// Moves the cluster to the highest feature level that every member and every running node
+/// Moves the cluster to the highest feature level that every member and every known node
 /// supports. Does nothing unless all members respond.
 ///
 /// Learners count too: they may be about to become voters, and a node stops at a level that it does
@@ -159,9 +159,14 @@ async fn raise_format_level(handle: &LogHandle) {
         .map(|member| member.description.as_ref().map(|status| status.level))
         .collect();
     let supported = announced.and_then(|levels| levels.into_iter().min());
-    let is_usable =
-        |level: &u32| *level > committed && outdated_nodes(&state, *level).next().is_none();
-    if let Some(level) = supported.filter(is_usable) {
+
+    // A process that restarts leaves the membership and stops running for a while. Its node stays
+    // known until the reconciler forgets it, so that the process can return with its old version.
+    let nodes = state.nodes.by_name.values();
+    let of_nodes = nodes.map(|node| node.profile.feature_level);
+    let supported = supported.map(|level| of_nodes.fold(level, u32::min));
+
+    if let Some(level) = supported.filter(|level| *level > committed) {
         let command = Command::RaiseLevel { level };
         propose_cluster_command(handle, id, command, Some(surveyed)).await;
     }

@@ -152,6 +152,19 @@ async fn an_older_node_outside_the_control_plane_keeps_the_level_from_rising() {
     sleep(SEVERAL_SURVEYS).await;
     assert_eq!(level(&nodes[0]), OLD);
 
+    // The querier stops, and may start again with its old version.
+    let leave = takt_domain::nodes::Command::Leave {
+        node: NodeName::new("querier").unwrap(),
+        incarnation: 1,
+    };
+    let leave = Proposal {
+        command: leave.into(),
+        ..create(100)
+    };
+    propose(&nodes, &leave).await;
+    sleep(SEVERAL_SURVEYS).await;
+    assert_eq!(level(&nodes[0]), OLD);
+
     propose(&nodes, &querier(2, NEW)).await;
     eventually("the new level", || async { level(&nodes[0]) == NEW }).await;
 }
