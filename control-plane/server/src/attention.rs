@@ -199,7 +199,8 @@ fn outdated_node_problems(state: &State) -> Vec<wire::Need> {
     let problems = outdated_nodes(state, state.cluster.level).map(|(name, node)| {
         let subject = ResourceKey::named(ResourceKind::Node, name.to_string());
         let what = format!("Node {name} is too old for this cluster");
-        let why = "It may miss changes of settings, including token revocations. Upgrade or stop it.";
+        let why =
+            "It may miss changes of settings, including token revocations. Upgrade or stop it.";
         wire::Need {
             since: node.since.0,
             ..critical_problem(&subject, what, why)
