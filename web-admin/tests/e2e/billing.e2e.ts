@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { createClient } from "@connectrpc/connect";
 import type { Locator, Page } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
 import { seed } from "./seed";
@@ -174,6 +175,14 @@ test("a printed invoice and the CSV have the details from the rate card and the 
   await dialog.getByLabel("Days until an invoice is due").fill("0");
   await dialog.getByRole("button", { name: "Set terms" }).click();
   await expect(dialog).toBeHidden();
+
+  // New terms discard the draft, and the server drafts it again in the background.
+  const billing = createClient(BillingService, adminTransport(takt.url, takt.token));
+  const costCentres = async () => {
+    const { invoices } = await billing.listInvoices({ tenant: "alder-bank", period: month });
+    return invoices.map((invoice) => invoice.costCentre);
+  };
+  await expect.poll(costCentres).toEqual(["4711"]);
 
   await page.goto(`${takt.console}invoices?q=alder`);
   await page.getByRole("row", { name: /Alder Bank/ }).click();
