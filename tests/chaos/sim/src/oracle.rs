@@ -132,11 +132,14 @@ impl Oracle {
     /// check for stale decisions.
     fn check_decision(&self, batch: &EventBatch) -> Result<(), Violation> {
         let Some(asked) = self.asked.get(&batch.command) else {
-            // The control plane issues cluster commands itself.
-            let own = batch
-                .events
-                .iter()
-                .all(|event| matches!(event, Event::Cluster(_)));
+            // The control plane issues cluster commands itself. A new level also confirms suspensions.
+            let own = batch.events.iter().all(|event| {
+                matches!(
+                    event,
+                    Event::Cluster(_)
+                        | Event::Tenant(takt_domain::tenants::Event::SuspensionConfirmed { .. })
+                )
+            });
             return if own {
                 Ok(())
             } else {
