@@ -40,7 +40,7 @@ pub struct TraceTransform {
     pub pruning: Option<PruningOptions>,
 }
 
-/// What a [`TraceTransform`] has left out of a trace.
+/// The parts of a trace that a [`TraceTransform`] has left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Omissions {
     /// Messages for the user that explain why the result lacks some spans.

@@ -68,7 +68,7 @@ pub struct EncodedTrace {
     pub proto: Vec<u8>,
     pub metrics: TraceByIdMetrics,
     pub partial_reasons: Vec<String>,
-    /// What the request's own filter and pruning have left out. It does not count as missing data.
+    /// The parts that the request's own filter and pruning have left out. They do not count as missing data.
     pub omissions: Omissions,
 }
 
