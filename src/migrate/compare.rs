@@ -14,7 +14,7 @@ use clap::ValueEnum;
 use serde_json::Value;
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::parse_duration;
-use takt_traceql::QueryBody;
+use takt_traceql::{Hint, MetricsFunction, QueryBody, Static};
 
 use crate::query::ServerArgs;
 use crate::query::client::QueryClient;
@@ -167,6 +167,29 @@ fn selected_queries(args: &Args) -> Result<Vec<(ComparisonKind, &str)>> {
     Ok(queries)
 }
 
+/// Adds `precise=false` to a query with quantiles or histograms, so that Takt estimates them as Tempo does.
+fn with_tempo_buckets(text: &str) -> Result<String> {
+    let mut query = takt_traceql::parse(text).map_err(|error| anyhow!(error.explain(text)))?;
+    let mut has_buckets = false;
+    if let QueryBody::Metrics(expr) = &query.body {
+        expr.for_each_query(&mut |one| {
+            has_buckets |= matches!(
+                one.function,
+                MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_)
+            );
+        });
+    }
+    if !has_buckets || query.hint("precise").is_some() {
+        return Ok(text.to_owned());
+    }
+
+    query.hints.push(Hint {
+        name: "precise".to_owned(),
+        value: Static::Bool(false),
+    });
+    Ok(query.to_string())
+}
+
 impl<'a> ServerComparator<'a> {
     fn new(args: &'a Args) -> Result<Self> {
         ensure!(args.window.as_secs() > 0, "`--window` must be at least 1s");
@@ -299,7 +322,8 @@ impl<'a> ServerComparator<'a> {
         query: &str,
         window: ComparisonWindow,
     ) -> Result<[NormalizedItems; 2]> {
-        let params = [("q", query), ("step", "60s")];
+        let query = with_tempo_buckets(query)?;
+        let params = [("q", query.as_str()), ("step", "60s")];
         let responses = self
             .query_both("api/metrics/query_range", &params, Some(window))
             .await?;

@@ -6,7 +6,7 @@ BENCH_BINARY := $(or $(BINARY),$(RELEASE_DIR)/takt)
 INSTALL_CLICKHOUSE := $(TOOLS)/bench-python/bin/python -m pip install --quiet --no-compile \
 	--disable-pip-version-check --requirement tests/bench/growth/requirements-clickhouse.txt
 
-.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-maintenance bench-growth bench-company bench-volume bench-rules \
+.PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-maintenance bench-growth bench-company bench-quantiles bench-volume bench-rules \
 	bench-availability bench-sampling bench-generator bench-incidents bench-incident-cost bench-root-cause compare-imports
 
 bench: ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
@@ -52,6 +52,11 @@ bench-company: $(BENCH_PYTHON) ## Compare queries on the traffic of 300 services
 	$(INSTALL_CLICKHOUSE)
 	$(TOOLS)/bench-python/bin/python tests/bench/growth/company.py --takt $(BENCH_BINARY) \
 		--dir $(CARGO_TARGET_DIR)/bench-company $(BENCH_ARGS)
+
+bench-quantiles: $(BENCH_PYTHON) ## Check quantiles on the company's traffic against exact ones, and measure their CPU time (BEFORE, BINARY)
+	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
+	$(TOOLS)/bench-python/bin/python tests/bench/growth/quantiles.py --takt $(BENCH_BINARY) \
+		--dir $(CARGO_TARGET_DIR)/bench-company $(BEFORE:%=--before %) $(BENCH_ARGS)
 
 bench-volume: $(BENCH_PYTHON) ## Check the causes of growth and the predicted savings on the company's traffic (BENCH_ARGS=--help, BINARY)
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)

@@ -10,6 +10,7 @@ from observe import COMPLAINT, results
 from test_releases import differences, recorded
 
 TAKT = os.environ["TAKT"]
+OUTDATED = (("613eef3b", "indexed"), ("7f312cd4", "indexed"), ("7f312cd4", "rollups"), ("06596fee", "rollups"))
 REBUILDING: Json = {
     "compaction": {"enabled": True, "cycle": "1s", "compacted_block_retention": "2s"},
     "storage": {"blocklist_poll": "1s"},
@@ -24,7 +25,7 @@ def partition_files(fixture: Fixture) -> set[Path]:
 
 class Rebuild(unittest.TestCase):
     def test_outdated_partitions_and_rollups_are_replaced_without_new_spans(self) -> None:
-        for release, scenario in (("613eef3b", "indexed"), ("7f312cd4", "indexed"), ("7f312cd4", "rollups")):
+        for release, scenario in OUTDATED:
             with self.subTest(release=release, scenario=scenario), sandbox(TAKT) as box:
                 self.check_rebuild(Fixture(box, release, scenario), recorded(scenario)[release]["results"])
 

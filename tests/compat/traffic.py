@@ -115,7 +115,9 @@ class Queries:
         return {trace["traceID"]: sum(found["matched"] for found in trace["spanSets"]) for trace in traces}
 
     def series(self, query: str, step: str = "1m") -> dict[str, float]:
-        """Returns the sum of each series over all steps."""
+        """Returns the sum of each series over all steps. Quantiles are Tempo's estimates, which every release has."""
+        if "quantile_over_time" in query:
+            query += " with (precise=false)"
         series = self.get("/api/metrics/query_range", q=query, step=step, exemplars=0).get("series", [])
         return {
             json.dumps(one["labels"], sort_keys=True): round(sum(point.get("value", 0) for point in one["samples"]), 6)

@@ -146,7 +146,7 @@ fn scan_all_parts(
         .chain([Column::Start, Column::Duration]);
     let coarse = ScanRequest {
         is_start_coarse: true,
-        is_duration_coarse: true,
+        duration_precision: takt_trace::rollup::DurationPrecision::FineBucket,
         ..ScanRequest::new(Projection::only(columns))
     };
 

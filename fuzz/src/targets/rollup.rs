@@ -1,7 +1,7 @@
 //! Rollups: any payload is rejected, or can be merged, expanded into rows and encoded again.
 //!
-//! An input has the payloads of the head and of one chunk, each after its length, and the detail's payload without its first field. The target adds
-//! the frames and checksums of `docs/developers/rollup-format.md`, so that mutations reach the parser.
+//! An input has the payloads of the head and of the two frames of one chunk, each after its length, and the detail's payload without
+//! its first field. The target adds the frames and checksums of `docs/developers/rollup-format.md`, so that mutations reach the parser.
 //!
 //! Each input is also read as the payload of a service summary.
 
@@ -23,7 +23,7 @@ use super::{Effect, FuzzTarget, hash_effect};
 /// Size of a frame's signature, version and two lengths.
 const HEADER: usize = 8 + 4 + 8 + 8;
 const CHECKSUM: usize = 4;
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 pub(super) fn target(golden: &Path) -> anyhow::Result<FuzzTarget> {
     let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
@@ -56,12 +56,13 @@ fn build_seed(columns: &SpanColumns) -> anyhow::Result<Vec<u8>> {
     let rollup = Rollup::from_spans(columns, &STANDARD_ATTRIBUTES.map(str::to_owned), usize::MAX)
         .context("the corpus has no rollup")?;
     let (counts, detail) = encode_with_detail(&rollup);
-    let [chunk] = RollupReader::open(&counts)?.chunks_with(|_| true)[..] else {
+    let [cells, histograms] = RollupReader::open(&counts)?.chunks_with(|_| true)[..] else {
         anyhow::bail!("the rollup does not have exactly one chunk");
     };
-    let head = &counts[..usize::try_from(chunk.offset)?];
+    let head = &counts[..usize::try_from(cells.offset)?];
     let mut seed = Vec::new();
-    for frame in [head, chunk_within(&counts, chunk).unwrap_or_default()] {
+    let frame = |extent| chunk_within(&counts, extent).unwrap_or_default();
+    for frame in [head, frame(cells), frame(histograms)] {
         let payload = payload(frame)?;
         seed.extend(u32::try_from(payload.len())?.to_le_bytes());
         seed.extend(payload);
@@ -101,14 +102,24 @@ fn read_summary(input: &[u8]) -> Effect {
 }
 
 fn read_rollup(input: &[u8]) -> Effect {
-    let parts = split_payload(input).and_then(|(head, rest)| Some((head, split_payload(rest)?)));
-    let Some((head, (chunk, rest))) = parts else {
+    let split = || {
+        let (head, rest) = split_payload(input)?;
+        let (cells, rest) = split_payload(rest)?;
+        let (histograms, rest) = split_payload(rest)?;
+        Some([head, cells, histograms, rest])
+    };
+    let Some([head, cells, histograms, rest]) = split() else {
         return 0;
     };
     let detail = [&crc32fast::hash(head).to_le_bytes(), rest].concat();
     let detail = encode_frame(b"TAKTRUD\n", &detail);
-    let [head, chunk] = [head, chunk].map(|it| encode_frame(b"TAKTRUP\n", it));
-    let read = |reader: RollupReader| reader.read_series(|_| true, |_| Some(&chunk), Some(&detail));
+    let [head, cells] = [head, cells].map(|it| encode_frame(b"TAKTRUP\n", it));
+    let histograms = encode_frame(b"TAKTRUH\n", histograms);
+    let chunk = |extent: takt_block::Extent| match extent.offset == head.len() as u64 {
+        true => Some(&cells[..]),
+        false => Some(&histograms[..]),
+    };
+    let read = |reader: RollupReader| reader.read_series(|_| true, chunk, Some(&detail));
     let rollup = match RollupReader::open(&head).and_then(read) {
         Ok(rollup) => rollup,
         Err(error) => return hash_effect(&error.to_string()),

@@ -96,10 +96,10 @@ def compaction_window(start: int) -> int:
 class CompanyStore:
     """A store that has received the corpus, including the retried batches."""
 
-    def __init__(self, binary: Binary, corpus: Corpus, *, is_sampled: bool, is_fresh: bool) -> None:
+    def __init__(self, binary: Binary, corpus: Corpus, *, is_sampled: bool, is_fresh: bool, name: str = "takt") -> None:
         """Fills the store, unless it is already filled. A fresh store is not compacted."""
         self.binary, self.corpus, self.is_sampled, self.is_fresh = binary, corpus, is_sampled, is_fresh
-        self.directory = corpus.directory / (("sampled" if is_sampled else "takt") + ("-fresh" if is_fresh else ""))
+        self.directory = corpus.directory / (("sampled" if is_sampled else name) + ("-fresh" if is_fresh else ""))
         self.fill_record: Json = cached(self.directory / "fill.json", self.fill)
 
     @contextmanager

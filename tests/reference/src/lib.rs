@@ -19,7 +19,8 @@ mod value;
 
 pub use corpus::{Corpus, SpanInContext, Trace};
 pub use expr::matches;
-pub use metrics::{Interval, metrics};
+pub use metrics::{Interval, metrics, metrics_with_buckets};
+pub use quantile::Buckets;
 pub use search::{Spanset, TraceMatch, matching_spans, search};
 pub use series::{Labels, Series};
 pub use value::Value;

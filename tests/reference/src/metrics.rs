@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use takt_traceql::{Field, FieldKind, MetricsExpr, MetricsFunction, MetricsQuery, Scope};
+use takt_traceql::{
+    Field, FieldKind, Intrinsic, MetricsExpr, MetricsFunction, MetricsQuery, Scope,
+};
 
 use crate::expr::{EventLinkSelection, field_values};
-use crate::quantile::{bucket, quantile};
+use crate::quantile::{self, Buckets};
 use crate::search::{first_filter, matching_spans, selected_event_and_link};
 use crate::series::{Labels, Operand, Series, SeriesMap, apply_binary_op, apply_second_stage};
 use crate::value::Value;
@@ -50,7 +52,18 @@ impl Interval {
 /// The answer to a metrics query, without series that have no sample.
 #[must_use]
 pub fn metrics(corpus: &Corpus<'_>, expr: &MetricsExpr, interval: Interval) -> Vec<Series> {
-    match eval_operand(corpus, expr, interval) {
+    metrics_with_buckets(corpus, expr, interval, Buckets::Takt)
+}
+
+/// Like [`metrics`], with a choice of buckets for quantiles and histograms.
+#[must_use]
+pub fn metrics_with_buckets(
+    corpus: &Corpus<'_>,
+    expr: &MetricsExpr,
+    interval: Interval,
+    buckets: Buckets,
+) -> Vec<Series> {
+    match eval_operand(corpus, expr, interval, buckets) {
         Operand::Number(_) => Vec::new(),
         Operand::Series(all) => all.into_values().filter(is_in_result).collect(),
     }
@@ -61,16 +74,23 @@ fn is_in_result(series: &Series) -> bool {
     !series.samples.is_empty() || series.labels.iter().any(|(name, _)| name == compare::ERROR)
 }
 
-fn eval_operand(corpus: &Corpus<'_>, expr: &MetricsExpr, interval: Interval) -> Operand {
+fn eval_operand(
+    corpus: &Corpus<'_>,
+    expr: &MetricsExpr,
+    interval: Interval,
+    buckets: Buckets,
+) -> Operand {
     match expr {
-        MetricsExpr::Query(query) => Operand::Series(eval_first_stage(corpus, query, interval)),
+        MetricsExpr::Query(query) => {
+            Operand::Series(eval_first_stage(corpus, query, interval, buckets))
+        }
         MetricsExpr::Number(number) => Operand::Number(*number),
         MetricsExpr::Binary { op, left, right } => apply_binary_op(
             *op,
-            eval_operand(corpus, left, interval),
-            eval_operand(corpus, right, interval),
+            eval_operand(corpus, left, interval, buckets),
+            eval_operand(corpus, right, interval, buckets),
         ),
-        MetricsExpr::Then { of, stage } => match eval_operand(corpus, of, interval) {
+        MetricsExpr::Then { of, stage } => match eval_operand(corpus, of, interval, buckets) {
             Operand::Series(all) => Operand::Series(apply_second_stage(*stage, all)),
             number @ Operand::Number(_) => number,
         },
@@ -119,17 +139,51 @@ impl BucketedSpan<'_, '_> {
         }
     }
 
-    /// Returns the power-of-two bucket of an int, or of a duration in seconds. Floats have no bucket.
-    fn histogram_bucket(&self, of: &Field) -> Option<f64> {
-        match self.first_number(of)? {
-            Value::Int(number) => bucket(number),
-            Value::Duration(nanos) => Some(bucket(nanos)? / 1e9),
-            _ => None,
-        }
+    /// Returns the upper bound of the field's bucket in a histogram, with durations in seconds.
+    fn histogram_bucket(&self, of: &Field, buckets: Buckets) -> Option<f64> {
+        let value = self.first_number(of)?;
+        let bound = match (&value, buckets) {
+            (Value::Int(number) | Value::Duration(number), Buckets::Tempo) => {
+                quantile::tempo_bucket(*number)?
+            }
+            (_, Buckets::Tempo) => return None,
+            (Value::Duration(nanos), _) if is_span_duration(of) => {
+                quantile::tempo_bucket(*nanos).unwrap_or(1.0)
+            }
+            _ => quantile::next_power(value.as_float()?)?,
+        };
+        Some(bound / unit(&value))
+    }
+
+    /// Returns the value as which a quantile reports the field, with durations in seconds.
+    fn rounded_value(&self, of: &Field) -> Option<f64> {
+        let value = self.first_number(of)?;
+        let number = value.as_float().filter(|it| !it.is_nan())?;
+        let rounded = match is_span_duration(of) {
+            true => quantile::round_duration(number),
+            false => quantile::round_number(number),
+        };
+        Some(rounded / unit(&value))
     }
 }
 
-fn eval_first_stage(corpus: &Corpus<'_>, query: &MetricsQuery, interval: Interval) -> SeriesMap {
+fn is_span_duration(field: &Field) -> bool {
+    *field == Field::intrinsic(Intrinsic::Duration)
+}
+
+fn unit(value: &Value) -> f64 {
+    match value {
+        Value::Duration(_) => 1e9,
+        _ => 1.0,
+    }
+}
+
+fn eval_first_stage(
+    corpus: &Corpus<'_>,
+    query: &MetricsQuery,
+    interval: Interval,
+    buckets: Buckets,
+) -> SeriesMap {
     let mut counted = Vec::new();
     for trace in &corpus.traces {
         for at in matching_spans(trace, &query.pipeline) {
@@ -174,7 +228,7 @@ fn eval_first_stage(corpus: &Corpus<'_>, query: &MetricsQuery, interval: Interva
             let value = value.as_ref()?;
             Some((field.to_string(), Some(value.to_display_value())))
         });
-        for series in group_series(query, labels.collect(), &spans, interval) {
+        for series in group_series(query, labels.collect(), &spans, interval, buckets) {
             all.insert(series.key(), series);
         }
     }
@@ -188,6 +242,7 @@ fn group_series(
     labels: Labels,
     spans: &[&BucketedSpan<'_, '_>],
     interval: Interval,
+    buckets: Buckets,
 ) -> Vec<Series> {
     let named = |name: &str| match query.by.first() {
         _ if !labels.is_empty() => labels.clone(),
@@ -234,16 +289,24 @@ fn group_series(
         }
         MetricsFunction::AvgOverTime(of) => one("avg_over_time", measured(of, mean)),
         MetricsFunction::QuantileOverTime(of, quantiles) => {
-            let buckets = values_per_bucket(spans, |span| span.histogram_bucket(of));
-            if buckets.is_empty() {
+            let values = values_per_bucket(spans, |span| match buckets {
+                Buckets::Takt => span.rounded_value(of),
+                Buckets::Tempo => span.histogram_bucket(of, buckets),
+            });
+            if values.is_empty() {
                 return Vec::new();
             }
-            let at = |q: f64, stamp: u64| buckets.get(&stamp).map_or(0.0, |all| quantile(q, all));
+            let sample = |q: f64, stamp: u64| match (values.get(&stamp), buckets) {
+                (Some(all), Buckets::Takt) => Some((stamp, quantile::nearest_rank(q, all))),
+                (Some(all), Buckets::Tempo) => Some((stamp, quantile::tempo_estimate(q, all))),
+                (None, Buckets::Takt) => None,
+                (None, Buckets::Tempo) => Some((stamp, 0.0)),
+            };
             let of_one = |q: &f64| Series {
                 labels: with_label(&labels, "p", *q),
                 samples: interval
                     .bucket_ends()
-                    .map(|stamp| (stamp, at(*q, stamp)))
+                    .filter_map(|stamp| sample(*q, stamp))
                     .collect(),
             };
             quantiles.iter().map(of_one).collect()
@@ -251,7 +314,7 @@ fn group_series(
         MetricsFunction::HistogramOverTime(of) => {
             let mut by_bucket: BTreeMap<u64, Vec<&BucketedSpan<'_, '_>>> = BTreeMap::new();
             for span in spans {
-                if let Some(bucket) = span.histogram_bucket(of) {
+                if let Some(bucket) = span.histogram_bucket(of, buckets) {
                     by_bucket.entry(bucket.to_bits()).or_default().push(span);
                 }
             }

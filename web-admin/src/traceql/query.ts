@@ -75,22 +75,14 @@ export function callArguments(name: string, text: string): string[] | undefined 
   return call && opening ? splitTopLevel(text.slice(opening.length, call.length - 1), /,/g) : undefined;
 }
 
-const PRECISE = /^precise\s*=\s*true$/;
-
-/** Whether quantiles and histograms of a query use fine buckets. */
-export const isPrecise = ({ hints = "" }: Query) =>
-  (callArguments("with", hints) ?? []).some((one) => PRECISE.test(one));
-
-/** Adds or removes the hint `precise=true`, and keeps the other hints. */
-export function withPreciseHint(query: Query, precise: boolean): Query {
-  const others = (callArguments("with", query.hints ?? "") ?? []).filter((one) => !PRECISE.test(one));
-  const all = precise ? [...others, "precise=true"] : others;
-  return { ...query, hints: all.length > 0 ? `with (${all.join(", ")})` : undefined };
-}
-
 /** Keeps only the parts of a query that decide which spans match. */
-export const spanFilterOnly = ({ stages, hints }: Query): Query =>
-  withPreciseHint({ stages: stages.filter((stage) => !callArguments("select", stage)), hints }, false);
+export function spanFilterOnly({ stages, hints = "" }: Query): Query {
+  const kept = (callArguments("with", hints) ?? []).filter((hint) => !/^precise\s*=/.test(hint));
+  return {
+    stages: stages.filter((stage) => !callArguments("select", stage)),
+    hints: kept.length > 0 ? `with (${kept.join(", ")})` : undefined,
+  };
+}
 
 /** Returns `q` without its metrics function, sort order and columns, for the pages that only filter spans. */
 export function spanFilterText(q = "{ }"): string {

@@ -65,7 +65,7 @@ fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
         extrapolate: false,
         sample: None,
         bound: None,
-        precise: false,
+        precise: None,
         by_end_time: false,
     };
     let mut plans = Vec::new();

@@ -14,6 +14,7 @@
 mod accumulate;
 mod aggregate_rows;
 mod batch;
+mod buckets;
 mod codes;
 mod compare;
 mod confidence;
@@ -23,6 +24,7 @@ mod exemplar;
 mod first_value;
 mod from_series;
 mod groups;
+mod histogram;
 mod interval;
 mod kernel;
 mod matching;
@@ -52,7 +54,7 @@ pub use compare::{
 pub use confidence::ConfidenceBound;
 pub use divided_cells::DividedCells;
 pub use evaluate::evaluate;
-pub use from_series::to_mergeable_queries;
+pub use from_series::{SeriesSource, to_mergeable_queries};
 pub use interval::SteppedTimeRange;
 pub use minute_counts::resource_attributes;
 pub use narrow::narrow_interval;
@@ -68,10 +70,11 @@ pub use sum::CompensatedSum;
 
 use std::collections::BTreeSet;
 
-use takt_trace::rollup::FINE_PER_POWER;
+use takt_trace::rollup::DurationPrecision;
 use takt_trace::{Column, Projection};
 use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, SPAN_TIME_HINT, Static};
 
+use self::buckets::BucketLayout;
 use crate::search::SearchPlan;
 
 /// One metrics query over one interval.
@@ -101,8 +104,9 @@ pub struct MetricsOptions {
     /// The end of each sample's confidence interval to return instead of the estimate. Applies with
     /// `extrapolate`.
     pub bound: Option<ConfidenceBound>,
-    /// Whether quantiles and histograms use 16 buckets for each power of two, instead of Tempo's one.
-    pub precise: bool,
+    /// The `precise` hint. If it is true, histograms have the fine buckets of quantiles. If it is
+    /// false, both functions give Tempo's results.
+    pub precise: Option<bool>,
     /// Whether a span belongs to the step in which it ends, instead of the one in which it starts.
     pub by_end_time: bool,
 }
@@ -120,16 +124,11 @@ pub enum MetricsPlanError {
         "the `bound` hint works only with `rate`, `count_over_time`, `histogram_over_time` and `quantile_over_time`, and cannot be combined with the `sample` hint"
     )]
     Bound,
-    #[error(
-        "the `precise` hint works only with quantiles and histograms of `duration` in at most 2^20 steps, and cannot be combined with the `bound` hint"
-    )]
-    Precise,
+    #[error("this function supports at most {0} steps; use a longer step")]
+    TooManyCells(u32),
     #[error(transparent)]
     Pipeline(#[from] crate::search::SearchPlanError),
 }
-
-/// Maximum number of steps with fine buckets, so that every cell index fits into 30 bits.
-const MAX_PRECISE_STEPS: usize = 1 << 20;
 
 impl MetricsOptions {
     /// Whether the spans that do not match affect the result, so that a query must not skip them.
@@ -153,7 +152,7 @@ impl MetricsOptions {
                 }
                 ("bound", Static::String(name)) => self.bound = ConfidenceBound::from_name(name),
                 ("extrapolate", Static::Bool(flag)) => self.extrapolate = *flag,
-                ("precise", Static::Bool(flag)) => self.precise = *flag,
+                ("precise", Static::Bool(flag)) => self.precise = Some(*flag),
                 (SPAN_TIME_HINT, Static::String(time)) => self.by_end_time = time == "end",
                 // The ruler of release 0.3.0 sends this hint for `span_time=end`.
                 ("takt_prefer_end_time", Static::Bool(true)) => self.by_end_time = true,
@@ -172,8 +171,7 @@ impl MetricsPlan {
     ///
     /// # Errors
     /// When the query groups by more fields than Tempo allows, its pipeline is not supported, the
-    /// interval has no steps or too many, or the `bound` or `precise` option does not fit the
-    /// query.
+    /// interval has no steps or too many, or the `bound` option does not fit the query.
     pub fn new(
         query: &MetricsQuery,
         interval: SteppedTimeRange,
@@ -202,44 +200,36 @@ impl MetricsPlan {
         if !interval.has_last_timestamp() {
             return Err(MetricsPlanError::FarFuture);
         }
-        let plan = Self {
+        if let Some(layout) = BucketLayout::new(&query.function, options.precise) {
+            let max_steps = confidence::VARIANCES / layout.width();
+            if interval.steps() > max_steps as usize {
+                return Err(MetricsPlanError::TooManyCells(max_steps));
+            }
+        }
+        Ok(Self {
             query: query.clone(),
             filter,
             interval,
             options,
             is_ranking: false,
-        };
-        if plan.uses_fine_buckets()
-            && (measured_field(&query.function) != Some(&Field::intrinsic(Intrinsic::Duration))
-                || options.bound.is_some()
-                || interval.steps() > MAX_PRECISE_STEPS)
-        {
-            return Err(MetricsPlanError::Precise);
-        }
-        Ok(plan)
+        })
     }
 
-    /// Whether the plan counts in fine buckets. It then needs the detail of a rollup.
+    /// Whether the plan counts values in buckets, as quantiles and histograms do.
     #[must_use]
-    pub fn uses_fine_buckets(&self) -> bool {
-        let has_buckets = matches!(
-            self.query.function,
-            MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_)
-        );
-        self.options.precise && has_buckets
+    pub fn has_buckets(&self) -> bool {
+        BucketLayout::new(&self.query.function, self.options.precise).is_some()
     }
 
-    /// Returns the number of buckets in each power of two.
-    fn buckets_per_power_of_two(&self) -> u32 {
-        match self.uses_fine_buckets() {
-            true => FINE_PER_POWER.into(),
-            false => 1,
-        }
+    /// Whether the plan's buckets are finer than powers of two.
+    #[must_use]
+    pub fn has_fine_buckets(&self) -> bool {
+        self.has_buckets() && self.bucket_layout().is_fine()
     }
 
-    /// Returns the number of cells that one step's buckets occupy.
-    fn buckets_per_step(&self) -> u32 {
-        kernel::BUCKETS * self.buckets_per_power_of_two()
+    fn bucket_layout(&self) -> BucketLayout {
+        BucketLayout::new(&self.query.function, self.options.precise)
+            .expect("the function has buckets")
     }
 
     /// Makes `compare()` count for a ranking of attribute values. The partials of such a plan must not be [evaluated](evaluate()).
@@ -305,22 +295,27 @@ impl MetricsPlan {
         columns
     }
 
-    /// Whether the groups depend on more of a span's duration than its power of two.
+    /// Returns how precise the spans' durations must be to give the right groups.
     #[must_use]
-    pub fn needs_exact_durations(&self) -> bool {
+    pub fn duration_precision(&self) -> DurationPrecision {
         let (query, duration) = (&self.query, Field::intrinsic(Intrinsic::Duration));
-        let is_by_power = matches!(
-            query.function,
-            MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_)
-        ) && !self.uses_fine_buckets();
+        let is_measured = measured_field(&query.function) == Some(&duration);
         let is_of_parent = |field: &&Field| field.parent && field.kind == duration.kind;
 
-        matches!(query.function, MetricsFunction::Compare(_))
+        let needs_exact = matches!(query.function, MetricsFunction::Compare(_))
             || self.fields_read().iter().any(is_of_parent)
-            || measured_field(&query.function) == Some(&duration) && !is_by_power
+            || is_measured && !self.has_buckets()
             || query.by.contains(&duration)
             || self.options.by_end_time
-            || self.filter.predicate_columns().has(&Column::Duration)
+            || self.filter.predicate_columns().has(&Column::Duration);
+
+        if needs_exact {
+            DurationPrecision::Exact
+        } else if is_measured && self.has_fine_buckets() {
+            DurationPrecision::FineBucket
+        } else {
+            DurationPrecision::PowerOfTwo
+        }
     }
 
     /// Whether the groups depend on more of a span's start time than its second.

@@ -134,7 +134,7 @@ pub(crate) fn metrics_options(
         extrapolate: false,
         sample: None,
         bound: None,
-        precise: false,
+        precise: None,
         by_end_time: false,
     };
     options.with_hints(&query.hints)
@@ -381,11 +381,9 @@ impl QueryPlan {
         }
     }
 
-    /// Whether the query uses fine histogram buckets (the `precise` hint). It then needs a rollup's detail part as well as its counts.
-    pub(crate) fn uses_fine_buckets(&self) -> bool {
-        self.metrics_plans()
-            .iter()
-            .any(MetricsPlan::uses_fine_buckets)
+    /// Whether the query has a quantile or a histogram.
+    pub(crate) fn has_buckets(&self) -> bool {
+        self.metrics_plans().iter().any(MetricsPlan::has_buckets)
     }
 
     /// Returns the hashes to look up in the value index, as one list per condition. A matching trace has a hash from every list.

@@ -24,8 +24,9 @@ pub use activity::{
 };
 pub use build::{can_count_all_in_rollup, can_count_in_rollup};
 pub use histogram::{
-    DurationBucket, DurationHistogram, FINE_PER_COARSE, FINE_PER_POWER, HistogramSum, MAX_FINE,
-    MAX_POWER, coarse_bucket_index, fine_bucket_duration, fine_bucket_index,
+    DurationBucket, DurationHistogram, DurationPrecision, FINE_PER_COARSE, FINE_PER_POWER,
+    HistogramSum, MAX_FINE, MAX_POWER, coarse_bucket_index, fine_bucket_duration,
+    fine_bucket_index, longest_fine_duration, power_of_fine_bucket,
 };
 pub use layout::{
     RESOLUTIONS, RollupLayout, STANDARD_ATTRIBUTES, round_up_minute, steps_keep_cells_whole,
@@ -39,7 +40,7 @@ pub const PEER_GROUPINGS: usize = 7;
 /// Span counts by time, resource attributes, name, kind, status and root flag, and the activity of services.
 ///
 /// The rollup's *detail* is the field `activity` plus the field `parts` of each cell. The detail is stored separately,
-/// because most TraceQL queries do not need it.
+/// because TraceQL queries do not need it.
 #[derive(Debug, Clone)]
 pub struct Rollup {
     /// The length of each cell's interval. One of [`RESOLUTIONS`].
@@ -65,10 +66,9 @@ pub enum RollupDetailLevel {
 /// The duration histograms, sampling variances and exemplar of the spans that share one [`SpanGroupKey`].
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SpanGroupRollup {
-    /// A histogram of the spans' durations with one bucket for each power of two, as TraceQL's quantiles and histograms
-    /// use.
-    pub powers: DurationHistogram,
-    /// Finer duration histograms, one for each combination of service node and [`SpanWorkKind`]. Sorted by node and role.
+    /// The spans' durations if the rollup has no detail. Otherwise it is empty, because `parts` has them.
+    pub durations: DurationHistogram,
+    /// A duration histogram for each combination of service node and [`SpanWorkKind`]. Sorted by node and role.
     pub parts: Vec<NodeRoleDurations>,
     /// How much these spans add to the sampling variance of a span count. The variance depends on how many spans of a
     /// trace a query matches, so there is one value for each grouping of [`Rollup::variance_group_keys`]. Each value sums the
@@ -184,24 +184,31 @@ impl Rollup {
         self.detail = RollupDetailLevel::None;
         self.activity = ServiceActivity::default();
         for (_, cell) in &mut self.cells {
+            cell.durations = cell.all_durations().into_owned();
             cell.parts = Vec::new();
         }
     }
 }
 
 impl SpanGroupRollup {
-    /// Returns the durations of this group's spans by [fine bucket](fine_bucket_index), merged over all service nodes
-    /// and roles.
+    /// Returns the durations of all of this group's spans, whatever their service nodes and roles.
     #[must_use]
-    pub fn fine_duration_histogram(&self) -> Cow<'_, DurationHistogram> {
-        if let [part] = &self.parts[..] {
-            return Cow::Borrowed(&part.durations);
+    pub fn all_durations(&self) -> Cow<'_, DurationHistogram> {
+        match &self.parts[..] {
+            [] => Cow::Borrowed(&self.durations),
+            [part] => Cow::Borrowed(&part.durations),
+            parts => {
+                let mut sum = DurationHistogram::default();
+                parts.iter().for_each(|part| sum.merge(&part.durations));
+                Cow::Owned(sum)
+            }
         }
-        let mut sum = DurationHistogram::default();
-        for part in &self.parts {
-            sum.merge(&part.durations);
-        }
-        Cow::Owned(sum)
+    }
+
+    /// Returns the number and the weight of this group's spans.
+    #[must_use]
+    pub fn total(&self) -> WeightedCount {
+        self.all_durations().total()
     }
 
     fn memory(&self) -> usize {
@@ -209,7 +216,7 @@ impl SpanGroupRollup {
             .parts
             .iter()
             .map(|it| size_of::<NodeRoleDurations>() + it.durations.memory());
-        self.powers.memory() + self.variances.memory() + parts.sum::<usize>()
+        self.durations.memory() + self.variances.memory() + parts.sum::<usize>()
     }
 }
 

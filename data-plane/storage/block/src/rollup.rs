@@ -1,7 +1,7 @@
 //! Encodes and decodes [rollups](Rollup). `docs/developers/rollup-format.md` specifies the bytes.
 //!
 //! A rollup summarizes spans in *cells*, one per group of similar spans and interval of time. It is stored in two parts. The *counts*
-//! serve TraceQL queries. The *detail* adds high-resolution histograms and the activity of services, and can be decoded only with the
+//! serve TraceQL queries. The *detail* divides the histograms by service and role, adds the activity of services, and can be decoded only with the
 //! head of its counts. Both parts store the cells by *series*, which are the cells that differ only in their time.
 
 mod correction;
@@ -22,18 +22,18 @@ use takt_trace::span_groups::SpanGroupKey;
 
 pub use self::correction::SplitTraceCorrection;
 use self::counts::{Chunk, Series};
-use self::frame::{COUNTS, DETAIL, FRAME_CRC, first_frame};
+use self::frame::{COUNTS, DETAIL, FRAME_CRC, HISTOGRAMS, RollupFrameFormat, first_frame};
 pub use self::set::{RollupSet, RollupTier};
 pub use self::summary::{ServiceSummaryWriter, decode_service_summary};
 use crate::codec::{ByteReader, ByteWriter};
 use crate::{Error, Extent};
 
 /// The format version that this build reads and writes, for both parts.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 type Cell = (SpanGroupKey, SpanGroupRollup);
 
-/// Encodes the counts of a rollup: its power-of-two duration histograms, sample weights, variances and exemplars.
+/// Encodes the counts of a rollup: its duration histograms, sample weights, variances and exemplars.
 #[must_use]
 pub fn encode(rollup: &Rollup) -> Vec<u8> {
     encode_counts(rollup, &sorted_cells(rollup)).0
@@ -51,7 +51,7 @@ pub fn encode_with_detail(rollup: &Rollup) -> (Vec<u8>, Option<Vec<u8>>) {
     )
 }
 
-/// Decodes all cells of a rollup. Without `detail`, the result has no high-resolution histograms or service activity.
+/// Decodes all cells of a rollup. Without `detail`, the result has no parts or service activity.
 ///
 /// # Errors
 /// If a part is damaged or has an unsupported version, or if the parts belong to different rollups.
@@ -77,6 +77,15 @@ pub struct RollupReader {
     rollup: Rollup,
     series: Vec<Series>,
     chunks: Vec<Chunk>,
+    needs_histograms: bool,
+}
+
+/// The frames of one chunk that a reader needs, relative to the start of the counts.
+struct ChunkExtents {
+    /// Positions in the list of series.
+    series: Range<u32>,
+    cells: Extent,
+    histograms: Option<Extent>,
 }
 
 impl RollupReader {
@@ -94,7 +103,17 @@ impl RollupReader {
             rollup,
             series,
             chunks,
+            needs_histograms: true,
         })
+    }
+
+    /// Sets whether to read the histograms. Without them, all spans of a cell seem to have no duration.
+    #[must_use]
+    pub fn with_histograms(self, needs_histograms: bool) -> Self {
+        Self {
+            needs_histograms,
+            ..self
+        }
     }
 
     /// Returns one synthetic span for each series, without a time.
@@ -103,28 +122,35 @@ impl RollupReader {
         self.rollup.key_rows(self.series.iter().map(|it| it.key))
     }
 
-    /// Returns the chunks that have wanted series, relative to the start of the counts. `is_wanted` gets the positions of
-    /// series in [`Self::series_rows`].
+    /// Returns the frames of the chunks that have wanted series, relative to the start of the counts and in ascending order.
+    /// `is_wanted` gets the positions of series in [`Self::series_rows`].
     pub fn chunks_with(&self, is_wanted: impl Fn(u32) -> bool) -> Vec<Extent> {
-        self.wanted_chunks(&is_wanted)
-            .into_iter()
-            .map(|(extent, _)| extent)
-            .collect()
+        let chunks = self.wanted_chunks(&is_wanted);
+        let cells = chunks.iter().map(|chunk| chunk.cells);
+        let histograms = chunks.iter().filter_map(|chunk| chunk.histograms);
+        cells.chain(histograms).collect()
     }
 
-    fn wanted_chunks(&self, is_wanted: &impl Fn(u32) -> bool) -> Vec<(Extent, Range<u32>)> {
-        let mut end = self.head_bytes;
-        let chunks = self.chunks.iter().map(|chunk| {
-            let extent = Extent {
-                offset: end,
-                length: chunk.bytes.into(),
+    fn wanted_chunks(&self, is_wanted: &impl Fn(u32) -> bool) -> Vec<ChunkExtents> {
+        let next_frame = |end: &mut u64, bytes: u32| {
+            let offset = std::mem::replace(end, *end + u64::from(bytes));
+            Extent {
+                offset,
+                length: bytes.into(),
                 crc: FRAME_CRC,
-            };
-            end += extent.length;
-            (extent, chunk.series.clone())
+            }
+        };
+        let all_cells: u64 = self.chunks.iter().map(|it| u64::from(it.cell_bytes)).sum();
+        let (mut cells_end, mut histograms_end) = (self.head_bytes, self.head_bytes + all_cells);
+
+        let chunks = self.chunks.iter().map(|chunk| ChunkExtents {
+            series: chunk.series.clone(),
+            cells: next_frame(&mut cells_end, chunk.cell_bytes),
+            histograms: Some(next_frame(&mut histograms_end, chunk.histogram_bytes))
+                .filter(|_| self.needs_histograms),
         });
         chunks
-            .filter(|(_, series)| series.clone().any(is_wanted))
+            .filter(|chunk| chunk.series.clone().any(is_wanted))
             .collect()
     }
 
@@ -138,10 +164,18 @@ impl RollupReader {
         chunk: impl Fn(Extent) -> Option<&'a [u8]>,
         detail: Option<&[u8]>,
     ) -> Result<Rollup, Error> {
-        for (extent, positions) in self.wanted_chunks(&is_wanted) {
-            let payload = COUNTS.decode_frame(chunk(extent).unwrap_or_default())?;
-            let series = positions.map(|at| (&self.series[at as usize], is_wanted(at)));
-            counts::read_chunk(&payload, series, &mut self.rollup)?;
+        for extents in self.wanted_chunks(&is_wanted) {
+            let frame = |extent| chunk(extent).unwrap_or_default();
+            let cells = COUNTS.decode_frame(frame(extents.cells))?;
+            let histograms = extents
+                .histograms
+                .map(|it| HISTOGRAMS.decode_frame(frame(it)));
+            let histograms = histograms.transpose()?;
+
+            let series = extents
+                .series
+                .map(|at| (&self.series[at as usize], is_wanted(at)));
+            counts::read_chunk(&cells, histograms.as_deref(), series, &mut self.rollup)?;
         }
         match detail {
             Some(detail) => self.with_detail(is_wanted, detail),
@@ -149,8 +183,8 @@ impl RollupReader {
         }
     }
 
-    /// Decodes all that a service report needs, without any chunk. The cells have only their parts,
-    /// and so must not be stored. TraceQL needs their `powers`, which a caller can derive.
+    /// Decodes all that a service report needs, without any chunk. The cells have no exemplars or
+    /// variances, and so must not be stored.
     ///
     /// # Errors
     /// As [`decode`].
@@ -177,7 +211,7 @@ impl RollupReader {
 
 /// Returns the counts, and the payload of their head.
 fn encode_counts(rollup: &Rollup, cells: &[&Cell]) -> (Vec<u8>, Vec<u8>) {
-    let (head, mut frames) = counts::encode(rollup, cells, |payload| COUNTS.encode_frame(payload));
+    let (head, mut frames) = counts::encode(rollup, cells, RollupFrameFormat::encode_frame);
     frames.insert(0, COUNTS.encode_frame(&head));
     (frames.concat(), head)
 }

@@ -39,8 +39,10 @@ use crate::{
 
 const PART: &str = "scan index";
 
-/// The version that this build writes. A stripe with another version is opened instead.
-const VERSION: u64 = 3;
+/// The version that this build writes. A stripe with an unsupported version is opened instead.
+const VERSION: u64 = 4;
+/// The oldest supported version, which lacks only the fine durations.
+const MIN_VERSION: u64 = 3;
 
 /// Number of trace IDs that are compressed, and fetched, together.
 pub(crate) const IDS_PER_CHUNK: usize = 256;
@@ -78,6 +80,7 @@ pub(crate) struct IndexParts {
     pub(crate) coarse_starts: Extent,
     pub(crate) coarse_durations: Extent,
     pub(crate) roots: Extent,
+    pub(crate) fine_durations: Option<Extent>,
 }
 
 impl ScanIndex {
@@ -92,7 +95,8 @@ impl ScanIndex {
     pub fn parse(stripe: &BlockMeta, stored: &[u8]) -> Result<Option<Self>, Error> {
         let bytes = decompress(PART, stored)?;
         let mut input = ByteReader::new(PART, &bytes);
-        if input.read_varint()? != VERSION {
+        let version = input.read_varint()?;
+        if !(MIN_VERSION..=VERSION).contains(&version) {
             return Ok(None);
         }
 
@@ -106,7 +110,7 @@ impl ScanIndex {
             input.read_list(count, |it| Ok((it.read_varint32()?, it.read_varint32()?)))?;
         let count = input.read_list_length(size_of::<ServiceSet>())?;
         let page_services = input.read_list(count, |it| it.read_array().map(ServiceSet))?;
-        let parts = IndexParts::read(&mut input, part_reader)?;
+        let parts = IndexParts::read(&mut input, part_reader, version)?;
 
         let mut fixed_bytes = Vec::new();
         let fixed = input.read_list(fixed_columns().count(), |input| {
@@ -277,7 +281,7 @@ fn wanted_names<'a>(
 impl IndexParts {
     fn put(&self, out: &mut ByteWriter) {
         put_extents(out, &self.trace_ids);
-        for extent in [
+        let extents = [
             self.services,
             self.resource_details,
             self.scopes,
@@ -285,12 +289,13 @@ impl IndexParts {
             self.coarse_starts,
             self.coarse_durations,
             self.roots,
-        ] {
+        ];
+        for extent in extents.into_iter().chain(self.fine_durations) {
             put_extent(out, extent);
         }
     }
 
-    fn read(input: &mut ByteReader<'_>, parts: PartReader) -> Result<Self, Error> {
+    fn read(input: &mut ByteReader<'_>, parts: PartReader, version: u64) -> Result<Self, Error> {
         Ok(Self {
             trace_ids: parts.read_extents(input)?,
             services: parts.read_extent(input)?,
@@ -300,6 +305,10 @@ impl IndexParts {
             coarse_starts: parts.read_extent(input)?,
             coarse_durations: parts.read_extent(input)?,
             roots: parts.read_extent(input)?,
+            fine_durations: match version {
+                MIN_VERSION => None,
+                _ => Some(parts.read_extent(input)?),
+            },
         })
     }
 }

@@ -8,7 +8,9 @@ use std::sync::LazyLock;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message as _;
 use serde_json::Value as Json;
-use takt_reference::{Corpus, Interval, Labels, TraceMatch, Value, metrics, search};
+use takt_reference::{
+    Buckets, Corpus, Interval, Labels, TraceMatch, Value, metrics_with_buckets, search,
+};
 use takt_traceql::{QueryBody, parse};
 
 const SECOND: u64 = 1_000_000_000;
@@ -164,7 +166,7 @@ fn found_samples(query: &str, interval: Interval) -> Samples {
             .map(|(stamp, value)| (millis(stamp), value));
         samples.filter(|(_, value)| *value != 0.0).collect()
     };
-    let all = metrics(&CORPUS, &expr, interval);
+    let all = metrics_with_buckets(&CORPUS, &expr, interval, Buckets::Tempo);
     all.into_iter()
         .map(|series| {
             (

@@ -2,7 +2,7 @@
 
 import { queryApi } from "../../api/queryApi";
 import { addConditions, filterConditions, withConditions } from "../../traceql/filter";
-import { parseQuery, printQuery, spanFilterOnly, withPreciseHint } from "../../traceql/query";
+import { parseQuery, printQuery, spanFilterOnly } from "../../traceql/query";
 import { inEnvironment } from "../traces/environment";
 import { durationLiteral } from "../traces/explore/series";
 import { rangeBounds, rangeFromSearch, readTracesSearch, type TracesSearch } from "../traces/range";
@@ -40,7 +40,7 @@ export function selectErrors(search: DifferencesSearch): SpanSelection {
 export async function selectSlowestRequests(search: DifferencesSearch): Promise<SpanSelection> {
   const spans = baseSpanQuery(search);
   for (const requests of [addConditions(spans, IS_ROOT), addConditions(spans, "kind = server"), spans]) {
-    const q = printQuery(withPreciseHint({ ...requests, metric: "quantile_over_time(duration, 0.95)" }, true));
+    const q = printQuery({ ...requests, metric: "quantile_over_time(duration, 0.95)" });
     const params = { q: inEnvironment(q, search), ...rangeBounds(rangeFromSearch(search)) };
     const { series } = await queryApi<{ series?: { value?: number }[] }>("metrics/query", params, search.tenant);
     const seconds = series?.[0]?.value;

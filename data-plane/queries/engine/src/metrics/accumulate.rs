@@ -13,10 +13,8 @@ use super::compare;
 use super::confidence;
 use super::exemplar::ExemplarCollector;
 use super::first_value::FirstValueReader;
-use super::kernel::{
-    CountKernel, FineHistogramKernel, HistogramKernel, MaxKernel, MeanKernel, MinKernel,
-    SpanCounter,
-};
+use super::histogram::HistogramKernel;
+use super::kernel::{CountKernel, MaxKernel, MeanKernel, MinKernel, SpanCounter};
 use super::matching;
 use super::measure::MeasuredColumn;
 use super::partial::{ExemplarCandidate, PartialMetrics};
@@ -180,10 +178,6 @@ impl MetricsScan<'_> {
         on_batch: &mut dyn FnMut(&MatchedRowBatch),
         partial: &mut PartialMetrics,
     ) -> Result<(), EvalAborted> {
-        if self.plan.uses_fine_buckets() {
-            let kernel = FineHistogramKernel::<C>(&self.evaluator.columns.duration, PhantomData);
-            return aggregate_rows(self, &kernel, on_batch, partial);
-        }
         match &self.plan.query.function {
             MetricsFunction::Rate | MetricsFunction::CountOverTime => {
                 aggregate_rows(self, &CountKernel::<C>(PhantomData), on_batch, partial)
@@ -209,12 +203,10 @@ impl MetricsScan<'_> {
                 )
             }
             MetricsFunction::QuantileOverTime(field, _)
-            | MetricsFunction::HistogramOverTime(field) => aggregate_rows(
-                self,
-                &HistogramKernel::<C>(MeasuredColumn::for_buckets(field, self)?, PhantomData),
-                on_batch,
-                partial,
-            ),
+            | MetricsFunction::HistogramOverTime(field) => {
+                let kernel = HistogramKernel::<C>::new(self.plan.bucket_layout(), field, self)?;
+                aggregate_rows(self, &kernel, on_batch, partial)
+            }
             MetricsFunction::Compare(compare) => compare::count_values(self, compare, partial),
         }
     }

@@ -8,7 +8,7 @@ use super::codes::DictEncodedField;
 use super::groups::RowGrouper;
 use super::kernel::AggregationKernel;
 use super::partial::{MetricsGroup, PartialMetrics, cmp_keys, key_bytes};
-use super::step_values::StepValueTable;
+use super::step_values::{Cells, StepValueTable};
 use crate::EvalAborted;
 
 /// Groups the matching rows by the plan's fields, and aggregates them. Calls `on_batch` once for
@@ -31,7 +31,7 @@ pub(super) fn aggregate_rows<K: AggregationKernel>(
     };
     let numbers = accumulate_step_values(run, kernel, &mut grouper, kept.as_ref(), on_batch)?;
     partial.groups_truncated = kept.is_some();
-    partial.groups = build_groups::<K>(run, &grouper, kept.as_ref(), numbers)?;
+    partial.groups = build_groups(run, kernel, &grouper, kept.as_ref(), &numbers)?;
     partial.enforce_limits();
     Ok(())
 }
@@ -61,7 +61,8 @@ fn select_retained_groups<K: AggregationKernel>(
         kernel.read_measured_values(batch);
         seen.resize(grouper.group_count() as usize, false);
         for at in 0..batch.rows.len() {
-            seen[batch.groups[at] as usize] |= batch.steps[at] < steps && K::has_value(batch, at);
+            seen[batch.groups[at] as usize] |=
+                batch.steps[at] < steps && kernel.has_value(batch, at);
         }
         let bytes = kernel.memory() + grouper.memory() + seen.capacity();
         run.evaluator.guard.reserve_scratch(bytes)
@@ -92,19 +93,18 @@ fn select_retained_groups<K: AggregationKernel>(
     Ok(Some(RetainedGroups { numbers, groups }))
 }
 
-/// Aggregates all matching rows. Returns the non-empty cells of all groups, sorted by index.
+/// Aggregates all matching rows. Returns the cells of all groups.
 fn accumulate_step_values<K: AggregationKernel>(
     run: &MetricsScan<'_>,
     kernel: &K,
     grouper: &mut RowGrouper<'_>,
     kept: Option<&RetainedGroups>,
     on_batch: &mut dyn FnMut(&MatchedRowBatch),
-) -> Result<Vec<(u64, K::Number)>, EvalAborted> {
+) -> Result<StepValueTable<K::Number>, EvalAborted> {
     let steps = run.plan.interval.step_mapper().steps();
-    // An extra step collects the rows outside the interval, so that no row needs a branch.
-    let stride = (u64::from(steps) + 1) * u64::from(K::WIDTH);
-    let mut tally = StepValueTable::<K::Number>::new();
-    let mut reserved = 0;
+    let stride = cells_per_group(run, kernel);
+    let mut tally = StepValueTable::<K::Number>::new(kernel.width());
+    let (mut reserved, mut places) = (0, 0);
     for_each_batch(run, |batch| {
         on_batch(batch);
         grouper.assign_groups(&batch.rows, &mut batch.groups);
@@ -116,80 +116,108 @@ fn accumulate_step_values<K: AggregationKernel>(
                 *group = kept.numbers[*group as usize];
             }
         }
-        let places = groups * stride;
+        places = groups * stride;
         let bytes = kernel.memory() + grouper.memory() + tally.memory_for_capacity(places);
         if bytes > reserved {
             run.evaluator.guard.reserve_scratch(bytes)?;
             reserved = bytes;
         }
-        match tally.reserve(places) {
-            Some(array) => add_batch::<K>(array, batch, stride),
-            None => {
-                for (at, index) in step_value_indexes::<K>(batch, stride) {
-                    if batch.steps[at] < steps && K::has_value(batch, at) {
-                        K::add(tally.sparse_entry(index), batch, at);
+        tally.reserve(places);
+        match &mut tally {
+            StepValueTable::Dense(cells) => add_batch(kernel, &mut cells[..], batch, stride),
+            StepValueTable::Paged(cells) => add_batch(kernel, cells, batch, stride),
+            StepValueTable::Sparse(cells) => {
+                for (at, first) in first_cells(kernel, batch, stride) {
+                    if batch.steps[at] < steps && kernel.has_value(batch, at) {
+                        kernel.add(cells, first, batch, at);
                     }
                 }
             }
         }
         Ok(())
     })?;
-    // The values briefly exist twice: in the sorted list, and in the cells of the groups.
-    let twice = tally.len() * 2 * size_of::<(u64, K::Number)>();
-    run.evaluator.guard.reserve_scratch(reserved + twice)?;
-    Ok(tally.into_sorted_entries())
+
+    // The values are copied twice on their way into the groups.
+    let copies = tally.len() * 2 * size_of::<(u64, K::Number)>();
+    let bytes = kernel.memory() + grouper.memory() + tally.memory_for_capacity(places);
+    run.evaluator.guard.reserve_scratch(bytes + copies)?;
+    Ok(tally)
 }
 
-/// Returns each row's position in the batch and its cell index. Each group has `stride` cells.
-fn step_value_indexes<K: AggregationKernel>(
+/// Returns the number of cells that each group has in the table. An extra step collects the rows
+/// outside the interval, so that no row needs a branch.
+fn cells_per_group(run: &MetricsScan<'_>, kernel: &impl AggregationKernel) -> u64 {
+    (run.plan.interval.steps() as u64 + 1) * u64::from(kernel.width())
+}
+
+/// Returns each row's position in the batch, and the first cell of its group and step. Each group
+/// has `stride` cells.
+fn first_cells<K: AggregationKernel>(
+    kernel: &K,
     batch: &MatchedRowBatch,
     stride: u64,
 ) -> impl Iterator<Item = (usize, u64)> {
+    let width = u64::from(kernel.width());
     let rows = batch.steps.iter().zip(&batch.groups).enumerate();
-    rows.map(move |(at, (step, group))| {
-        let within = u64::from(*step) * u64::from(K::WIDTH) + u64::from(K::bucket_index(batch, at));
-        (at, u64::from(*group) * stride + within)
-    })
+    rows.map(move |(at, (step, group))| (at, u64::from(*group) * stride + u64::from(*step) * width))
 }
 
-/// Adds a batch to the dense array. It is never inlined, so that the loop has the registers to
+/// Adds a batch to an array of cells. It is never inlined, so that the loop has the registers to
 /// itself: inlined, it was a third slower in some builds.
 #[inline(never)]
-fn add_batch<K: AggregationKernel>(array: &mut [K::Number], batch: &MatchedRowBatch, stride: u64) {
-    for (at, index) in step_value_indexes::<K>(batch, stride) {
-        let index = usize::try_from(index).expect("a few million places");
-        K::add(&mut array[index], batch, at);
+fn add_batch<K: AggregationKernel>(
+    kernel: &K,
+    cells: &mut (impl Cells<K::Number> + ?Sized),
+    batch: &MatchedRowBatch,
+    stride: u64,
+) {
+    for (at, first) in first_cells(kernel, batch, stride) {
+        kernel.add(cells, first, batch, at);
     }
 }
 
-/// Converts cells, which must be sorted by index, into groups sorted by key.
+/// Converts the cells of the table into groups sorted by key.
 fn build_groups<K: AggregationKernel>(
     run: &MetricsScan<'_>,
+    kernel: &K,
     grouper: &RowGrouper<'_>,
     kept: Option<&RetainedGroups>,
-    numbers: Vec<(u64, K::Number)>,
+    table: &StepValueTable<K::Number>,
 ) -> Result<Vec<MetricsGroup>, EvalAborted> {
-    let steps = u64::from(run.plan.interval.step_mapper().steps());
-    let within = steps * u64::from(K::WIDTH);
-    let stride = within + u64::from(K::WIDTH);
-    let mut groups = Vec::new();
-    for numbers in numbers.chunk_by(|a, b| a.0 / stride == b.0 / stride) {
-        let cells: Vec<(u32, K::Number)> = numbers
-            .iter()
-            .map(|(index, number)| (index % stride, *number))
-            .filter(|(at, _)| *at < within)
-            .map(|(at, number)| (u32::try_from(at).expect("at most 2^24 steps of 64"), number))
-            .collect();
-        let group = u32::try_from(numbers[0].0 / stride).expect("not more than rows");
+    let stride = cells_per_group(run, kernel);
+    let within = stride - u64::from(kernel.width());
+
+    let mut cells_by_group = Vec::new();
+    let mut finish_group = |first: u64, cells: &mut Vec<(u32, K::Number)>| {
+        if !cells.is_empty() {
+            cells_by_group.push((first / stride, kernel.to_step_values(cells)));
+            cells.clear();
+        }
+    };
+    // The first index of the current group, and its cells so far.
+    let (mut first, mut cells) = (0, Vec::new());
+    table.for_each(|index, number| {
+        if index - first >= stride {
+            finish_group(first, &mut cells);
+            first = index - index % stride;
+        }
+        if index - first < within {
+            let at = u32::try_from(index - first).expect("a plan limits its cells");
+            cells.push((at, number));
+        }
+    });
+    finish_group(first, &mut cells);
+
+    let mut groups = Vec::with_capacity(cells_by_group.len());
+    for (group, cells) in cells_by_group {
+        let group = u32::try_from(group).expect("not more than rows");
         let group = match kept {
             Some(kept) => kept.groups.get(group as usize).copied(),
             None => Some(group),
         };
-        if let Some(group) = group.filter(|_| !cells.is_empty()) {
-            let group = MetricsGroup {
-                key: grouper.key(group),
-                cells: K::to_step_values(cells),
-            };
+        if let Some(group) = group {
+            let key = grouper.key(group);
+            let group = MetricsGroup { key, cells };
             run.evaluator.guard.reserve_bytes(group.memory())?;
             groups.push(group);
         }

@@ -17,11 +17,9 @@ pub(super) struct MatchedRowBatch {
     pub(super) steps: Vec<u32>,
     pub(super) groups: Vec<u32>,
     pub(super) weights: Vec<f64>,
-    /// The measured values. The kernel fills at most one of `numbers`, `buckets` and
-    /// `fine_buckets`.
+    /// The measured values. The kernel fills at most one of `numbers` and `buckets`.
     pub(super) numbers: Vec<f64>,
-    pub(super) buckets: Vec<u8>,
-    pub(super) fine_buckets: Vec<u16>,
+    pub(super) buckets: Vec<u32>,
 }
 
 /// Calls `visit` with each batch of matching rows, with their steps and weights filled in.
@@ -37,7 +35,6 @@ pub(super) fn for_each_batch(
         weights: vec![1.0; ROWS],
         numbers: Vec::new(),
         buckets: Vec::new(),
-        fine_buckets: Vec::new(),
     };
     let times = SpanTimes::new(run);
     for (at, words) in run.rows.words().chunks(ROWS / 64).enumerate() {

@@ -10,14 +10,14 @@
 //! therefore always allows for the spans that may be
 //! [unobserved](super::SamplingStats::max_unobserved_spans).
 
+use super::buckets::BucketLayout;
 use super::partial::{GroupStepValues, PartialMetrics};
-use super::quantile::quantile;
 
 /// The z-score for 99 % confidence under a normal distribution. Sums over few traces are not
 /// normally distributed, so Takt promises only 95 %.
 pub(super) const Z: f64 = 2.576;
 /// Offset from a count's cell index to that of its variance. It is beyond all steps and buckets.
-const VARIANCES: u32 = 1 << 31;
+pub(super) const VARIANCES: u32 = 1 << 31;
 
 /// One end of a confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,10 +89,11 @@ impl ConfidenceBoundEstimator {
     }
 
     /// Returns the quantile at this end of the confidence interval of its rank (Woodruff, 1952).
-    /// `buckets` belong to one step, whose first index in `cells` is `first`. An upper bound is
-    /// `NaN` if too few traces were kept to determine it.
+    /// `buckets` belong to one step, whose first index in `cells` is `first`. If too few traces were
+    /// kept to determine the bound, it is `NaN`, or 0 for a lower bound without negative values.
     pub(super) fn quantile_bound(
         self,
+        layout: BucketLayout,
         fraction: f64,
         buckets: &StepCounts,
         cells: &GroupStepValues,
@@ -103,17 +104,22 @@ impl ConfidenceBoundEstimator {
             split_counts_and_variances(cells).1,
         );
         let (mut left, mut of_rank) = (fraction * total, 0.0);
-        for (exponent, count) in buckets {
+        for (bucket, count) in buckets {
             let below = (left / count).clamp(0.0, 1.0);
             left -= count;
-            of_rank += variance_at(variances, first + exponent)
+            of_rank += variance_at(variances, first + bucket)
                 * (below * (1.0 - fraction).powi(2) + (1.0 - below) * fraction.powi(2));
         }
         let off = |share: f64| (Z * of_rank.sqrt()).max(share * self.unseen) / total;
-        match self.bound {
-            ConfidenceBound::Lower => quantile(fraction - off(1.0 - fraction), buckets),
-            ConfidenceBound::Upper if fraction + off(fraction) > 1.0 => f64::NAN,
-            ConfidenceBound::Upper => quantile(fraction + off(fraction), buckets),
+        let rank = match self.bound {
+            ConfidenceBound::Lower => fraction - off(1.0 - fraction),
+            ConfidenceBound::Upper => fraction + off(fraction),
+        };
+        let has_negatives = || buckets.first().is_some_and(|it| layout.value(it.0) < 0.0);
+        match rank {
+            0.0..=1.0 => layout.quantile(rank, buckets),
+            ..0.0 if !has_negatives() => 0.0,
+            _ => f64::NAN,
         }
     }
 }

@@ -4,13 +4,13 @@ use takt_trace::Value;
 use takt_traceql::{BinaryOp, MetricsExpr, MetricsFunction};
 
 use super::MetricsPlan;
+use super::buckets::BucketLayout;
 use super::confidence::{self, ConfidenceBound, ConfidenceBoundEstimator};
 use super::measure::{SECOND, is_duration};
 use super::operators::{Operand, apply_binary_op, apply_second_stage};
 use super::partial::{
     ExemplarCandidate, GroupStepValues, MetricsGroup, PartialMetrics, WeightedSum, cmp_keys,
 };
-use super::quantile::{fine_quantile, quantile};
 use super::series::{Exemplar, NAME, Series, sort};
 use crate::guard::ResourceGuard;
 use crate::{EvalAborted, EvalContext};
@@ -252,17 +252,22 @@ fn resolve_exemplars<'a>(
         .collect()
 }
 
-/// Returns each step that has counts, with its buckets as (bucket index, count) pairs.
-fn buckets_by_step(plan: &MetricsPlan, cells: &GroupStepValues) -> Vec<(u32, Vec<(u32, f64)>)> {
-    let width = plan.buckets_per_step();
+/// Calls `visit` for each step that has counts, with its buckets as (bucket, count) pairs.
+fn for_each_step(
+    layout: BucketLayout,
+    cells: &GroupStepValues,
+    mut visit: impl FnMut(u32, &[(u32, f64)]),
+) {
+    let bucket_bits = layout.width().ilog2();
     let (counts, _) = confidence::split_counts_and_variances(cells);
-    counts
-        .chunk_by(|a, b| a.0 / width == b.0 / width)
-        .map(|step| {
-            let buckets = step.iter().map(|(at, count)| (at % width, *count));
-            (step[0].0 / width, buckets.collect())
-        })
-        .collect()
+    let mut buckets = Vec::new();
+    for cells in counts.chunk_by(|a, b| a.0 >> bucket_bits == b.0 >> bucket_bits) {
+        let step = cells[0].0 >> bucket_bits;
+        let first = step << bucket_bits;
+        buckets.clear();
+        buckets.extend(cells.iter().map(|(at, count)| (at - first, *count)));
+        visit(step, &buckets);
+    }
 }
 
 /// Builds one series for each group and quantile.
@@ -273,33 +278,26 @@ fn quantile_series(
     unit: f64,
     guard: &ResourceGuard<'_>,
 ) -> Result<Vec<Series>, EvalAborted> {
-    let quantile = if plan.uses_fine_buckets() {
-        fine_quantile
-    } else {
-        quantile
+    let layout = plan.bucket_layout();
+    let levels = overall_quantiles(layout, &groups, quantiles, unit);
+    // Only Tempo reports 0 for a step without values.
+    let empty = match (layout, bound) {
+        (BucketLayout::Tempo, None) => 0.0,
+        _ => f64::NAN,
     };
-    let overall = merge_group_histograms(plan, &groups);
-    let levels: Vec<f64> = quantiles
-        .iter()
-        .map(|fraction| quantile(*fraction, &overall) / unit)
-        .collect();
+
     let mut series = Vec::new();
     for (group, examples) in groups {
-        let steps = buckets_by_step(plan, &group.cells);
         for (at, fraction) in quantiles.iter().enumerate() {
-            let mut samples = vec![bound.map_or(0.0, |_| f64::NAN); plan.interval.steps()];
-            for (step, buckets) in &steps {
+            let mut samples = vec![empty; plan.interval.steps()];
+            for_each_step(layout, &group.cells, |step, buckets| {
+                let first = step * layout.width();
                 let value = match bound {
-                    None => quantile(*fraction, buckets),
-                    Some(bound) => bound.quantile_bound(
-                        *fraction,
-                        buckets,
-                        &group.cells,
-                        step * plan.buckets_per_step(),
-                    ),
+                    None => layout.quantile(*fraction, buckets),
+                    Some(it) => it.quantile_bound(layout, *fraction, buckets, &group.cells, first),
                 };
-                samples[*step as usize] = value / unit;
-            }
+                samples[step as usize] = value / unit;
+            });
             let mut labels = group_labels(plan, &group.key, false);
             labels.push(("p".to_owned(), Some(Value::Float(*fraction))));
             // Attach each exemplar to the quantile whose overall value is nearest to its own.
@@ -317,21 +315,29 @@ fn quantile_series(
     Ok(series)
 }
 
-/// Sums the buckets over all groups and steps.
-fn merge_group_histograms(
-    plan: &MetricsPlan,
+/// Returns the quantiles over all groups and steps, to which exemplars are assigned. Returns none
+/// if there is nothing to choose.
+fn overall_quantiles(
+    layout: BucketLayout,
     groups: &[GroupWithExemplars<'_>],
-) -> Vec<(u32, f64)> {
-    let mut all = std::collections::BTreeMap::<u32, f64>::new();
-    for (group, _) in groups {
-        for (exponent, count) in buckets_by_step(plan, &group.cells)
-            .into_iter()
-            .flat_map(|(_, b)| b)
-        {
-            *all.entry(exponent).or_default() += count;
-        }
+    quantiles: &[f64],
+    unit: f64,
+) -> Vec<f64> {
+    if quantiles.len() < 2 || groups.iter().all(|(_, examples)| examples.is_empty()) {
+        return Vec::new();
     }
-    all.into_iter().collect()
+
+    let mut counts = vec![0.0; layout.width() as usize];
+    for (group, _) in groups {
+        for_each_step(layout, &group.cells, |_, buckets| {
+            for (bucket, count) in buckets {
+                counts[*bucket as usize] += count;
+            }
+        });
+    }
+    let buckets = Vec::from_iter((0..).zip(counts).filter(|(_, count)| *count != 0.0));
+    let quantile = |fraction: &f64| layout.quantile(*fraction, &buckets) / unit;
+    quantiles.iter().map(quantile).collect()
 }
 
 fn index_of_nearest(levels: &[f64], value: f64) -> usize {
@@ -349,19 +355,20 @@ fn histogram_series(
     unit: f64,
     guard: &ResourceGuard<'_>,
 ) -> Result<Vec<Series>, EvalAborted> {
-    let per_power = f64::from(plan.buckets_per_power_of_two());
+    let layout = plan.bucket_layout();
     let mut series = Vec::new();
     for (group, examples) in groups {
         let mut buckets = std::collections::BTreeMap::<u32, Vec<(u32, f64)>>::new();
         let bounded = bound.map(|bound| bound.bounds_for_counts(&group.cells));
-        for (step, counts) in buckets_by_step(plan, bounded.as_ref().unwrap_or(&group.cells)) {
-            for (exponent, count) in counts {
-                buckets.entry(exponent).or_default().push((step, count));
+        let cells = bounded.as_ref().unwrap_or(&group.cells);
+        for_each_step(layout, cells, |step, counts| {
+            for (bucket, count) in counts {
+                buckets.entry(*bucket).or_default().push((step, *count));
             }
-        }
-        for (exponent, counts) in buckets {
-            let upper = (f64::from(exponent) / per_power).exp2() / unit;
-            let lower = upper / per_power.recip().exp2();
+        });
+        for (bucket, counts) in buckets {
+            let upper = layout.upper_bound(bucket) / unit;
+            let lower = layout.lower_bound(bucket) / unit;
             let within = |value: f64| value <= upper && value > lower;
             let mut labels = group_labels(plan, &group.key, false);
             labels.push((BUCKET.to_owned(), Some(Value::Float(upper))));

@@ -10,7 +10,7 @@ use std::ops::Range;
 use takt_model::TraceId;
 use takt_trace::Value;
 use takt_trace::span_groups::{self, exemplar_span_rank};
-use takt_traceql::{Field, MetricsFunction};
+use takt_traceql::Field;
 
 use super::accumulate::MetricsScan;
 use super::batch::MatchedRowBatch;
@@ -20,7 +20,7 @@ use super::measured_field;
 use super::partial::{ExemplarCandidate, PartialMetrics, cmp_keys, cmp_values};
 use super::span_times::SpanTimes;
 use crate::EvalAborted;
-use crate::value::{FieldValue, to_result_value};
+use crate::value::to_result_value;
 
 /// Approximate number of traces that the first pass examines for each requested exemplar.
 const OVERSAMPLING: u64 = 6;
@@ -290,12 +290,7 @@ fn measured_value(run: &MetricsScan<'_>, row: u32) -> Option<f64> {
         return Some(f64::NAN);
     };
     let value = run.field_reader.read_number(run.evaluator, field, row)?;
-    // Histograms and quantiles ignore float values.
-    let bucketed = matches!(
-        run.plan.query.function,
-        MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_)
-    );
-    if bucketed && matches!(value, FieldValue::Float(_)) {
+    if run.plan.has_buckets() && run.plan.bucket_layout().bucket_of(value).is_none() {
         return None;
     }
     let found = to_sample_value(value);

@@ -26,8 +26,17 @@ use super::sum::CompensatedSum;
 /// Exemplar label that has the trace ID.
 pub(super) const TRACE_ID: &str = "trace:id";
 
+/// The kind of server from which series come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SeriesSource {
+    Takt,
+    /// Has buckets only at powers of two.
+    Tempo,
+}
+
 /// Returns the queries whose series [`MetricsPlan::partial_from_series`] needs, in the order in
-/// which it reads them.
+/// which it reads them. If the plan [has fine buckets](MetricsPlan::has_fine_buckets), they need the
+/// hint `precise=true`.
 #[must_use]
 pub fn to_mergeable_queries(query: &MetricsQuery) -> Vec<MetricsQuery> {
     let ask = |function| MetricsQuery {
@@ -78,6 +87,7 @@ impl MetricsPlan {
     pub fn partial_from_series(
         &self,
         parts: &mut impl Iterator<Item = Vec<Series>>,
+        source: SeriesSource,
     ) -> (PartialMetrics, bool) {
         let series = &parts.next().unwrap_or_default();
         let mut partial = self.empty_partial();
@@ -119,12 +129,37 @@ impl MetricsPlan {
                 self.groups_from_series(series, GroupStepValues::Counts)
             }
         };
+        if source == SeriesSource::Tempo && self.has_fine_buckets() {
+            for group in &mut partial.groups {
+                group.cells = self.spread_over_fine_buckets(float_step_values(&group.cells));
+            }
+        }
         partial.enforce_limits();
         partial.exemplars = self.exemplars_from_series(series);
         (
             partial.into_in_memory_form(),
             series.iter().any(Series::is_overflow_marker),
         )
+    }
+
+    /// Divides each count evenly among the fine buckets of the power of two that ends with its own.
+    fn spread_over_fine_buckets(&self, counts: &[(u32, f64)]) -> GroupStepValues {
+        let layout = self.bucket_layout();
+        let mut spread = Vec::new();
+        for (index, count) in counts {
+            let last = index % layout.width();
+            let half = layout.bucket_ending_at(layout.upper_bound(last) / 2.0);
+            let buckets = half.filter(|it| *it < last).map_or(1, |it| last - it);
+            spread.extend(
+                (0..buckets)
+                    .rev()
+                    .map(|at| (index - at, count / f64::from(buckets))),
+            );
+        }
+
+        let mut cells = GroupStepValues::Counts(Vec::new());
+        cells.merge(GroupStepValues::Counts(spread));
+        cells
     }
 
     /// Converts series to groups sorted by key, with the samples as cells.
@@ -193,18 +228,13 @@ impl MetricsPlan {
         let by = self.query.by.iter();
         let key = by.map(|field| series.label_value(&field.to_string()).cloned());
         let (width, place) = match self.bucket_upper_bound(series) {
-            #[expect(
-                clippy::cast_possible_truncation,
-                clippy::cast_sign_loss,
-                reason = "what is no exponent is left out"
-            )]
             Some(upper) => {
-                let bucket = upper.log2() * f64::from(self.buckets_per_power_of_two());
-                (self.buckets_per_step(), bucket.round() as u32)
+                let layout = self.bucket_layout();
+                (layout.width(), layout.bucket_ending_at(upper)?)
             }
             None => (1, 0),
         };
-        (place < width).then(|| (key.collect(), width, place))
+        Some((key.collect(), width, place))
     }
 
     /// Returns the upper bound of a histogram series' bucket, with durations in nanoseconds.
@@ -217,7 +247,7 @@ impl MetricsPlan {
         };
         match series.label_value(BUCKET) {
             Some(Value::Float(upper)) => Some(upper * unit_divisor(is_duration(field))),
-            _ => Some(f64::INFINITY),
+            _ => Some(f64::NAN),
         }
     }
 

@@ -1,17 +1,12 @@
-//! Decides which metrics queries can be computed from the counts of a rollup, and computes their groups from such counts.
+//! Decides which metrics queries can be computed from the counts of a rollup.
 
 use takt_model::TimeRange;
+use takt_trace::Column;
 use takt_trace::rollup::steps_keep_cells_whole;
 use takt_trace::span_groups::SERVICE;
-use takt_trace::{Column, SpanColumns};
 use takt_traceql::{Field, FieldKind, Intrinsic, MetricsFunction, Scope, SpansetExpr, Stage};
 
-use super::accumulate::MetricsScan;
-use super::first_value::FirstValueReader;
-use super::partial::PartialMetrics;
-use super::weight::RowWeights;
-use super::{MetricsPlan, SteppedTimeRange, matching, referenced_fields};
-use crate::{Bitmap, EvalAborted, EvalContext};
+use super::{MetricsPlan, SteppedTimeRange, referenced_fields};
 
 impl MetricsPlan {
     /// Returns the resource attributes that a rollup needs for this plan, besides the service name. Returns `None` unless the
@@ -87,29 +82,4 @@ pub fn resource_attributes<'a>(
     }
     keys.retain(|key| *key != SERVICE);
     Some(keys)
-}
-
-/// Fills the groups of `partial` from rows that each stand for `counts[row]` spans.
-pub(super) fn fill_groups_from_counts(
-    columns: &SpanColumns,
-    counts: &[f64],
-    plan: &MetricsPlan,
-    scope: &EvalContext<'_>,
-    partial: &mut PartialMetrics,
-) -> Result<(), EvalAborted> {
-    let (search, mut weights) = (
-        matching::new_evaluator(columns, scope),
-        RowWeights::new(columns),
-    );
-    weights.counts = counts;
-    let run = MetricsScan {
-        evaluator: &search,
-        plan,
-        field_reader: FirstValueReader::new(&plan.query.pipeline),
-        rows: plan
-            .filter
-            .matching_rows(&search, Bitmap::ones(columns.len()))?,
-        weights: Some(weights),
-    };
-    run.fill_partial(&mut |_| {}, partial)
 }

@@ -56,7 +56,7 @@ impl MetricsPlan {
     pub fn remap_to_full_interval(&self, partial: &mut PartialMetrics, narrow: SteppedTimeRange) {
         let width = match self.query.function {
             MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_) => {
-                self.buckets_per_step()
+                self.bucket_layout().width()
             }
             MetricsFunction::Compare(_) => SIDES,
             _ => 1,

@@ -56,8 +56,8 @@ pub struct MetricsGroup {
 /// The cells of a group, as (index, value) pairs in ascending order of index. Cells without spans
 /// are omitted.
 ///
-/// The index is normally the step. With buckets, it is `step * 64 + log2 bucket` or
-/// `step * 1024 + fine bucket`. For `compare()`, it is `step * 2`, plus one for the selection.
+/// The index is normally the step. With buckets, it is the step times their number, plus the
+/// bucket. For `compare()`, it is `step * 2`, plus one for the selection.
 #[derive(Debug, Clone, PartialEq)]
 pub enum GroupStepValues {
     /// Span counts, or total weights if spans are weighted.

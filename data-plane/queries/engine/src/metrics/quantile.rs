@@ -1,15 +1,26 @@
 //! Quantiles of counts in log2 buckets and in fine buckets.
 
-use takt_trace::rollup::fine_bucket_duration;
+use super::buckets::BucketLayout;
 
-/// Estimates a quantile from log2 buckets. Returns 0 if they are empty.
+impl BucketLayout {
+    /// Returns a quantile of the values that `buckets` counts. They are (bucket, count) pairs in
+    /// ascending order.
+    pub(super) fn quantile(self, fraction: f64, buckets: &[(u32, f64)]) -> f64 {
+        match self {
+            Self::Tempo => quantile(fraction, buckets),
+            _ => bucket_at_rank(fraction, buckets).map_or(f64::NAN, |bucket| self.value(bucket)),
+        }
+    }
+}
+
+/// Estimates a quantile from log2 buckets, as Tempo does. Returns 0 if they are empty.
 ///
 /// `buckets` has (exponent, count) pairs in ascending order. The target rank is `quantile` times
 /// the total count, rounded up, and at least 1. If that rank is the last of a bucket, the result is
 /// the bucket's upper bound. Otherwise, the result is interpolated exponentially within the bucket,
 /// starting from the upper bound of the previous listed bucket (for the first bucket, from half of
 /// its own).
-pub(super) fn quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
+fn quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
     let total: f64 = buckets.iter().map(|(_, count)| count).sum();
     if total == 0.0 || !(0.0..=1.0).contains(&quantile) {
         return 0.0;
@@ -38,6 +49,13 @@ pub(super) fn quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
 /// The result is within 2.2 % of the shortest duration that at least the fraction `quantile` of the spans do not exceed.
 #[must_use]
 pub fn fine_quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
+    let bucket = bucket_at_rank(quantile, buckets);
+    bucket.map_or(0.0, |it| BucketLayout::FineDurations.value(it))
+}
+
+/// Returns the bucket of the smallest value that at least the fraction `quantile` of all values do
+/// not exceed.
+fn bucket_at_rank(quantile: f64, buckets: &[(u32, f64)]) -> Option<u32> {
     /// Keeps a product such as 0.07 × 100, which rounds to slightly more than 7, from selecting the next span.
     const TOLERANCE: f64 = 1.0 - 1e-12;
     let total: f64 = buckets.iter().map(|(_, count)| count).sum();
@@ -46,8 +64,7 @@ pub fn fine_quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
         counted += count;
         counted > 0.0 && counted >= wanted
     });
-    let index = found.and_then(|(index, _)| u16::try_from(*index).ok());
-    index.map_or(0.0, fine_bucket_duration)
+    found.map(|(bucket, _)| *bucket)
 }
 
 #[cfg(test)]

@@ -1,23 +1,22 @@
 //! Evaluates metrics queries on a rollup instead of on spans. `docs/developers/rollup-format.md` states how exact the result is.
 
-use std::borrow::Cow;
-
 use takt_trace::SpanColumns;
-use takt_trace::rollup::{
-    DurationHistogram, PEER_GROUPINGS, Rollup, SpanGroupRollup, fine_bucket_duration,
-};
+use takt_trace::rollup::{PEER_GROUPINGS, Rollup, SpanGroupRollup};
 use takt_trace::span_groups::{SpanGroupKey, exemplar_trace_rank};
 
-use super::accumulate::select_exemplars;
+use super::accumulate::{MetricsScan, select_exemplars};
+use super::aggregate_rows::aggregate_rows;
 use super::exemplar::slot_for_step;
-use super::minute_counts::fill_groups_from_counts;
+use super::first_value::FirstValueReader;
+use super::histogram::RollupHistogramKernel;
 use super::partial::PartialMetrics;
 use super::sampling::SamplingStats;
-use super::{MetricsPlan, matching, measured_field};
+use super::weight::RowWeights;
+use super::{MetricsPlan, matching};
 use crate::guard::ResourceGuard;
 use crate::{Bitmap, EvalAborted, EvalContext};
 
-/// Approximate memory for one row that stands for a cell or a bucket, including its count and spare capacity.
+/// Approximate memory for one row that stands for a cell, including its count and spare capacity.
 const ROW_BYTES: usize = 96;
 
 type KeyedRollupCell = (SpanGroupKey, SpanGroupRollup);
@@ -25,8 +24,8 @@ type KeyedRollupCell = (SpanGroupKey, SpanGroupRollup);
 /// Returns the groups and exemplars that [`crate::compute_partial_metrics`] returns for the spans of a rollup. Only the best
 /// exemplar of each time slot is certain to be the same. The others are the best of those that the rollup has.
 ///
-/// The plan must [fit](MetricsPlan::can_use_rollups), and the scope must not skip traces. A
-/// [precise](MetricsPlan::uses_fine_buckets) plan needs a rollup with its detail. If the plan weighs spans,
+/// The plan must [fit](MetricsPlan::can_use_rollups), and the scope must not skip traces. A plan
+/// [with buckets](MetricsPlan::has_buckets) needs the rollup's histograms. If the plan weighs spans,
 /// [`SamplingStats::variance`] is an upper bound of the scan's value. [`SamplingStats::squares`] stays 0, because only plans that do not fit
 /// use it.
 ///
@@ -50,36 +49,8 @@ pub fn accumulate_rollup(
             select_exemplars(&rollup.exemplar_rows(&cells), plan, scope)
         })?;
     }
-    // Rows with a weight of 0 stay: like their spans in a scan, they count towards the limit on groups.
-    let pick = |count: u64, weight: f64| {
-        if plan.uses_sampling_weights() {
-            weight
-        } else {
-            count as f64
-        }
-    };
-    let histograms = cells.iter().map(|(_, cell)| histogram(cell, plan));
-    let by_duration = measured_field(&plan.query.function).is_some();
-    let counts: Vec<f64> = if by_duration {
-        let mut counts = Vec::new();
-        for histogram in histograms {
-            counts.extend(
-                histogram
-                    .buckets
-                    .iter()
-                    .map(|it| pick(it.count.into(), it.weight)),
-            );
-        }
-        counts
-    } else {
-        histograms.map(|it| pick(it.count(), it.weight())).collect()
-    };
-    with_reserved_row_memory(scope, counts.len(), |scope| {
-        let columns = match by_duration {
-            true => rollup.duration_rows(bucket_durations(&cells, plan)),
-            false => rollup.key_rows(cells.iter().map(|it| it.0)),
-        };
-        fill_groups_from_counts(&columns, &counts, plan, scope, &mut partial)
+    with_reserved_row_memory(scope, cells.len(), |scope| {
+        fill_groups(rollup, &cells, plan, scope, &mut partial)
     })?;
     if plan.uses_sampling_weights() {
         partial.sampling = sampling_stats(rollup, &cells);
@@ -87,31 +58,46 @@ pub fn accumulate_rollup(
     Ok(partial)
 }
 
-fn histogram<'a>(cell: &'a SpanGroupRollup, plan: &MetricsPlan) -> Cow<'a, DurationHistogram> {
-    match plan.uses_fine_buckets() {
-        true => cell.fine_duration_histogram(),
-        false => Cow::Borrowed(&cell.powers),
-    }
-}
-
-/// Returns the key and a duration for each bucket of the [histograms](histogram) of `cells`.
-fn bucket_durations(
+/// Fills the groups of `partial` from the matching `cells`, each of which becomes one row.
+///
+/// Rows with a weight of 0 stay: like their spans in a scan, they count towards the limit on groups.
+fn fill_groups(
+    rollup: &Rollup,
     cells: &[&KeyedRollupCell],
     plan: &MetricsPlan,
-) -> impl Iterator<Item = (SpanGroupKey, u64)> {
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a duration is between 0 and 2^63"
-    )]
-    let duration = move |index: u16| match plan.uses_fine_buckets() {
-        true => fine_bucket_duration(index).round() as u64,
-        false => index.checked_sub(1).map_or(0, |half| (1 << half) + 1),
+    scope: &EvalContext<'_>,
+    partial: &mut PartialMetrics,
+) -> Result<(), EvalAborted> {
+    let columns = rollup.key_rows(cells.iter().map(|(key, _)| *key));
+    let evaluator = matching::new_evaluator(&columns, scope);
+    let mut run = MetricsScan {
+        evaluator: &evaluator,
+        plan,
+        field_reader: FirstValueReader::new(&plan.query.pipeline),
+        rows: Bitmap::ones(columns.len()),
+        weights: None,
     };
-    cells.iter().flat_map(move |(key, cell)| {
-        let histogram = histogram(cell, plan);
-        (0..histogram.buckets.len()).map(move |at| (*key, duration(histogram.buckets[at].index)))
-    })
+    let is_weighted = plan.uses_sampling_weights();
+
+    if plan.has_buckets() {
+        let histograms = Vec::from_iter(cells.iter().map(|(_, cell)| cell.all_durations()));
+        let kernel = RollupHistogramKernel {
+            layout: plan.bucket_layout(),
+            histograms: &histograms,
+            is_weighted,
+        };
+        return aggregate_rows(&run, &kernel, &mut |_| {}, partial);
+    }
+
+    let totals = cells.iter().map(|(_, cell)| cell.total());
+    let counts = Vec::from_iter(totals.map(|total| match is_weighted {
+        true => total.weight,
+        false => total.count as f64,
+    }));
+    let mut weights = RowWeights::new(&columns);
+    weights.counts = &counts;
+    run.weights = Some(weights);
+    run.fill_partial(&mut |_| {}, partial)
 }
 
 /// Returns which of a rollup's synthetic spans pass the plan's filters.
@@ -216,8 +202,9 @@ fn sampling_stats(rollup: &Rollup, cells: &[&KeyedRollupCell]) -> SamplingStats 
     }
     let mut sampling = SamplingStats::default();
     for (_, cell) in cells.iter().copied() {
-        sampling.matched += cell.powers.count() as f64;
-        sampling.weight += cell.powers.weight();
+        let total = cell.total();
+        sampling.matched += total.count as f64;
+        sampling.weight += total.weight;
         // The first grouping has only one group, so there is always a bound.
         let variances = cell.variances.to_array().into_iter().zip(is_shared);
         let bounds = variances.filter(|(_, is_shared)| *is_shared);

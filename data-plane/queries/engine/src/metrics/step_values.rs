@@ -6,8 +6,11 @@ use hashbrown::HashMap;
 use super::partial::WeightedSum;
 use super::sum::CompensatedSum;
 
-/// Maximum number of cells in the array. With eight bytes per cell, that is 64 MiB.
-const MAX_DENSE_CELLS: u64 = 8 << 20;
+/// Maximum number of cells in an array, or of pages in a directory. With eight bytes per cell, that
+/// is 64 MiB.
+const MAX_ARRAY_LENGTH: u64 = 8 << 20;
+const PAGE_CELLS: usize = 16;
+const NO_PAGE: u32 = u32::MAX;
 
 /// The value of a cell. A special value marks a cell to which nothing has been added.
 pub(super) trait StepValue: Copy {
@@ -55,66 +58,181 @@ impl StepValue for WeightedSum {
     }
 }
 
-pub(super) struct StepValueTable<T> {
-    dense: Vec<T>,
-    sparse: HashMap<u64, T, FixedState>,
+/// Gives access to cells by their index.
+pub(super) trait Cells<T> {
+    fn cell(&mut self, index: u64) -> &mut T;
+}
+
+impl<T> Cells<T> for [T] {
+    #[inline]
+    fn cell(&mut self, index: u64) -> &mut T {
+        &mut self[array_index(index)]
+    }
+}
+
+/// An array of cells whose pages are allocated on first use. Histograms use few of their buckets,
+/// and those are mostly adjacent.
+pub(super) struct PagedCells<T> {
+    /// The position in `pages` of each page, or [`NO_PAGE`].
+    directory: Vec<u32>,
+    pages: Vec<[T; PAGE_CELLS]>,
+}
+
+impl<T: StepValue> Cells<T> for PagedCells<T> {
+    #[inline]
+    fn cell(&mut self, index: u64) -> &mut T {
+        let index = array_index(index);
+        let page = &mut self.directory[index / PAGE_CELLS];
+        if *page == NO_PAGE {
+            *page = u32::try_from(self.pages.len()).expect("a few million pages");
+            self.pages.push([T::EMPTY; PAGE_CELLS]);
+        }
+        &mut self.pages[*page as usize][index % PAGE_CELLS]
+    }
+}
+
+pub(super) type SparseCells<T> = HashMap<u64, T, FixedState>;
+
+impl<T: StepValue> Cells<T> for SparseCells<T> {
+    fn cell(&mut self, index: u64) -> &mut T {
+        self.entry(index).or_insert(T::EMPTY)
+    }
+}
+
+pub(super) enum StepValueTable<T> {
+    Dense(Vec<T>),
+    Paged(PagedCells<T>),
+    Sparse(SparseCells<T>),
 }
 
 impl<T: StepValue> StepValueTable<T> {
-    pub(super) fn new() -> Self {
-        Self {
-            dense: Vec::new(),
-            sparse: HashMap::with_hasher(FixedState::with_seed(0x7461_6b74)),
+    /// Returns an empty table for steps of `width` cells.
+    pub(super) fn new(width: u32) -> Self {
+        match width {
+            1 => Self::Dense(Vec::new()),
+            _ => Self::Paged(PagedCells {
+                directory: Vec::new(),
+                pages: Vec::new(),
+            }),
         }
     }
 
-    /// Prepares for cell indexes below `capacity`, and returns the array. If there are too many
-    /// cells, moves them to the hash table and returns `None`.
-    pub(super) fn reserve(&mut self, capacity: u64) -> Option<&mut [T]> {
-        if capacity <= MAX_DENSE_CELLS && self.sparse.is_empty() {
-            let capacity = usize::try_from(capacity).expect("a few million");
-            if self.dense.len() < capacity {
-                self.dense.resize(capacity, T::EMPTY);
+    /// Prepares for cell indexes below `capacity`. If they are too many, moves the cells to a hash
+    /// table.
+    pub(super) fn reserve(&mut self, capacity: u64) {
+        match (self.array_length(capacity), &mut *self) {
+            (Some(length), Self::Dense(cells)) => cells.resize(length, T::EMPTY),
+            (Some(length), Self::Paged(cells)) => cells.directory.resize(length, NO_PAGE),
+            (_, Self::Sparse(_)) => {}
+            (None, _) => {
+                let mut sparse = SparseCells::with_hasher(FixedState::with_seed(0x7461_6b74));
+                self.for_each(|index, value| *sparse.cell(index) = value);
+                *self = Self::Sparse(sparse);
             }
-            return Some(&mut self.dense);
         }
-        let used = (0..).zip(std::mem::take(&mut self.dense));
-        self.sparse
-            .extend(used.filter(|(_, number)| !number.is_empty()));
-        None
     }
 
-    /// Returns a cell of the hash table. Use it only after [`Self::reserve`] has returned `None`.
-    pub(super) fn sparse_entry(&mut self, index: u64) -> &mut T {
-        self.sparse.entry(index).or_insert(T::EMPTY)
+    /// Returns the length of the array or directory for `capacity` cells, or `None` if the cells
+    /// belong in a hash table.
+    fn array_length(&self, capacity: u64) -> Option<usize> {
+        let needed = match self {
+            Self::Dense(_) => capacity,
+            Self::Paged(_) => capacity.div_ceil(PAGE_CELLS as u64),
+            Self::Sparse(_) => return None,
+        };
+        (needed <= MAX_ARRAY_LENGTH).then(|| array_index(needed))
     }
 
     /// Estimates the memory used after reserving `capacity` cells, in bytes.
     pub(super) fn memory_for_capacity(&self, capacity: u64) -> usize {
-        let array = match usize::try_from(capacity) {
-            Ok(capacity) if capacity as u64 <= MAX_DENSE_CELLS => capacity.max(self.dense.len()),
-            _ => self.dense.len(),
-        };
-        array * size_of::<T>() + self.sparse.allocation_size()
+        let length = self.array_length(capacity);
+        match self {
+            Self::Dense(cells) => length.unwrap_or(cells.len()) * size_of::<T>(),
+            Self::Paged(cells) => {
+                length.unwrap_or(cells.directory.len()) * size_of::<u32>()
+                    + cells.pages.capacity() * size_of::<[T; PAGE_CELLS]>()
+            }
+            Self::Sparse(cells) => cells.allocation_size(),
+        }
     }
 
     /// Returns the number of non-empty cells.
     pub(super) fn len(&self) -> usize {
-        let dense = self.dense.iter().filter(|number| !number.is_empty());
-        dense.count() + self.sparse.len()
+        let count = |cells: &[T]| cells.iter().filter(|value| !value.is_empty()).count();
+        match self {
+            Self::Dense(cells) => count(cells),
+            Self::Paged(cells) => count(cells.pages.as_flattened()),
+            Self::Sparse(cells) => cells.len(),
+        }
     }
 
-    /// Returns the non-empty cells in ascending order of index.
-    pub(super) fn into_sorted_entries(self) -> Vec<(u64, T)> {
-        let mut used: Vec<(u64, T)> = if self.sparse.is_empty() {
-            let capacity = (0..).zip(self.dense);
-            capacity.filter(|(_, number)| !number.is_empty()).collect()
-        } else {
-            self.sparse.into_iter().collect()
-        };
-        if !used.is_sorted_by_key(|(index, _)| *index) {
-            used.sort_unstable_by_key(|(index, _)| *index);
+    /// Visits the non-empty cells in ascending order of index.
+    pub(super) fn for_each(&self, mut visit: impl FnMut(u64, T)) {
+        match self {
+            Self::Dense(cells) => {
+                for (index, value) in (0..).zip(cells).filter(|(_, value)| !value.is_empty()) {
+                    visit(index, *value);
+                }
+            }
+            Self::Paged(cells) => {
+                for (first, page) in (0..).step_by(PAGE_CELLS).zip(&cells.directory) {
+                    if let Some(page) = cells.pages.get(*page as usize) {
+                        visit_page(first, page, &mut visit);
+                    }
+                }
+            }
+            Self::Sparse(cells) => {
+                let used = cells.iter().filter(|(_, value)| !value.is_empty());
+                let mut used = Vec::from_iter(used.map(|(index, value)| (*index, *value)));
+                used.sort_unstable_by_key(|(index, _)| *index);
+                for (index, value) in used {
+                    visit(index, value);
+                }
+            }
         }
-        used
+    }
+}
+
+/// Visits the non-empty cells of a page. A bit set avoids an unpredictable branch for each cell.
+#[inline]
+fn visit_page<T: StepValue>(first: u64, page: &[T; PAGE_CELLS], visit: &mut impl FnMut(u64, T)) {
+    let mut used = 0_u32;
+    for (at, value) in page.iter().enumerate() {
+        used |= u32::from(!value.is_empty()) << at;
+    }
+
+    while used != 0 {
+        let at = used.trailing_zeros();
+        visit(first + u64::from(at), page[at as usize % PAGE_CELLS]);
+        used &= used - 1;
+    }
+}
+
+#[inline]
+fn array_index(index: u64) -> usize {
+    usize::try_from(index).expect("a few million")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_keeps_its_cells_when_it_outgrows_its_array() {
+        for width in [1, 64] {
+            let mut table = StepValueTable::<u32>::new(width);
+            for (capacity, index) in [(64, 17), (128, 100), (128, 17), (1 << 40, 1 << 39)] {
+                table.reserve(capacity);
+                match &mut table {
+                    StepValueTable::Dense(cells) => *cells.cell(index) += 1,
+                    StepValueTable::Paged(cells) => *cells.cell(index) += 1,
+                    StepValueTable::Sparse(cells) => *cells.cell(index) += 1,
+                }
+            }
+
+            let mut cells = Vec::new();
+            table.for_each(|index, count| cells.push((index, count)));
+            assert_eq!(cells, [(17, 2), (100, 1), (1 << 39, 1)]);
+        }
     }
 }

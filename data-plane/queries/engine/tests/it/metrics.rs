@@ -23,7 +23,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     extrapolate: false,
     sample: None,
     bound: None,
-    precise: false,
+    precise: None,
     by_end_time: false,
 };
 
@@ -249,6 +249,10 @@ fn told(
     query: &MetricsQuery,
     within: SteppedTimeRange,
 ) -> PartialMetrics {
+    let options = MetricsOptions {
+        precise: plan.has_fine_buckets().then_some(true),
+        ..OPTIONS
+    };
     let mut series = takt_engine::metrics::to_mergeable_queries(query)
         .into_iter()
         .map(|part| {
@@ -263,13 +267,14 @@ fn told(
             };
             let mut plans = Vec::new();
             expr.for_each_query(&mut |query| {
-                plans.push(MetricsPlan::new(query, within, OPTIONS).unwrap());
+                plans.push(MetricsPlan::new(query, within, options).unwrap());
             });
             let partials = [partial(columns, &plans[0])];
             let scope = EvalContext::new(TimeRange::ALL, &|| true);
             evaluate(&expr, &plans, &partials, &scope).unwrap()
         });
-    plan.partial_from_series(&mut series).0
+    plan.partial_from_series(&mut series, takt_engine::SeriesSource::Takt)
+        .0
 }
 
 #[test]

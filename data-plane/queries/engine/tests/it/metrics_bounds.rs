@@ -65,7 +65,7 @@ fn series(
         extrapolate: true,
         sample: None,
         bound,
-        precise: false,
+        precise: None,
         by_end_time: false,
     };
     let (mut plans, scope) = (Vec::new(), EvalContext::new(TimeRange::ALL, &|| true));

@@ -37,7 +37,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     extrapolate: false,
     sample: None,
     bound: None,
-    precise: false,
+    precise: Some(false),
     by_end_time: false,
 };
 

@@ -35,7 +35,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     extrapolate: false,
     sample: None,
     bound: None,
-    precise: false,
+    precise: None,
     by_end_time: false,
 };
 
@@ -613,4 +613,36 @@ fn kinds_and_statuses_without_a_name_are_one_series_with_those_that_have_none() 
     };
     let [odd, plain] = [odd, plain].map(|spans| format!("{:?}", ask(&spans, text, options)));
     assert_eq!(odd, plain);
+}
+
+#[test]
+fn the_buckets_of_a_cell_that_runs_tempo_are_spread_over_their_powers_of_two() {
+    let scope = EvalContext::new(TimeRange::ALL, &|| true);
+    let series_of = |query: &Query, plan: MetricsPlan, partial: PartialMetrics| {
+        let QueryBody::Metrics(expr) = &query.body else {
+            unreachable!("a metrics query");
+        };
+        evaluate(expr, &[plan], &[partial], &scope).unwrap()
+    };
+    let like_tempo = MetricsOptions {
+        precise: Some(false),
+        ..OPTIONS
+    };
+    let run_like_tempo = |query: &Query| {
+        let plan = plan(query, like_tempo);
+        series_of(query, plan.clone(), partial(&SHOP, &plan))
+    };
+    let median = query("{ } | quantile_over_time(duration, .5)");
+    let histogram = run_like_tempo(&query("{ } | histogram_over_time(duration)"));
+
+    let plan = plan(&median, OPTIONS);
+    let source = takt_engine::SeriesSource::Tempo;
+    let (partial, _) = plan.partial_from_series(&mut [histogram].into_iter(), source);
+
+    let found = series_of(&median, plan, partial).remove(0).samples;
+    let expected = run_like_tempo(&median).remove(0).samples;
+    assert!(expected.iter().any(|it| *it > 0.0));
+    for (found, expected) in found.into_iter().zip(expected).filter(|it| it.1 > 0.0) {
+        assert!((found / expected - 1.0).abs() < 0.05, "{found} {expected}");
+    }
 }

@@ -38,6 +38,7 @@ const QUERIES: [&str; 11] = [
     r#"{ resource.cloud.region != "us-east-1" } | histogram_over_time(duration) by (resource.service.version)"#,
     "{ resource.deployment.environment.name = nil } | rate() by (resource.deployment.environment.name, resource.cloud.region)",
     "{ kind = server } | quantile_over_time(duration, .5, .99) by (resource.service.name)",
+    "{ kind = server } | quantile_over_time(duration, .5) by (name) with (precise=false)",
 ];
 /// Intervals that can use rollups, each with a limit on groups.
 const INTERVALS: [((u64, u64, u64), usize); 4] = [
@@ -86,7 +87,7 @@ fn plan(text: &str, (start, end, step): (u64, u64, u64), max_groups: usize) -> M
         extrapolate: false,
         sample: None,
         bound: None,
-        precise: false,
+        precise: None,
         by_end_time: false,
     };
     let (interval, options) = (
@@ -415,16 +416,12 @@ fn detail_of_spans(spans: &SpanColumns) -> Totals {
 fn detail_of_rollup(rollup: &Rollup) -> Totals {
     let mut totals = Totals::new();
     for (key, cell) in &rollup.cells {
-        assert_eq!(
-            cell.fine_duration_histogram().to_powers_of_two(),
-            cell.powers
-        );
         let label = format!(
             "{:?} {}",
             rollup.resources.value(key.resource, 0),
             rollup.names.text(key.name)
         );
-        for bucket in &cell.fine_duration_histogram().buckets {
+        for bucket in &cell.all_durations().buckets {
             let key = (u64::from(key.minute), label.clone(), bucket.index);
             add(&mut totals, key, bucket.count, bucket.weight);
         }
@@ -477,12 +474,15 @@ fn fine_histograms_match_the_spans_and_the_detail_can_be_merged() {
     merger.add(&decode(&encode(&direct), None).unwrap());
     let mixed = merger.sum();
     assert!(mixed.detail == RollupDetailLevel::None && mixed.activity.entries.is_empty());
-    assert!(
-        mixed
+    assert!(mixed.cells.iter().all(|(_, cell)| cell.parts.is_empty()));
+    let spans_in = |rollup: &Rollup| {
+        rollup
             .cells
             .iter()
-            .all(|(_, cell)| cell.fine_duration_histogram().count() == 0)
-    );
+            .map(|it| it.1.total().count)
+            .sum::<u64>()
+    };
+    assert_eq!(spans_in(mixed), 2 * spans_in(&direct));
     assert!(mixed.memory() > 0);
 }
 

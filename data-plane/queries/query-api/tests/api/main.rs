@@ -24,6 +24,7 @@ mod missing_data;
 mod non_random_ids;
 mod orders;
 mod placements;
+mod quantiles;
 mod queriers;
 mod queries;
 mod remote_jobs;

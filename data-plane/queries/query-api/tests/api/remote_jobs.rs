@@ -33,8 +33,14 @@ enum Release {
 
 impl Release {
     fn adapt_request(self, request: &mut proto::RunRequest) {
-        if let Some(run_request::Question::Search(search)) = &mut request.question {
-            search.wants_split_roots &= self == Self::Current;
+        match &mut request.question {
+            Some(run_request::Question::Search(search)) => {
+                search.wants_split_roots &= self == Self::Current;
+            }
+            Some(run_request::Question::Metrics(metrics)) => {
+                metrics.wants_all_values &= self == Self::Current;
+            }
+            _ => {}
         }
     }
 
@@ -43,6 +49,7 @@ impl Release {
             return;
         }
         response.has_split_roots = false;
+        response.has_all_values = false;
 
         // The request looked like that of a frontend that takes every hit for a result.
         if let Some(run_response::Found::Search(found)) = &response.found {
@@ -291,6 +298,34 @@ async fn a_live_store_of_either_release_finds_the_roots_of_split_traces() {
         let response = frontend.get(&search(ROOTS, "")).await;
 
         assert_eq!(matches(&response), ["4: 1", "2: 1", "1: 1"], "{release:?}");
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn quantiles_are_accurate_with_processes_of_either_release() {
+    let fixture = Fixture::open(Settings::default());
+    let with_cost = |trace, cost: f64| root(trace).with("cost", cost);
+    let (stored, live) = ([with_cost(1, 0.25)], [with_cost(2, 0.5)]);
+    fixture.store_spans(TenantId::SINGLE, &stored).await;
+    fixture.send(TenantId::SINGLE, &live).await;
+    let query = "{ } | quantile_over_time(span.cost, .5, 1)";
+    let path = instant_query(query, "start=60&end=360");
+
+    for release in [Release::Current, Release::Previous] {
+        let service = QuerierService::new(fixture.executor.clone());
+        let querier = QuerierServiceServer::new(Querier { service, release });
+        let of_querier = fixture.another(Settings {
+            queriers: vec![fixture.serve(Routes::new(querier)).await],
+            ..Settings::default()
+        });
+        let (of_live_store, _) = frontend_of_live_store(&fixture, release).await;
+
+        for executor in [&of_querier, &of_live_store.executor] {
+            let response = ask_of(&pages_of(executor), &path).await.json();
+            let values = [0, 1].map(|at| response["series"][at]["value"].clone());
+            assert_eq!(values, [0.25, 0.5], "{release:?} {response}");
+        }
     }
     fixture.close().await;
 }

@@ -355,7 +355,6 @@ async fn an_unreadable_block_makes_the_report_partial() {
 #[tokio::test]
 async fn invalid_parameters_are_rejected() {
     let fixture = Fixture::open(Settings::default());
-    let precise = |function: &str| range_query(&format!("{{ }} | {function}"), "since=1h");
     for (path, reason) in [
         ("/api/services?points=241".to_owned(), "points"),
         ("/api/services?compare=yes".to_owned(), "compare"),
@@ -370,10 +369,6 @@ async fn invalid_parameters_are_rejected() {
         (
             format!("/api/services?q={}", escaped("{ } | rate()")),
             "span filter",
-        ),
-        (
-            precise("quantile_over_time(span.size, .5) with (precise=true)"),
-            "`precise` hint",
         ),
     ] {
         let response = fixture.get(&path).await;
@@ -419,7 +414,7 @@ async fn the_mcp_tool_returns_the_report() {
 }
 
 #[tokio::test]
-async fn precise_percentiles_are_close_to_the_true_values() {
+async fn percentiles_are_close_to_the_true_values() {
     const SPANS: usize = 1000;
     // Two modes that are far apart, where interpolation between powers of two is worst.
     let mut random = Random(55);
@@ -446,7 +441,7 @@ async fn precise_percentiles_are_close_to_the_true_values() {
             assert_close(&totals[format!("p{percent}")], exact(percent));
         }
         for percent in [1, 7, 25, 50, 87, 88, 95, 99] {
-            let found = get(&api, &quantile(percent, "with (precise=true)")).await;
+            let found = get(&api, &quantile(percent, "")).await;
             assert_close(&value(found), exact(percent));
         }
     };
@@ -461,11 +456,12 @@ async fn precise_percentiles_are_close_to_the_true_values() {
     check(pages_of(&process.executor)).await;
     assert_eq!(process.opened_stripes(), 0, "only the rollup is read");
 
-    let default = value(get(&api, &quantile(95, "")).await).as_f64().unwrap();
-    assert!(
-        (default / exact(95) - 1.0).abs() > 0.1,
-        "the default uses Tempo's buckets"
-    );
+    for hints in ["with (precise=true)", "with (bound=`upper`)"] {
+        assert_close(&value(get(&api, &quantile(95, hints)).await), exact(95));
+    }
+    let tempo = value(get(&api, &quantile(95, "with (precise=false)")).await);
+    assert!((tempo.as_f64().unwrap() / exact(95) - 1.0).abs() > 0.1);
+
     let query = "{ duration > 2s } | histogram_over_time(duration) with (precise=true)";
     let histogram = get(&api, &instant_query(query, "start=600&end=720")).await;
     let counts = histogram["series"].as_array().unwrap().iter();

@@ -209,8 +209,8 @@ fn count_corrections(
             }
         };
         lease.resize(2 * (parts.memory() + whole.memory()) + output.result.memory())?;
-        let subtracted = count_rollup(plan, parts, handle)?;
-        if let Some((added, subtracted)) = count_rollup(plan, whole, handle)?.zip(subtracted)
+        let subtracted = count_rollup(plan, &parts, handle)?;
+        if let Some((added, subtracted)) = count_rollup(plan, &whole, handle)?.zip(subtracted)
             && (plan.service_counter().is_some() || have_same_cells(&added, &subtracted))
         {
             output.result.merge(added);
@@ -246,7 +246,7 @@ fn have_same_cells(whole: &PartialResult, parts: &PartialResult) -> bool {
 /// `None` if the rollup lacks an attribute of the query.
 fn count_spans(
     metrics: &CompiledMetrics,
-    mut rollup: Rollup,
+    rollup: &Rollup,
     handle: &QueryHandle,
 ) -> Result<Option<PartialResult>, QueryError> {
     let is_stored = |key: &&str| rollup.resources.attributes().iter().any(|it| it == *key);
@@ -262,14 +262,11 @@ fn count_spans(
         return Ok(None);
     };
 
-    for (_, cell) in &mut rollup.cells {
-        cell.powers = cell.fine_duration_histogram().to_powers_of_two();
-    }
     let mut partials: Vec<PartialMetrics> =
         with_eval_context(TimeRange::ALL, None, handle, |scope| {
             let plans = metrics.plans.iter();
             plans
-                .map(|plan| accumulate_rollup(&rollup, plan, scope))
+                .map(|plan| accumulate_rollup(rollup, plan, scope))
                 .collect()
         })?;
     partials.iter_mut().for_each(PartialMetrics::normalize);
@@ -279,7 +276,7 @@ fn count_spans(
 /// Counts one rollup of a correction. Returns `None` if it lacks an attribute of the query.
 fn count_rollup(
     plan: &QueryPlan,
-    rollup: Rollup,
+    rollup: &Rollup,
     handle: &QueryHandle,
 ) -> Result<Option<PartialResult>, QueryError> {
     let QueryPlan::Metrics(metrics) = plan else {
@@ -293,7 +290,7 @@ fn count_rollup(
     match counter.rollup_attributes() {
         Some(needed) if needed.iter().all(is_stored) => {
             let counts = with_eval_context(TimeRange::ALL, None, handle, |scope| {
-                counter.count_from_rollup(&rollup, scope)
+                counter.count_from_rollup(rollup, scope)
             })?;
             Ok(Some(PartialResult::Metrics(vec![counts])))
         }

@@ -172,8 +172,10 @@ async fn send_job(
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
     let reply = querier.run(wire::encode_job(job), handle).await?;
-    // A querier of release 0.3.0 does not test the split traces for root spans.
-    if wire::omits_split_roots(&reply, &job.plan, &job.skip) {
+    // A querier of release 0.3.0 does not test the split traces for root spans, and has Tempo's buckets.
+    if wire::omits_split_roots(&reply, &job.plan, &job.skip)
+        || wire::has_other_buckets(&reply, &job.plan)
+    {
         return Box::pin(job.clone().run(context, handle)).await;
     }
     wire::decode_reply(context.workers(), reply, Arc::clone(&job.plan), handle).await

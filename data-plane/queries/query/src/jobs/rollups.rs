@@ -106,7 +106,7 @@ impl EncodedRollup {
         meta: &BlockMeta,
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
-        let reader = RollupReader::open(&self.counts)?;
+        let reader = RollupReader::open(&self.counts)?.with_histograms(plan.has_buckets());
         let is_matching = matching_series(&reader, plan, handle)?;
         let (rollup, mut lease) = (
             self.read_series(reader, meta, is_matching)?,
@@ -200,8 +200,8 @@ fn are_stripes_cheaper(
         && in_stripes < u128::from(tier.counts.length) * meta.end.since(meta.start).as_millis()
 }
 
-/// Returns the rollups that have all that the query needs, in any resolution. They have a detail
-/// only if the query needs that, and for a service report only the head of their counts.
+/// Returns the rollups that have all that the query needs, in any resolution. For a service report,
+/// they have their detail and only the head of their counts.
 pub(super) fn usable_tiers(rollups: &RollupSet, plan: &QueryPlan) -> Vec<RollupTier> {
     let QueryPlan::Metrics(metrics) = plan else {
         return Vec::new();
@@ -216,7 +216,7 @@ pub(super) fn usable_tiers(rollups: &RollupSet, plan: &QueryPlan) -> Vec<RollupT
         return Vec::new();
     };
 
-    let needs_detail = counter.is_some() || plan.uses_fine_buckets();
+    let needs_detail = counter.is_some();
     let mut usable = Vec::new();
     for mut tier in rollups.tiers_with(&attributes).copied() {
         tier.detail = tier.detail.filter(|_| needs_detail);
@@ -336,6 +336,7 @@ async fn read_from_partition(
                 let reader = RollupReader::open(&head).inspect_err(|error| {
                     tracing::warn!(block = ?id, %error, "cannot decode a rollup; reading the block's stripes instead");
                 })?;
+                let reader = reader.with_histograms(plan.has_buckets());
                 Ok(reader.chunks_with(matching_series(&reader, &plan, handle)?))
             };
             let Ok(selected) = context.workers().run(handle, select).await else {
@@ -418,7 +419,7 @@ mod tests {
             (ReportContent::Failures, 1, 0),
             (ReportContent::Timeline, u32::MAX, 1),
         ] {
-            let set = json!({"version": 2, "revision": revision, "tiers": [tier]});
+            let set = json!({"version": 3, "revision": revision, "tiers": [tier]});
             let set: RollupSet = serde_json::from_value(set).unwrap();
             let request = ServiceReportQuery {
                 selection: &ServiceSelection::default(),

@@ -285,18 +285,35 @@ async fn query_remote_segment(
 
     let cpu = reply.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
     handle.add_cpu_time(Duration::from_nanos(cpu));
+    // A process of release 0.3.0 has Tempo's buckets. It never gets a mask.
+    if wire::has_other_buckets(&reply, plan) {
+        return query_fetched_traces(context, remote, &remote.traces, plan, skip, handle).await;
+    }
+
     let omits_split_roots = mask.is_none() && wire::omits_split_roots(&reply, plan, skip);
     let mut output = wire::decode_reply(context.workers(), reply, Arc::clone(plan), handle).await?;
 
     // A process of release 0.3.0 does not test the split traces for root spans.
     if omits_split_roots {
-        let spans = remote.fetch_spans(context, skip.to_vec(), handle).await?;
-        let mut lease = handle.new_memory_lease();
-        lease.resize(spans.memory())?;
-
-        let (plan, skip) = (Arc::clone(plan), Arc::clone(skip));
-        let split = query_local_segment(context, &Segment::new(spans), plan, skip, handle).await?;
+        let split = query_fetched_traces(context, remote, skip, plan, skip, handle).await?;
         output.result.merge(split.result);
     }
     Ok(output)
+}
+
+/// Evaluates a query in this process on some `traces` of another process's live segment.
+async fn query_fetched_traces(
+    context: &RequestContext,
+    remote: &RemoteSegment,
+    traces: &[TraceFingerprint],
+    plan: &Arc<QueryPlan>,
+    skip: &Arc<Vec<TraceFingerprint>>,
+    handle: &QueryHandle,
+) -> Result<JobOutput, QueryError> {
+    let spans = remote.fetch_spans(context, traces.to_vec(), handle).await?;
+    let mut lease = handle.new_memory_lease();
+    lease.resize(spans.memory())?;
+
+    let (plan, skip) = (Arc::clone(plan), Arc::clone(skip));
+    query_local_segment(context, &Segment::new(spans), plan, skip, handle).await
 }

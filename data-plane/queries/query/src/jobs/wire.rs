@@ -63,6 +63,7 @@ pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto:
             step: metrics.interval.step,
             exemplars: saturating_u32(metrics.options.exemplars),
             max_groups: saturating_u32(metrics.options.max_groups),
+            wants_all_values: true,
         }),
         QueryPlan::List(list) => run_request::Question::List(proto::ListQuestion {
             of: Some(match &list.target {
@@ -179,6 +180,18 @@ pub(super) fn omits_split_roots(
         && matches!(plan, QueryPlan::Search(search) if search.is_search_for_roots())
 }
 
+/// Whether `response` has other buckets than the plan, because it comes from release 0.3.0.
+pub(super) fn has_other_buckets(response: &proto::RunResponse, plan: &QueryPlan) -> bool {
+    !response.has_all_values && plan.has_buckets() && precise_hint(plan).is_none()
+}
+
+fn precise_hint(plan: &QueryPlan) -> Option<bool> {
+    match plan {
+        QueryPlan::Metrics(metrics) => metrics.options.precise,
+        QueryPlan::Search(_) | QueryPlan::List(_) => None,
+    }
+}
+
 fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, QueryError> {
     let (query, _) = plan::parse_query(&metrics.query)?;
     let interval = SteppedTimeRange {
@@ -188,10 +201,14 @@ fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, Qu
     };
     let exemplars = metrics.exemplars as usize;
     // The frontend has already applied the `exemplars` hint, and may have raised the count for a job with a narrowed time range.
-    let options = MetricsOptions {
+    let mut options = MetricsOptions {
         exemplars,
         ..plan::metrics_options(&query, exemplars, metrics.max_groups as usize)
     };
+    // A frontend of release 0.3.0 expects Tempo's buckets by default.
+    if !metrics.wants_all_values {
+        options.precise.get_or_insert(false);
+    }
     plan::CompiledMetrics::new(&query, interval, options).map(QueryPlan::Metrics)
 }
 
@@ -256,7 +273,8 @@ pub(crate) fn encode_output(
         }),
         PartialResult::Metrics(partials) => {
             // A frontend of release 0.3.0 rejects fine buckets without this empty entry.
-            let marker = plan.uses_fine_buckets().then(proto::Accumulated::default);
+            let is_precise = plan.has_buckets() && precise_hint(plan) == Some(true);
+            let marker = is_precise.then(proto::Accumulated::default);
             run_response::Found::Metrics(proto::MetricsFound {
                 accumulated: partials
                     .into_iter()
@@ -281,6 +299,7 @@ pub(crate) fn encode_output(
         // Without it, a frontend of release 0.3.0 repeats a job that has marks.
         applies_marks: true,
         has_split_roots: true,
+        has_all_values: true,
     }
 }
 

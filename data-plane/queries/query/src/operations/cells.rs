@@ -16,6 +16,7 @@ use futures::future::{BoxFuture, join_all, try_join_all};
 use http::StatusCode;
 use serde::de::DeserializeOwned;
 use takt_cells::{CellClient, TenantsByCell};
+use takt_engine::SeriesSource;
 use takt_http::{BodyError, read_body};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::{RequestCategory, TenantId};
@@ -46,6 +47,25 @@ impl<M: prost::Message + Default + DeserializeOwned + 'static> CellResponse for 
             true => serde_json::from_slice(&body).map_err(|error| error.to_string()),
             false => Self::decode(body).map_err(|error| error.to_string()),
         }
+    }
+}
+
+/// The response of another cell to a metrics query.
+#[derive(Debug)]
+pub(crate) struct CellSeries<M> {
+    pub(crate) response: M,
+    pub(crate) source: SeriesSource,
+}
+
+impl<M: CellResponse> CellResponse for CellSeries<M> {
+    fn parse_body(body: Bytes, is_json: bool) -> Result<Self, String> {
+        Ok(Self {
+            response: M::parse_body(body, is_json)?,
+            source: match is_json {
+                true => SeriesSource::Tempo,
+                false => SeriesSource::Takt,
+            },
+        })
     }
 }
 

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use takt_cells::TenantsByCell;
 use takt_engine::{
-    ConfidenceBound, MetricsPlan, PartialMetrics, Series, SteppedTimeRange, Value, evaluate,
+    ConfidenceBound, MetricsPlan, PartialMetrics, Series, SeriesSource, SteppedTimeRange, Value,
+    evaluate,
 };
 use takt_model::{RequestCategory, TenantId, TimeRange, UnixNano};
 use takt_traceql::{Hint, MetricsExpr, MetricsFunction, Query, QueryBody, Static};
@@ -19,7 +20,9 @@ use takt_wire::tempopb::{
     TimeSeries,
 };
 
-use super::cells::{PendingCellRequests, merge, query_other_cells_batch, route_to_cells};
+use super::cells::{
+    CellSeries, PendingCellRequests, merge, query_other_cells_batch, route_to_cells,
+};
 use super::search::{CROSS_CELL_WARNING, respond};
 use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::request;
@@ -28,7 +31,7 @@ use crate::base::response::extend_unique;
 use crate::base::work::{MemoryLease, QueryHandle, with_eval_context};
 use crate::executor::context::RequestContext;
 use crate::merge::{MergedResult, QueryExecution};
-use crate::plan::hints::{self, EXTRAPOLATE};
+use crate::plan::hints::{self, EXTRAPOLATE, PRECISE};
 use crate::plan::partial_result::PartialResult;
 use crate::plan::{self, CompiledMetrics, QueryPlan};
 use undercount::Undercount;
@@ -40,6 +43,7 @@ const SALTED_WARNING: &str = "a sampling policy sets `hash_salt`, so Takt cannot
 const NO_BASE_RATE_WARNING: &str = "no sampling policy keeps a fraction of all traces, so Takt cannot estimate how many traces match no policy; those traces are missing from the counts and the confidence intervals";
 const GAPS_WARNING: &str = "some steps have no value, because they have too few kept traces to compute a confidence interval for the quantile: use a longer step";
 const TWO_CELLS_WARNING: &str = "these values include the cell in `routing.read_also`; spans that were mirrored between the two cells are counted twice";
+const TEMPO_CELL_WARNING: &str = "another cell runs Tempo, which counts only integers and durations, by powers of two, so its part of these values is a rough estimate";
 /// Memory reserved per byte of samples. An 8-byte sample also takes 16 bytes in the message and
 /// about 50 as text.
 const SAMPLE_EXPANSION: usize = 10;
@@ -52,7 +56,7 @@ pub struct MetricsRun {
     context: RequestContext,
     run: QueryExecution,
     /// The requests to other cells, for series that can be merged into the local result.
-    remote: PendingCellRequests<Vec<QueryRangeResponse>>,
+    remote: PendingCellRequests<Vec<CellSeries<QueryRangeResponse>>>,
     /// Reasons for a partial result that were already known when the query was planned.
     missing: Vec<String>,
     request: request::MetricsRequest,
@@ -152,11 +156,14 @@ pub async fn plan_metrics(
     }
     let remote = if request.instant {
         let end = nanos_to_millis(window.end.0);
-        let to_range = move |part: QueryInstantResponse| merge::instant_to_range(end, part);
+        let to_range = move |part: CellSeries<QueryInstantResponse>| CellSeries {
+            response: merge::instant_to_range(end, part.response),
+            source: part.source,
+        };
         query_other_cells_batch(context, &routes, "/api/metrics/query", parts, to_range)
     } else {
         let path = "/api/metrics/query_range";
-        query_other_cells_batch(context, &routes, path, parts, |it: QueryRangeResponse| it)
+        query_other_cells_batch(context, &routes, path, parts, std::convert::identity)
     };
     let run = QueryExecution::start(context, &routes.local, plan).await?;
     Ok(MetricsRun {
@@ -280,7 +287,7 @@ impl MetricsRun {
         }
         for QueryRangeResponse {
             status, message, ..
-        } in answers.iter().flatten()
+        } in answers.iter().flatten().map(|part| &part.response)
         {
             // Several parts of a query may report the same reason or warning.
             if *status == i32::from(PartialStatus::Partial) {
@@ -290,21 +297,32 @@ impl MetricsRun {
             }
         }
         let question = Arc::clone(self.run.query_plan());
+        let plans = question.metrics_plans();
+        if plans.iter().any(MetricsPlan::has_fine_buckets)
+            && answers
+                .iter()
+                .flatten()
+                .any(|it| it.source == SeriesSource::Tempo)
+        {
+            self.warnings.push(TEMPO_CELL_WARNING.to_owned());
+        }
+
         let read = move |handle: &QueryHandle| {
             let metrics = require_metrics(&question)?;
             let (mut partial_result, mut lease) =
                 (PartialResult::empty(&question), handle.new_memory_lease());
             let (mut bytes, mut is_cut) = (0, false);
             for parts in answers {
+                let source = parts.first().map_or(SeriesSource::Takt, |it| it.source);
                 let mut parts = parts.into_iter().map(|part| {
-                    let series = part.series.into_iter();
+                    let series = part.response.series.into_iter();
                     let series =
                         series.map(|series| merge::to_engine_series(series, metrics.interval));
                     series.collect::<Vec<_>>()
                 });
                 let mut partials = Vec::new();
                 for plan in &metrics.plans {
-                    let (partial, cut) = plan.partial_from_series(&mut parts);
+                    let (partial, cut) = plan.partial_from_series(&mut parts, source);
                     bytes += partial.memory();
                     is_cut |= cut;
                     lease.resize(bytes)?;
@@ -465,15 +483,27 @@ fn require_metrics(plan: &QueryPlan) -> Result<&CompiledMetrics, QueryError> {
 fn remote_query_parameters(query: &Query, request: &request::MetricsRequest) -> Vec<Parameters> {
     let mut parts = Vec::new();
     if let QueryBody::Metrics(expr) = &query.body {
-        expr.for_each_query(&mut |query| {
-            parts.extend(takt_engine::metrics::to_mergeable_queries(query))
+        expr.for_each_query(&mut |one| {
+            let mut hints = query.hints.clone();
+            // A quantile is computed from a histogram, which has fine buckets only on request.
+            if matches!(one.function, MetricsFunction::QuantileOverTime(..))
+                && query.hint(PRECISE).is_none()
+            {
+                hints.push(Hint {
+                    name: PRECISE.to_owned(),
+                    value: Static::Bool(true),
+                });
+            }
+            let mergeable = takt_engine::metrics::to_mergeable_queries(one);
+            parts.extend(mergeable.into_iter().map(|part| (part, hints.clone())));
         });
     }
-    let parts = parts.into_iter().map(|part| {
+
+    let parts = parts.into_iter().map(|(part, hints)| {
         let part = Query {
             body: QueryBody::Metrics(MetricsExpr::Query(part)),
             order: None,
-            hints: query.hints.clone(),
+            hints,
         };
         let request = request::MetricsRequest {
             query: part.to_string(),

@@ -33,8 +33,8 @@ const INTERNAL: [&str; 7] = [
 ];
 /// Evaluates a fraction of the traces and scales the counts up.
 const SAMPLE: &str = "sample";
-/// Computes quantiles and histograms from fine buckets.
-const PRECISE: &str = "precise";
+/// Selects the buckets of quantiles and histograms.
+pub(crate) const PRECISE: &str = "precise";
 /// Maximum number of warnings about hints. They must fit into a response header.
 const MAX_WARNINGS: usize = 3;
 

@@ -240,9 +240,6 @@ impl<'a> RollupBuilder<'a> {
             let cell = &mut self.rollup.cells[at as usize].1;
             *durations_for_node_role(&mut cell.parts, node, role) = durations;
         }
-        for (_, cell) in &mut self.rollup.cells {
-            cell.powers = cell.fine_duration_histogram().to_powers_of_two();
-        }
     }
 
     /// Computes [`SpanGroupRollup::variances`], one trace at a time.

@@ -36,6 +36,29 @@ const BOUNDARIES: [u64; 15] = [
     0x7a92_be8a_9243_6616,
 ];
 
+/// For each 32nd of the range from 2^62 to 2^63, the number of [`BOUNDARIES`] below it. No 32nd contains two boundaries.
+const BOUNDARIES_BELOW: [u8; 32] = {
+    let mut counts = [0; 32];
+    let (mut part, mut below) = (0, 0);
+    while part < counts.len() {
+        if below < 15 && BOUNDARIES[below as usize] < (32 + part as u64) << 57 {
+            below += 1;
+        }
+        counts[part] = below;
+        part += 1;
+    }
+    counts
+};
+
+/// How precisely a reader needs the durations of spans.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DurationPrecision {
+    PowerOfTwo,
+    /// Only the [fine bucket](fine_bucket_index) matters.
+    FineBucket,
+    Exact,
+}
+
 /// One bucket of a [`DurationHistogram`]: the count of the spans whose durations are in one range.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct DurationBucket {
@@ -54,7 +77,7 @@ impl DurationBucket {
     }
 }
 
-/// A histogram of span durations. It has either one bucket for each power of two, or 16 (*fine* buckets).
+/// A histogram of span durations. It has 16 *fine* buckets for each power of two.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct DurationHistogram {
     /// The buckets that have spans, by ascending index.
@@ -82,7 +105,7 @@ impl DurationHistogram {
         }
     }
 
-    /// Adds the spans of a histogram that has the same resolution.
+    /// Adds the spans of another histogram.
     pub fn merge(&mut self, other: &Self) {
         if self.buckets.is_empty() {
             return self.buckets.clone_from(&other.buckets);
@@ -116,22 +139,7 @@ impl DurationHistogram {
         }
     }
 
-    /// Converts a fine histogram to a histogram by powers of two. Each fine bucket lies within one power of two.
-    #[must_use]
-    pub fn to_powers_of_two(&self) -> Self {
-        let mut buckets = Vec::<DurationBucket>::new();
-        for bucket in &self.buckets {
-            let index = bucket.index.div_ceil(FINE_PER_POWER);
-            match buckets.last_mut() {
-                Some(last) if last.index == index => last.add(*bucket),
-                _ => buckets.push(DurationBucket { index, ..*bucket }),
-            }
-        }
-        buckets.shrink_to_fit();
-        Self { buckets }
-    }
-
-    /// Adds one span to a fine histogram.
+    /// Adds one span.
     #[inline]
     pub fn record(&mut self, duration: u64, weight: f64) {
         self.add(DurationBucket {
@@ -284,19 +292,43 @@ impl<K: Copy + Eq + Hash> HistogramsBuilder<K> {
 
 /// Returns the index of the bucket for a duration in nanoseconds, in a histogram with 16 buckets for each power of two.
 ///
-/// Bucket i has the durations above 2^((i − 1)/16) and up to 2^(i/16). Bucket 0 has the durations 0 and 1.
+/// Bucket i has the durations above 2^((i − 1)/16) and up to 2^(i/16). The durations 0 and 1 have the buckets 0 and 1.
 #[must_use]
 #[inline]
 pub fn fine_bucket_index(duration: u64) -> u16 {
     if duration < 2 {
-        return 0;
+        return u16::from(duration == 1);
     }
     let duration = duration.min(1 << MAX_POWER);
     let power = u16::from(ceil_log2(duration));
-    // Above 2^62, and at most 2^63.
-    let scaled = duration << (MAX_POWER - power);
-    let below = BOUNDARIES.partition_point(|boundary| *boundary < scaled);
-    (power - 1) * FINE_PER_POWER + 1 + u16::try_from(below).expect("at most 15")
+    // At least 2^62, and below 2^63.
+    let scaled = (duration << (MAX_POWER - power)) - 1;
+
+    let below = BOUNDARIES_BELOW[(scaled >> 57) as usize % 32];
+    let next = BOUNDARIES.get(usize::from(below)).unwrap_or(&u64::MAX);
+    (power - 1) * FINE_PER_POWER + 1 + u16::from(below) + u16::from(*next <= scaled)
+}
+
+/// Returns the smallest n for which the durations of a fine bucket are at most 2^n nanoseconds.
+#[must_use]
+#[inline]
+pub fn power_of_fine_bucket(index: u16) -> u16 {
+    match index {
+        0 | 1 => 0,
+        _ => index.div_ceil(FINE_PER_POWER),
+    }
+}
+
+/// Returns the longest duration in nanoseconds that a fine bucket can have. `index` must not exceed [`MAX_FINE`].
+#[must_use]
+pub fn longest_fine_duration(index: u16) -> u64 {
+    let Some(before) = index.checked_sub(1) else {
+        return 0;
+    };
+    let boundary = BOUNDARIES.get(usize::from(before % FINE_PER_POWER));
+    let longest =
+        boundary.unwrap_or(&(1 << MAX_POWER)) >> (MAX_POWER - 1 - before / FINE_PER_POWER);
+    longest.min(i64::MAX.cast_unsigned())
 }
 
 /// Returns the last of the [`FINE_PER_COARSE`] fine buckets that form one coarse bucket with the fine bucket `index`.
@@ -345,23 +377,17 @@ mod tests {
             assert!((boundary as f64 / expected - 1.0).abs() < 1e-12, "{k}");
         }
         let buckets = [0, 1, 2, 3, 4, 1024, 1025, u64::MAX].map(fine_bucket_index);
-        assert_eq!(buckets, [0, 0, 16, 26, 32, 160, 161, MAX_FINE]);
+        assert_eq!(buckets, [0, 1, 16, 26, 32, 160, 161, MAX_FINE]);
     }
 
     #[test]
-    fn fine_buckets_fold_exactly_into_powers_of_two() {
-        let (mut fine, mut expected) = (DurationHistogram::default(), DurationHistogram::default());
+    fn a_fine_bucket_ends_at_its_boundary_and_lies_within_a_power_of_two() {
         for duration in durations() {
-            let index = u16::from(ceil_log2(duration));
-            assert_eq!(fine_bucket_index(duration).div_ceil(FINE_PER_POWER), index);
-            fine.record(duration, 1.5);
-            expected.add(DurationBucket {
-                index,
-                count: 1,
-                weight: 1.5,
-            });
+            let index = fine_bucket_index(duration);
+            assert_eq!(power_of_fine_bucket(index), ceil_log2(duration).into());
+            assert!(duration <= longest_fine_duration(index), "{duration}");
+            assert!(index == 0 || duration > longest_fine_duration(index - 1));
         }
-        assert_eq!(fine.to_powers_of_two(), expected);
     }
 
     #[test]
@@ -398,7 +424,7 @@ mod tests {
 
     #[test]
     fn a_fine_bucket_is_within_the_stated_error_of_its_durations() {
-        for duration in durations().into_iter().filter(|duration| *duration > 1) {
+        for duration in durations().into_iter().filter(|duration| *duration > 0) {
             let error = fine_bucket_duration(fine_bucket_index(duration)) / duration as f64 - 1.0;
             assert!(error.abs() < 0.022, "{duration} is off by {error}");
         }

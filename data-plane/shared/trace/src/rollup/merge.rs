@@ -123,14 +123,15 @@ fn push_compactly<T>(list: &mut Vec<T>, item: T) -> u32 {
     u32::try_from(position).expect("a rollup has fewer than 2^32 cells and entries")
 }
 
-/// Adds the measures of `other` to `sum`. `nodes` translates the node codes of `other`. Without it, the parts are not added.
+/// Adds the measures of `other` to `sum`. `nodes` translates the node codes of `other`. Without it, the sum has no parts.
 fn add_cell(sum: &mut SpanGroupRollup, other: &SpanGroupRollup, nodes: Option<&[u32]>) {
-    sum.powers.merge(&other.powers);
     if let Some(nodes) = nodes {
         for part in &other.parts {
             durations_for_node_role(&mut sum.parts, nodes[part.node as usize], part.role)
                 .merge(&part.durations);
         }
+    } else {
+        sum.durations.merge(&other.all_durations());
     }
     sum.variances.add(other.variances.to_array());
     sum.exemplar.keep_lower_rank(other.exemplar);

@@ -7,29 +7,17 @@ use crate::span_groups::{SERVICE, SpanExemplar, SpanGroupKey};
 use crate::{SpanColumns, ValueRef};
 
 impl Rollup {
-    /// Returns one synthetic span for each of `keys`, without a duration.
+    /// Returns one synthetic span for each of `keys`. It starts at the end of the key's interval, and has no duration.
     #[must_use]
     pub fn key_rows(&self, keys: impl Iterator<Item = SpanGroupKey>) -> SpanColumns {
-        self.duration_rows(keys.map(|key| (key, 0)))
-    }
-
-    /// Returns one synthetic span for each key and duration. The span starts at the end of the key's interval.
-    #[must_use]
-    pub fn duration_rows(&self, rows: impl Iterator<Item = (SpanGroupKey, u64)>) -> SpanColumns {
         let mut columns = self.empty_columns();
         let trace = columns.traces.find_or_insert(TraceId::default());
-        for (key, duration) in rows {
-            let start = key.minute_end();
-            append_span(
-                &mut columns,
-                &key,
-                trace,
-                SpanExemplar {
-                    start,
-                    duration,
-                    ..SpanExemplar::default()
-                },
-            );
+        for key in keys {
+            let span = SpanExemplar {
+                start: key.minute_end(),
+                ..SpanExemplar::default()
+            };
+            append_span(&mut columns, &key, trace, span);
         }
         columns
     }

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use takt_trace::rollup::DurationPrecision;
 use takt_trace::{Column, Projection, ResourceTable, ScopeTable, SparseColumn};
 
 use super::request::attribute_columns;
@@ -165,9 +166,20 @@ impl ScanRead {
             }
         }
 
+        let stored_precision = match &self.source.tables {
+            Tables::Stored(index) if index.parts.fine_durations.is_some() => {
+                Some(DurationPrecision::FineBucket)
+            }
+            Tables::Stored(_) => Some(DurationPrecision::PowerOfTwo),
+            Tables::Loaded { .. } => None,
+        };
+
         let request = &mut self.request;
         request.is_start_coarse &= is_stored && projection.has(&Column::Start);
-        request.is_duration_coarse &= is_stored && projection.has(&Column::Duration);
+        if stored_precision < Some(request.duration_precision) || !projection.has(&Column::Duration)
+        {
+            request.duration_precision = DurationPrecision::Exact;
+        }
         request.projection = projection;
     }
 
@@ -198,7 +210,7 @@ impl ScanRead {
         };
         let is_replaced = match column.part_of {
             [Column::Start] => request.is_start_coarse,
-            [Column::Duration] => request.is_duration_coarse,
+            [Column::Duration] => request.has_coarse_durations(),
             [Column::Rest] if request.is_rest_only_trace_state => {
                 scope != AttributeScope::Span || !matches!(column.source, ColumnSource::Texts(..))
             }
@@ -326,12 +338,17 @@ impl ScanRead {
             (parts.resource_details, request.has_whole_resources),
             (parts.scopes, request.projection.has(&Column::Scope)),
             (parts.ends, self.has_end_times()),
-            (parts.coarse_durations, request.is_duration_coarse),
+            (parts.coarse_durations, request.has_coarse_durations()),
             (parts.coarse_starts, request.is_start_coarse),
             (parts.roots, self.has_coarse_roots()),
         ] {
             extents.extend(is_needed.then_some(extent));
         }
+        extents.extend(
+            parts
+                .fine_durations
+                .filter(|_| request.has_fine_durations()),
+        );
 
         let keys = self.resource_keys.iter().chain(&self.rare_keys);
         extents.extend(keys.filter_map(|key| key.values.as_ref()?.extent()));

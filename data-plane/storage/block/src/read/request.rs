@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use takt_trace::rollup::DurationPrecision;
 use takt_trace::{Column, Projection};
 
 use crate::index::column_directory::AttributeScope;
@@ -20,8 +21,7 @@ pub struct ScanRequest {
     pub is_rest_only_trace_state: bool,
     /// Whether start times are compared only with whole seconds.
     pub is_start_coarse: bool,
-    /// Whether only the power of two of each duration matters.
-    pub is_duration_coarse: bool,
+    pub duration_precision: DurationPrecision,
     pub traces: TraceDetail,
 }
 
@@ -66,9 +66,17 @@ impl ScanRequest {
             unscoped_keys: BTreeSet::new(),
             is_rest_only_trace_state: false,
             is_start_coarse: false,
-            is_duration_coarse: false,
+            duration_precision: DurationPrecision::Exact,
             traces: TraceDetail::Numbers,
         }
+    }
+
+    pub(super) fn has_coarse_durations(&self) -> bool {
+        self.duration_precision < DurationPrecision::Exact
+    }
+
+    pub(super) fn has_fine_durations(&self) -> bool {
+        self.duration_precision == DurationPrecision::FineBucket
     }
 
     /// Whether the request includes attributes that it does not name.

@@ -182,9 +182,15 @@ impl TableReader<'_> {
             let bytes = self.part("coarse starts", index.parts.coarse_starts)?;
             out.start = coarse::decode_starts(&bytes, total, rows)?;
         }
-        if self.read.request.is_duration_coarse {
-            let bytes = self.part("coarse durations", index.parts.coarse_durations)?;
-            out.duration = coarse::decode_durations(&bytes, total, rows)?;
+        if self.read.request.has_coarse_durations() {
+            let powers = self.part("coarse durations", index.parts.coarse_durations)?;
+            let fractions = match index.parts.fine_durations {
+                Some(extent) if self.read.request.has_fine_durations() => {
+                    Some(self.part("fine durations", extent)?)
+                }
+                _ => None,
+            };
+            out.duration = coarse::decode_durations(&powers, fractions.as_deref(), total, rows)?;
         }
         if let Some(roots) = self.roots()? {
             let ids = [PLACEHOLDER_PARENT, SpanId::default()];

@@ -1,27 +1,32 @@
-//! Encodes the *counts* of a rollup: a *head* with the list of series, and *chunks* with their histograms, variances and exemplars.
+//! Encodes the *counts* of a rollup: a *head* with the list of series, and *chunks* with their cells.
+//!
+//! A chunk has two frames. The first has the totals, variances and exemplars. The second has the duration histograms, which rates
+//! and counts do not read.
 
 use std::ops::Range;
 
 use takt_model::{SpanId, TraceId};
 use takt_trace::rollup::{
-    MAX_POWER, PEER_GROUPINGS, RESOLUTIONS, ResourceGroups, Rollup, RollupDetailLevel,
-    RollupLayout, SpanGroupRollup, Variances, round_up_minute,
+    DurationBucket, DurationHistogram, MAX_POWER, PEER_GROUPINGS, RESOLUTIONS, ResourceGroups,
+    Rollup, RollupDetailLevel, RollupLayout, SpanGroupRollup, Variances, round_up_minute,
 };
 use takt_trace::span_groups::{MINUTE, SpanExemplar, SpanGroupKey};
 
-use super::frame::COUNTS;
-use super::histogram::{non_negative_float, put_histogram, read_histogram};
+use super::frame::{COUNTS, HISTOGRAMS, RollupFrameFormat};
+use super::histogram::{
+    non_negative_float, put_histogram, put_weight, read_histogram, read_weight,
+};
 use super::{Cell, split_into_series};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 use crate::index::tables::{put_dict, read_dict};
 
 /// Minimum encoded size of an entry in the list of series. Used to validate a stored count before allocating.
-const MIN_SERIES_BYTES: usize = 8;
+const MIN_SERIES_BYTES: usize = 9;
 /// Number of low bits of an `f64` variance that are not stored. The remaining 20 bits of the mantissa are rounded up.
 const DROPPED_BITS: u32 = 32;
 
-/// A chunk ends with the series that brings its payload to this size.
+/// A chunk ends with the series that brings the payload of its first frame to this size.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// An entry of the list of series.
@@ -30,65 +35,87 @@ pub(super) struct Series {
     /// The key of the cells, with the minute 0.
     pub(super) key: SpanGroupKey,
     pub(super) cells: usize,
-    /// The bytes that the cells have in their chunk, without and for their exemplars.
-    sizes: [usize; 2],
+    /// The bytes that the cells have in their chunk.
+    sizes: CellFields<usize>,
 }
 
-/// A frame that has the cells of consecutive series.
+/// One value for each of the three fields in which a chunk stores its cells.
+#[derive(Debug, Default)]
+struct CellFields<T> {
+    /// The minutes, totals and variances.
+    measures: T,
+    exemplars: T,
+    histograms: T,
+}
+
+/// The cells of consecutive series.
 #[derive(Debug)]
 pub(super) struct Chunk {
     /// Positions in the list of series.
     pub(super) series: Range<u32>,
-    pub(super) bytes: u32,
+    pub(super) cell_bytes: u32,
+    pub(super) histogram_bytes: u32,
 }
 
-/// Returns the payload of the head for the sorted `cells` of a rollup, and the chunks. `frame` turns a payload into a chunk.
+/// Returns the payload of the head for the sorted `cells` of a rollup, and the frames that follow it. `frame` turns a payload
+/// into a frame.
 pub(super) fn encode(
     rollup: &Rollup,
     cells: &[&Cell],
-    frame: impl Fn(&[u8]) -> Vec<u8>,
+    frame: impl Fn(&RollupFrameFormat, &[u8]) -> Vec<u8>,
 ) -> (Vec<u8>, Vec<Vec<u8>>) {
-    let (mut list, mut chunks) = (ByteWriter::default(), Vec::new());
+    let mut list = ByteWriter::default();
+    let (mut cell_frames, mut histogram_frames) = (Vec::new(), Vec::new());
     let mut remaining = split_into_series(cells).peekable();
     while remaining.peek().is_some() {
-        // Exemplars come last, because the rest compresses better without them.
-        let [mut entries, mut measures, mut exemplars] =
-            std::array::from_fn(|_| ByteWriter::default());
+        let (mut entries, mut fields) =
+            (ByteWriter::default(), CellFields::<ByteWriter>::default());
         let mut count = 0;
         while let Some(series) =
-            remaining.next_if(|_| measures.0.len() + exemplars.0.len() < CHUNK_BYTES)
+            remaining.next_if(|_| fields.measures.0.len() + fields.exemplars.0.len() < CHUNK_BYTES)
         {
-            put_series(&mut entries, &mut measures, &mut exemplars, series);
+            put_series(&mut entries, &mut fields, series);
             count += 1;
         }
-        let chunk = frame(&[measures.0, exemplars.0].concat());
-        list.put_usize(chunk.len());
+
+        // Exemplars come last, because the rest compresses better without them.
+        let cells = frame(&COUNTS, &[fields.measures.0, fields.exemplars.0].concat());
+        let histograms = frame(&HISTOGRAMS, &fields.histograms.0);
+        list.put_usize(cells.len());
+        list.put_usize(histograms.len());
         list.put_usize(count);
         list.put_raw(&entries.0);
-        chunks.push(chunk);
+        cell_frames.push(cells);
+        histogram_frames.push(histograms);
     }
+
     let mut head = ByteWriter::default();
     head.put_varint(rollup.minutes.into());
     put_resources(&mut head, &rollup.resources);
     put_dict(&mut head, &rollup.names);
-    head.put_usize(chunks.len());
+    head.put_usize(cell_frames.len());
     head.put_raw(&list.0);
-    (head.0, chunks)
+    cell_frames.extend(histogram_frames);
+    (head.0, cell_frames)
 }
 
-fn put_series(
-    entries: &mut ByteWriter,
-    measures: &mut ByteWriter,
-    exemplars: &mut ByteWriter,
-    series: &[&Cell],
-) {
-    let (before, mut previous) = ([measures.0.len(), exemplars.0.len()], 0);
+fn put_series(entries: &mut ByteWriter, fields: &mut CellFields<ByteWriter>, series: &[&Cell]) {
+    let CellFields {
+        measures,
+        exemplars,
+        histograms,
+    } = fields;
+    let before = [measures.0.len(), exemplars.0.len(), histograms.0.len()];
+    let mut previous = 0;
     for (key, cell) in series {
         let variances = cell.variances.to_array();
         let is_sampled = variances.iter().any(|it| *it > 0.0);
         measures.put_varint(u64::from(key.minute - previous) * 2 + u64::from(is_sampled));
         previous = key.minute;
-        put_histogram(measures, &cell.powers);
+
+        let durations = cell.all_durations();
+        put_total(measures, &durations);
+        put_histogram(histograms, &durations);
         if is_sampled {
             put_variances(measures, variances);
         }
@@ -101,6 +128,7 @@ fn put_series(
     entries.put_usize(series.len());
     entries.put_usize(measures.0.len() - before[0]);
     entries.put_usize(exemplars.0.len() - before[1]);
+    entries.put_usize(histograms.0.len() - before[2]);
 }
 
 /// Returns the rollup without its cells, its series, and its chunks.
@@ -119,59 +147,82 @@ pub(super) fn read_head(payload: &[u8]) -> Result<(Rollup, Vec<Series>, Vec<Chun
             attributes: Vec::new(),
         })
     };
-    let (count, mut series, mut end) = (input.read_list_length(2)?, Vec::new(), 0);
+    let (count, mut series, mut end) = (input.read_list_length(3)?, Vec::new(), 0);
     let chunks = input.read_list(count, |input| {
-        let (bytes, start) = (input.read_varint32()?, end);
+        let (cell_bytes, histogram_bytes) = (input.read_varint32()?, input.read_varint32()?);
+        let start = end;
         for _ in 0..input.read_list_length(MIN_SERIES_BYTES)? {
             let (resource, name) = (input.read_varint32()?, input.read_varint32()?);
             series.push(Series {
                 key: read_key(input, &rollup, resource, name)?,
                 cells: input.read_varint32()? as usize,
-                sizes: [
-                    input.read_varint32()? as usize,
-                    input.read_varint32()? as usize,
-                ],
+                sizes: CellFields {
+                    measures: input.read_varint32()? as usize,
+                    exemplars: input.read_varint32()? as usize,
+                    histograms: input.read_varint32()? as usize,
+                },
             });
             end += 1;
         }
         Ok(Chunk {
             series: start..end,
-            bytes,
+            cell_bytes,
+            histogram_bytes,
         })
     })?;
     input.expect_end()?;
     Ok((rollup, series, chunks))
 }
 
-/// Appends the cells of a chunk's `series` to `rollup`. Each comes with whether it is wanted.
+/// Appends the cells of a chunk's `series` to `rollup`. Each comes with whether it is wanted. Without the payload of the
+/// `histograms`, all spans are in the first bucket.
 pub(super) fn read_chunk<'a>(
-    payload: &[u8],
+    cells: &[u8],
+    histograms: Option<&[u8]>,
     series: impl Iterator<Item = (&'a Series, bool)> + Clone,
     rollup: &mut Rollup,
 ) -> Result<(), Error> {
-    let mut exemplars = ByteReader::new(COUNTS.name, payload);
-    let measures = exemplars.read_raw(series.clone().map(|(it, _)| it.sizes[0]).sum())?;
+    let mut exemplars = ByteReader::new(COUNTS.name, cells);
+    let measures = exemplars.read_raw(series.clone().map(|(it, _)| it.sizes.measures).sum())?;
     let mut measures = ByteReader::new(COUNTS.name, measures);
+    let mut histograms = histograms.map(|it| ByteReader::new(HISTOGRAMS.name, it));
+
     for (series, is_wanted) in series {
+        let sizes = &series.sizes;
         let parts = [
-            measures.read_raw(series.sizes[0])?,
-            exemplars.read_raw(series.sizes[1])?,
+            measures.read_raw(sizes.measures)?,
+            exemplars.read_raw(sizes.exemplars)?,
         ];
+        let histograms = histograms.as_mut().map(|it| it.read_raw(sizes.histograms));
+        let histograms = histograms.transpose()?;
         if is_wanted {
-            read_cells(parts, series, rollup)?;
+            read_cells(parts, histograms, series, rollup)?;
         }
     }
-    exemplars.expect_end()
+    exemplars.expect_end()?;
+    histograms.map_or(Ok(()), ByteReader::expect_end)
 }
 
-fn read_cells(parts: [&[u8]; 2], series: &Series, rollup: &mut Rollup) -> Result<(), Error> {
+fn read_cells(
+    parts: [&[u8]; 2],
+    histograms: Option<&[u8]>,
+    series: &Series,
+    rollup: &mut Rollup,
+) -> Result<(), Error> {
     let [mut measures, mut exemplars] = parts.map(|it| ByteReader::new(COUNTS.name, it));
+    let mut histograms = histograms.map(|it| ByteReader::new(HISTOGRAMS.name, it));
     let mut key = series.key;
     for _ in 0..series.cells {
         let header = measures.read_varint32()?;
         key.minute = add_minutes(&measures, key.minute, header / 2, rollup.minutes)?;
+        let total = read_total(&mut measures)?;
         let cell = SpanGroupRollup {
-            powers: read_histogram(&mut measures, MAX_POWER)?,
+            durations: match &mut histograms {
+                Some(histograms) => read_histogram(histograms)?,
+                None => DurationHistogram {
+                    buckets: vec![total],
+                },
+            },
             parts: Vec::new(),
             variances: match header % 2 {
                 0 => Variances::default(),
@@ -182,7 +233,27 @@ fn read_cells(parts: [&[u8]; 2], series: &Series, rollup: &mut Rollup) -> Result
         rollup.cells.push((key, cell));
     }
     measures.expect_end()?;
-    exemplars.expect_end()
+    exemplars.expect_end()?;
+    histograms.map_or(Ok(()), ByteReader::expect_end)
+}
+
+fn put_total(out: &mut ByteWriter, durations: &DurationHistogram) {
+    let count = u32::try_from(durations.count()).unwrap_or(u32::MAX);
+    out.put_varint(count.into());
+    put_weight(out, durations.weight(), count.into());
+}
+
+/// Reads the number and the weight of a cell's spans, as the first bucket of a histogram.
+fn read_total(input: &mut ByteReader<'_>) -> Result<DurationBucket, Error> {
+    let count = input.read_varint32()?;
+    if count == 0 {
+        return Err(input.corruption_error("a cell has no spans"));
+    }
+    Ok(DurationBucket {
+        index: 0,
+        count,
+        weight: read_weight(input, count.into())?,
+    })
 }
 
 pub(super) fn put_resources(out: &mut ByteWriter, resources: &ResourceGroups) {

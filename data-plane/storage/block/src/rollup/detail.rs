@@ -1,7 +1,7 @@
-//! Encodes the *detail* part of a rollup: the high-resolution duration histograms of its span groups, and its [`ServiceActivity`].
+//! Encodes the *detail* part of a rollup: the duration histograms of its span groups by service and role, and its [`ServiceActivity`].
 
 use takt_trace::rollup::{
-    ActivityKey, ActivityKind, ActivityMeasures, MAX_FINE, NodeRoleDurations, Rollup,
+    ActivityKey, ActivityKind, ActivityMeasures, DurationHistogram, NodeRoleDurations, Rollup,
     RollupDetailLevel, ServiceActivity, SpanGroupRollup, WeightedCount,
 };
 use takt_trace::services::{Node, NodeKind, NodeTable, SpanWorkKind};
@@ -75,7 +75,9 @@ pub(super) fn read_detail<'a>(
             if position == rollup.cells.len() {
                 rollup.cells.push((key, SpanGroupRollup::default()));
             }
-            rollup.cells[position].1.parts = read_node_role_durations(&mut parts, node_count)?;
+            let cell = &mut rollup.cells[position].1;
+            cell.parts = read_node_role_durations(&mut parts, node_count)?;
+            cell.durations = DurationHistogram::default();
             position += 1;
         }
         parts.expect_end()?;
@@ -150,7 +152,7 @@ fn read_node_role_durations(
                 input.corruption_error("a cell refers to a node or role that does not exist")
             );
         };
-        let durations = read_histogram(input, MAX_FINE)?;
+        let durations = read_histogram(input)?;
         Ok(NodeRoleDurations {
             node,
             role,
@@ -238,7 +240,7 @@ pub(super) fn put_measures(out: &mut ByteWriter, measures: &ActivityMeasures) {
 
 pub(super) fn read_measures(input: &mut ByteReader<'_>) -> Result<ActivityMeasures, Error> {
     let mut measures = ActivityMeasures {
-        durations: read_histogram(input, MAX_FINE)?,
+        durations: read_histogram(input)?,
         ..ActivityMeasures::default()
     };
     let Some(tallies) = measures.tallies.get_mut(..input.read_list_length(2)?) else {

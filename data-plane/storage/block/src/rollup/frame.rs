@@ -3,6 +3,7 @@
 use super::VERSION;
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
+use crate::extent::compress_symbols;
 use crate::zstd_pool::with_decompressor;
 
 /// The CRC-32 of any frame, because a frame ends with the CRC-32 of its other bytes.
@@ -19,28 +20,36 @@ const MAX_PAYLOAD: usize = 1 << 30;
 pub(super) const COUNTS: RollupFrameFormat = RollupFrameFormat {
     name: "rollup",
     magic: *b"TAKTRUP\n",
+    compress,
+};
+pub(super) const HISTOGRAMS: RollupFrameFormat = RollupFrameFormat {
+    name: "rollup histograms",
+    magic: *b"TAKTRUH\n",
+    compress: compress_symbols,
 };
 pub(super) const DETAIL: RollupFrameFormat = RollupFrameFormat {
     name: "rollup detail",
     magic: *b"TAKTRUD\n",
+    compress,
 };
 pub(super) const SUMMARY: RollupFrameFormat = RollupFrameFormat {
     name: "service summary",
     magic: *b"TAKTRUS\n",
+    compress,
 };
 
-/// The frame format of the counts or the detail of a rollup, or of a service summary.
+/// The frame format of one part of a rollup, or of a service summary.
 pub(super) struct RollupFrameFormat {
     /// The part's name in error messages.
     pub(super) name: &'static str,
     magic: [u8; 8],
+    compress: fn(&[u8]) -> Vec<u8>,
 }
 
 impl RollupFrameFormat {
     /// Compresses a payload and returns its frame.
     pub(super) fn encode_frame(&self, payload: &[u8]) -> Vec<u8> {
-        let compressed = zstd::bulk::compress(payload, LEVEL)
-            .expect("the level is valid, and zstd sizes the output buffer");
+        let compressed = (self.compress)(payload);
         let mut out = ByteWriter::default();
         out.put_raw(&self.magic);
         out.put_raw(&VERSION.to_le_bytes());
@@ -80,6 +89,11 @@ impl RollupFrameFormat {
             .filter(|payload| payload.len() == size)
             .ok_or_else(|| damaged("the data does not decompress to its declared size"))
     }
+}
+
+fn compress(payload: &[u8]) -> Vec<u8> {
+    zstd::bulk::compress(payload, LEVEL)
+        .expect("the level is valid, and zstd sizes the output buffer")
 }
 
 /// Returns the size of a frame without its checksum. Readers reject a compression ratio above `MAX_RATIO`, so it may have padding.
@@ -141,8 +155,8 @@ mod tests {
         let frame = COUNTS.encode_frame(&[7; 100]);
         for (at, value, message) in [
             (0, 1_u32, "wrong signature"),
-            (8, 1, "format version"),
-            (8, 3, "format version"),
+            (8, 2, "format version"),
+            (8, 4, "format version"),
             (12, 99, "does not decompress"),
             (12, 101, "does not decompress"),
             (12, 2 << 20, "too large"),

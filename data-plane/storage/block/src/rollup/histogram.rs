@@ -1,6 +1,6 @@
 //! Encodes the histograms and sample weights of a rollup.
 
-use takt_trace::rollup::{DurationBucket, DurationHistogram};
+use takt_trace::rollup::{DurationBucket, DurationHistogram, MAX_FINE};
 
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
@@ -26,15 +26,12 @@ pub(super) fn put_histogram(out: &mut ByteWriter, histogram: &DurationHistogram)
     }
 }
 
-/// Reads a histogram that has at least one bucket and no index above `max_index`.
-pub(super) fn read_histogram(
-    input: &mut ByteReader<'_>,
-    max_index: u16,
-) -> Result<DurationHistogram, Error> {
+/// Reads a histogram that has at least one bucket.
+pub(super) fn read_histogram(input: &mut ByteReader<'_>) -> Result<DurationHistogram, Error> {
     // The header is twice the number of buckets, plus 1 if weights follow. The histogram takes at least that many bytes.
     let header = input.read_list_length(1)?;
     let (length, is_weighted) = (header / 2, header % 2 == 1);
-    if length == 0 || length > usize::from(max_index) + 1 {
+    if length == 0 || length > usize::from(MAX_FINE) + 1 {
         return Err(input.corruption_error("a histogram has no buckets or too many"));
     }
     let unit = is_weighted.then(|| read_weight(input, 0.0)).transpose()?;
@@ -42,7 +39,7 @@ pub(super) fn read_histogram(
     let buckets = input.read_list(length, |input| {
         let index = u16::try_from(input.read_varint()?.saturating_add(next)).unwrap_or(u16::MAX);
         let count = input.read_varint32()?;
-        if index > max_index || count == 0 {
+        if index > MAX_FINE || count == 0 {
             return Err(input.corruption_error("a histogram bucket is empty or out of range"));
         }
         next = u64::from(index) + 1;

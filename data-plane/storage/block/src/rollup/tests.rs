@@ -121,7 +121,7 @@ fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
             let fine = histogram(seed, weights);
             let variance = (fine.weight() - fine.count() as f64).max(0.0).round();
             let cell = SpanGroupRollup {
-                powers: fine.to_powers_of_two(),
+                durations: DurationHistogram::default(),
                 parts: vec![NodeRoleDurations {
                     node: 0,
                     role: SpanWorkKind::Request,
@@ -160,11 +160,31 @@ fn encode_both(rollup: &Rollup) -> [Vec<u8>; 2] {
     [counts, detail.unwrap()]
 }
 
-/// Decodes the payloads of a head, of its only chunk and of a detail.
-fn decode_payloads([head, chunk, detail]: &[Vec<u8>; 3]) -> Result<Rollup, Error> {
-    let [head, chunk] = [head, chunk].map(|payload| COUNTS.encode_frame(payload));
+/// Decodes the payloads of a head, of the two frames of its only chunk and of a detail.
+fn decode_payloads([head, cells, histograms, detail]: &[Vec<u8>; 4]) -> Result<Rollup, Error> {
+    let [head, cells] = [head, cells].map(|payload| COUNTS.encode_frame(payload));
+    let histograms = HISTOGRAMS.encode_frame(histograms);
+    let chunk = |extent: Extent| match extent.offset == head.len() as u64 {
+        true => Some(&cells[..]),
+        false => Some(&histograms[..]),
+    };
     let detail = DETAIL.encode_frame(detail);
-    RollupReader::open(&head)?.read_series(|_| true, |_| Some(&chunk), Some(&detail))
+    RollupReader::open(&head)?.read_series(|_| true, chunk, Some(&detail))
+}
+
+#[test]
+fn totals_are_read_without_the_frames_of_the_histograms() {
+    let rollup = generate(200, 30, SampleWeights::Mixed);
+    let counts = encode(&rollup);
+    let open = |needs| RollupReader::open(&counts).unwrap().with_histograms(needs);
+    let chunks = open(false).chunks_with(|_| true);
+    assert_eq!(open(true).chunks_with(|_| true).len(), 2 * chunks.len());
+
+    let chunk = |extent| chunk_within(&counts, extent).filter(|_| chunks.contains(&extent));
+    let read = open(false).read_series(|_| true, chunk, None).unwrap();
+
+    let totals = |it: &Rollup| Vec::from_iter(it.cells.iter().map(|it| (it.0, it.1.total())));
+    assert_eq!(totals(&read), totals(&rollup));
 }
 
 #[test]
@@ -211,7 +231,7 @@ fn only_the_chunks_of_the_wanted_series_are_needed() {
     let names = reader.series_rows().name;
     let is_wanted = |at: u32| [1, 29].contains(&names[at as usize]);
     let chunks = reader.chunks_with(is_wanted);
-    assert!(chunks.len() == 2 && reader.chunks_with(|_| true).len() > 4);
+    assert!(chunks.len() == 4 && reader.chunks_with(|_| true).len() > 6);
 
     let chunk = |extent: Extent| {
         let bytes = chunk_within(&stored.counts, extent).filter(|_| chunks.contains(&extent));
@@ -424,7 +444,7 @@ fn a_set_offers_only_the_rollups_that_have_the_attributes() {
     assert!(set.predates_any(&["other".to_owned()]));
 
     let later: RollupSet =
-        serde_json::from_str(&json.replace("\"version\":2", "\"version\":3")).unwrap();
+        serde_json::from_str(&json.replace("\"version\":3", "\"version\":4")).unwrap();
     assert!(later.tiers_with(&[]).next().is_none());
     assert!(!later.is_outdated() && !later.predates_any(&["other".to_owned()]));
 }
@@ -448,9 +468,10 @@ fn every_truncation_and_every_changed_byte_is_detected() {
 fn a_damaged_payload_is_rejected_or_safe_to_use() {
     let payloads_of = |rollup: &Rollup| {
         let cells = sorted_cells(rollup);
-        let (head, chunks) = counts::encode(rollup, &cells, <[u8]>::to_vec);
+        let (head, frames) = counts::encode(rollup, &cells, |_, payload| payload.to_vec());
+        let [cell_frame, histograms] = frames.try_into().unwrap();
         let detail = encode_detail_payload(rollup, &cells, &head);
-        [head, chunks.concat(), detail]
+        [head, cell_frame, histograms, detail]
     };
     let rollup = generate(2, 2, SampleWeights::Mixed);
     let payloads = payloads_of(&rollup);
@@ -460,7 +481,7 @@ fn a_damaged_payload_is_rejected_or_safe_to_use() {
                 let mut damaged = payloads.clone();
                 damaged[part][at] = byte;
                 let checksum = crc32fast::hash(&damaged[0]);
-                damaged[2][..4].copy_from_slice(&checksum.to_le_bytes());
+                damaged[3][..4].copy_from_slice(&checksum.to_le_bytes());
                 let Ok(decoded) = decode_payloads(&damaged) else {
                     continue;
                 };

@@ -1,7 +1,10 @@
-//! The coarse columns: start times to the second, durations to the power of two, and a bit for
-//! spans without a parent ID. Most metrics queries need no more.
+//! The coarse columns: start times to the second, durations to the power of two or to the fine
+//! bucket, and a bit for spans without a parent ID. Most metrics queries need no more.
 
 use takt_model::SpanId;
+use takt_trace::rollup::{
+    FINE_PER_POWER, fine_bucket_index, longest_fine_duration, power_of_fine_bucket,
+};
 
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
@@ -112,27 +115,60 @@ fn to_words(bytes: &[u8]) -> Vec<u64> {
     words
 }
 
-/// Encodes each duration as the smallest n for which it is at most 2^n nanoseconds.
-#[expect(clippy::cast_possible_truncation, reason = "at most 64")]
-pub(super) fn encode_durations(durations: &[u64]) -> Vec<u8> {
-    let power = |nanos: &u64| (u64::BITS - nanos.saturating_sub(1).leading_zeros()) as u8;
-    durations.iter().map(power).collect()
+/// Returns two columns. The first has a byte for each duration: the smallest n for which it is at
+/// most 2^n nanoseconds. The second has four bits, which select its fine bucket within that power.
+#[expect(clippy::cast_possible_truncation, reason = "at most 63")]
+pub(super) fn encode_durations(durations: &[u64]) -> [Vec<u8>; 2] {
+    let mut powers = Vec::with_capacity(durations.len());
+    let mut fractions = vec![0; durations.len().div_ceil(2)];
+    for (row, nanos) in durations.iter().enumerate() {
+        let bucket = fine_bucket_index(*nanos);
+        let power = power_of_fine_bucket(bucket);
+        powers.push(power as u8);
+        fractions[row / 2] |= ((bucket - first_fine_bucket(power)) as u8) << (row % 2 * 4);
+    }
+    [powers, fractions]
 }
 
-/// Returns the shortest duration in the power of two of each of `rows`, which are below `total`.
-pub(crate) fn decode_durations(powers: &[u8], total: u32, rows: &[u32]) -> Result<Vec<u64>, Error> {
-    if powers.len() != total as usize || powers.iter().fold(0, |all, power| all | power) > 63 {
+fn first_fine_bucket(power: u16) -> u16 {
+    let below = power.checked_sub(1);
+    below.map_or(0, |below| below * FINE_PER_POWER + 1)
+}
+
+/// Returns a duration for each of `rows`, which are below `total`. It has the same power of two as
+/// the exact one, and with `fractions` also the same fine bucket.
+pub(crate) fn decode_durations(
+    powers: &[u8],
+    fractions: Option<&[u8]>,
+    total: u32,
+    rows: &[u32],
+) -> Result<Vec<u64>, Error> {
+    if powers.len() != total as usize
+        || powers.iter().fold(0, |all, power| all | power) > 63
+        || fractions.is_some_and(|it| it.len() != powers.len().div_ceil(2))
+    {
         return Err(Error::corrupt_index(
             DURATIONS,
-            "it does not have one power of two for each row",
+            "it does not have one duration for each row",
         ));
     }
-    let shortest: [u64; 64] =
-        std::array::from_fn(|power| power.checked_sub(1).map_or(0, |half| (1 << half) + 1));
-    Ok(rows
-        .iter()
-        .map(|row| shortest[usize::from(powers[*row as usize] % 64)])
-        .collect())
+
+    let mut longest = [[0; FINE_PER_POWER as usize]; 64];
+    for (power, durations) in (0..).zip(&mut longest) {
+        for (bucket, duration) in (first_fine_bucket(power)..).zip(durations) {
+            *duration = longest_fine_duration(bucket);
+        }
+    }
+
+    let rows = rows.iter().map(|row| *row as usize);
+    let in_power = |row: usize| &longest[usize::from(powers[row] % 64)];
+    Ok(match fractions {
+        Some(fractions) => {
+            let fraction = |row: usize| usize::from(fractions[row / 2] >> (row % 2 * 4) & 15);
+            rows.map(|row| in_power(row)[fraction(row)]).collect()
+        }
+        None => rows.map(|row| in_power(row)[15]).collect(),
+    })
 }
 
 /// Encodes a bit for each span, which is set if its parent ID is zero.
@@ -201,12 +237,23 @@ mod tests {
     }
 
     #[test]
-    fn a_coarse_duration_is_the_shortest_with_the_same_power_of_two() {
-        let exact = [0, 1, 2, 3, 4, 5, 1024, 1025, i64::MAX.cast_unsigned()];
-        let coarse = decode_durations(&encode_durations(&exact), 9, &Vec::from_iter(0..9)).unwrap();
-        assert_eq!(coarse, [0, 0, 2, 3, 3, 5, 513, 1025, (1 << 62) + 1]);
-        assert!(
-            decode_durations(&[64], 1, &[]).is_err() && decode_durations(&[1], 2, &[]).is_err()
-        );
+    fn a_coarse_duration_has_the_same_bucket_as_the_exact_one() {
+        let random = (0..2000).map(|n| takt_trace::span_groups::mix_bits(n) >> 1 >> (n % 63));
+        let exact = Vec::from_iter((0..100).chain(random).chain([i64::MAX.cast_unsigned()]));
+        let total = u32::try_from(exact.len()).unwrap();
+        let rows = Vec::from_iter(0..total);
+        let [powers, fractions] = encode_durations(&exact);
+        let buckets = |all: &[u64]| Vec::from_iter(all.iter().copied().map(fine_bucket_index));
+
+        let fine = decode_durations(&powers, Some(&fractions), total, &rows).unwrap();
+        assert_eq!(buckets(&fine), buckets(&exact));
+
+        let coarse = decode_durations(&powers, None, total, &rows).unwrap();
+        let power = |nanos: &u64| nanos.next_power_of_two();
+        assert!(coarse.iter().map(power).eq(exact.iter().map(power)));
+
+        assert!(decode_durations(&[64], None, 1, &[]).is_err());
+        assert!(decode_durations(&[1], None, 2, &[]).is_err());
+        assert!(decode_durations(&[1], Some(&[]), 1, &[]).is_err());
     }
 }

@@ -66,7 +66,7 @@ impl EncodedStripe<'_> {
             out.put_raw(&services.0);
         }
 
-        let durations = compress_symbols(&coarse::encode_durations(&spans.duration));
+        let [powers, fractions] = coarse::encode_durations(&spans.duration);
         let starts = coarse::encode_starts(&spans.start).map(|it| parts.frame(&it));
         let index_parts = IndexParts {
             trace_ids: sections.trace_ids.clone(),
@@ -74,7 +74,8 @@ impl EncodedStripe<'_> {
             resource_details: sections.resource_details,
             scopes: sections.scopes,
             ends: sections.ends,
-            coarse_durations: parts.append(&durations),
+            fine_durations: Some(parts.append(&compress_symbols(&fractions))),
+            coarse_durations: parts.append(&compress_symbols(&powers)),
             coarse_starts: parts.append(&starts.concat()),
             roots: parts.compress(&coarse::encode_roots(&spans.parent_id)),
         };

@@ -117,7 +117,7 @@ fn version_3_is_read_and_the_writer_still_makes_it() {
         // The stored block has rollups of version 1, which readers ignore.
         assert!(then.rollup.is_none());
         let cells = &now.rollup.as_ref().unwrap().cells;
-        let counted: u64 = cells.iter().map(|(_, cell)| cell.powers.count()).sum();
+        let counted: u64 = cells.iter().map(|(_, cell)| cell.total().count).sum();
         assert_eq!(counted, spans.len() as u64);
     }
 }

@@ -245,7 +245,7 @@ fn max_tier_bytes(minutes: u32, max_bytes: usize) -> usize {
 
 /// Reduces a rollup to `max_bytes` of memory. Returns false if that is not possible.
 ///
-/// The detail takes most of the memory, so it goes before the attributes. The rollup by hour keeps
+/// Only analyses read the detail, so it goes before the attributes. The rollup by hour keeps
 /// it, because analyses read their history from there.
 fn shrink_memory(tier: &mut RollupMerger, max_bytes: usize) -> bool {
     while tier.memory() > max_bytes {
@@ -316,7 +316,6 @@ mod tests {
                 minute,
             };
             let cell = SpanGroupRollup {
-                powers: part.durations.to_powers_of_two(),
                 parts: vec![part.clone()],
                 exemplar: SpanExemplar {
                     start: key.minute_end(),
@@ -339,7 +338,7 @@ mod tests {
         let counts = |builder: &BlockRollupBuilder| {
             Vec::from_iter(builder.tiers.iter().map(|tier| {
                 let cells = tier.sum().cells.iter();
-                let spans: u64 = cells.map(|(_, cell)| cell.powers.count()).sum();
+                let spans: u64 = cells.map(|(_, cell)| cell.total().count).sum();
                 (tier.sum().minutes, spans)
             }))
         };
@@ -383,7 +382,7 @@ mod tests {
         assert_eq!(minutes(&[]), [1, 1, 10, 60]);
         assert_eq!(minutes(&["cloud.region"]), [1, 10, 60]);
         let smaller = takt_block::rollup::decode(&set.tiers[1].counts, None).unwrap();
-        let spans: u64 = smaller.cells.iter().map(|(_, it)| it.powers.count()).sum();
+        let spans: u64 = smaller.cells.iter().map(|(_, it)| it.total().count).sum();
         assert_eq!((smaller.span_group_count(), spans), (600, 120_000));
     }
 
@@ -391,7 +390,20 @@ mod tests {
     fn a_rollup_that_exceeds_its_memory_loses_its_detail_first() {
         let tiers = |max_bytes| {
             let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), max_bytes);
-            builder.add(&busy_stripe());
+            // Each of five versions of the service has its own part in every cell.
+            let mut stripe = busy_stripe();
+            let rollup = stripe.rollup.as_mut().unwrap();
+            for version in 1..5 {
+                let node = rollup.activity.nodes.intern(&Node {
+                    version: version.to_string(),
+                    ..Node::new(NodeKind::Service, "shop")
+                });
+                for (_, cell) in &mut rollup.cells {
+                    let part = cell.parts[0].clone();
+                    cell.parts.push(NodeRoleDurations { node, ..part });
+                }
+            }
+            builder.add(&stripe);
             Vec::from_iter(
                 builder
                     .finish(u64::MAX)
@@ -400,10 +412,10 @@ mod tests {
                     .map(|it| (it.minutes, it.detail.is_some())),
             )
         };
-        assert_eq!(tiers(2 << 20), [(1, true), (10, true), (60, true)]);
-        assert_eq!(tiers(500 << 10), [(1, false), (10, true), (60, true)]);
-        assert_eq!(tiers(120 << 10), [(10, false), (60, true)]);
-        assert_eq!(tiers(48 << 10), [(60, true)]);
+        assert_eq!(tiers(8 << 20), [(1, true), (10, true), (60, true)]);
+        assert_eq!(tiers(2 << 20), [(1, false), (10, true), (60, true)]);
+        assert_eq!(tiers(500 << 10), [(10, false), (60, true)]);
+        assert_eq!(tiers(160 << 10), [(60, true)]);
     }
 
     /// Returns one minute of the load generator's shop, with an eighth of its spans, cells and activity entries.
@@ -414,7 +426,6 @@ mod tests {
         key.minute = minute;
         cell.exemplar.start = key.minute_end();
         cell.parts[0].durations.buckets.drain(..35);
-        cell.powers = cell.parts[0].durations.to_powers_of_two();
         let mut measures = ActivityMeasures {
             durations: cell.parts[0].durations.clone(),
             ..ActivityMeasures::default()
@@ -474,7 +485,7 @@ mod tests {
                     ..SpanGroupKey::default()
                 };
                 let mut cell = SpanGroupRollup::default();
-                cell.powers.record(1, 1.0);
+                cell.durations.record(1, 1.0);
                 cell.exemplar.start = key.minute_end();
                 rollup.cells.push((key, cell));
             }

@@ -6,7 +6,6 @@ import {
   selectedFields,
   spanFilterOnly,
   withGrouping,
-  withPreciseHint,
   withSelectedFields,
 } from "../../../traceql/query";
 import { IconButton, Select } from "../../../ui/controls";
@@ -44,7 +43,7 @@ export function QueryBuilder({ scope: { query, range, tenant, onQuery } }: { sco
     if (next === "traces") onQuery({ ...spans, order: query.order });
     else if (next === "spans")
       onQuery(withSelectedFields({ ...spans, order: query.order }, [SERVICE_FIELD, "name", "status"]));
-    else onQuery(withPreciseHint({ ...spans, metric: withGrouping(next, grouping) }, next.startsWith("quantile")));
+    else onQuery({ ...spans, metric: withGrouping(next, grouping) });
   };
   const group = grouping.join(", ");
   const groups = [...new Set([...COMMON_FIELDS.keys(), ...attributes, group])].filter(Boolean);

@@ -6,7 +6,6 @@ import { withFieldValues } from "../../../traceql/filter";
 import {
   callArguments,
   groupingFields,
-  isPrecise,
   printQuery,
   type Query,
   spanFilterOnly,
@@ -175,9 +174,6 @@ export function SeriesChart({ scope, result, metric }: { scope: SearchScope; res
       <ResultNotes
         notes={[
           rows.length > MAX_LINES && `The chart shows the ${MAX_LINES} largest of ${rows.length} series.`,
-          metric.startsWith("quantile") &&
-            !isPrecise(query) &&
-            "Percentiles are estimated from buckets that double in size. For durations, `with (precise=true)` uses finer buckets.",
         ]}
       />
       <div ref={scroller} className={page.body}>

@@ -40,6 +40,13 @@ test("a heat map has a row for each bucket, including the empty ones between the
   expect(region).toEqual({ from: 60, to: 120, min: 1, max: 8, count: 8 });
 });
 
+test("a heat map counts zero and negative values in its lowest row", () => {
+  const series = [8, 0, -2].map((upper) => ({ labels: bucket(upper), samples: [sample(60, 1)] }));
+  const grid = toHeatMapGrid({ start: 0, end: 60, step: 60 }, series, "span.size")!;
+  expect(grid.bounds).toEqual([2, 4, 8]);
+  expect(grid.counts.map((row) => row.reduce((a, b) => a + b))).toEqual([2, 1]);
+});
+
 test("a duration is written with three digits and a unit", () => {
   expect([0.134217728, 2.147483648, 0.000065536].map(durationLiteral)).toEqual(["134ms", "2.15s", "65.5us"]);
 });

@@ -57,6 +57,9 @@ export function lineColours(names: readonly string[], colours: number): string[]
   return fixed.map((colour) => colour ?? free.shift() ?? "--line");
 }
 
+/** The largest power of two that is a finite number. */
+const MAX_POWER = 1023;
+
 /** Returns the upper bound of a histogram's bucket. */
 export const bucketUpperBound = ({ labels }: { labels?: Attribute[] }) =>
   labels?.find(({ key }) => key === "__bucket")?.value.doubleValue ?? 0;
@@ -64,14 +67,21 @@ export const bucketUpperBound = ({ labels }: { labels?: Attribute[] }) =>
 /**
  * Builds a heat map from the series of `histogram_over_time(field)`. Returns nothing if they count no spans.
  * Each row ends at a power of two, as the buckets do. The finer buckets of a precise histogram share rows.
+ * The axis is logarithmic, so all values up to zero, and durations up to a nanosecond, share a row below the others.
  */
 export function toHeatMapGrid(steps: SteppedRange, series: TimeSeries[], field: string): HeatMapGrid | undefined {
   const times = stepEnds(steps);
   // Durations are bucketed in nanoseconds, but reported in seconds.
   const unit = isDurationField(field) ? 1e-9 : 1;
-  const buckets = series
-    .map((one) => ({ power: Math.ceil(Math.log2(bucketUpperBound(one) / unit) - 1e-9), values: valuesAt(times, one) }))
-    .filter(({ power, values }) => Number.isFinite(power) && values.some(Boolean));
+  const counted = series
+    .map((one) => ({ upper: Number(bucketUpperBound(one)) / unit, values: valuesAt(times, one) }))
+    .filter(({ values }) => values.some(Boolean));
+
+  const isOnAxis = (upper: number) => upper > (isDurationField(field) ? 1.01 : 0);
+  const powerOf = (upper: number) => Math.min(Math.ceil(Math.log2(upper) - 1e-9), MAX_POWER);
+  const onAxis = counted.filter(({ upper }) => isOnAxis(upper)).map(({ upper }) => powerOf(upper));
+  const belowAxis = onAxis.length > 0 ? Math.min(...onAxis) - 1 : 0;
+  const buckets = counted.map(({ upper, values }) => ({ power: isOnAxis(upper) ? powerOf(upper) : belowAxis, values }));
   if (buckets.length === 0) return undefined;
   const powers = buckets.map(({ power }) => power);
   const lowest = Math.min(...powers);

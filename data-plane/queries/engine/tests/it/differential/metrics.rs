@@ -26,7 +26,7 @@ pub(crate) fn ask(
         extrapolate: false,
         sample: None,
         bound: None,
-        precise: false,
+        precise: None,
         by_end_time: false,
     };
     let mut plans = Vec::new();

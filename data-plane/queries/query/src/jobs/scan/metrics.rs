@@ -9,6 +9,7 @@ use takt_block::{ScanIndex, ScanRequest, ScannedSpans, TraceDetail};
 use takt_engine::metrics::{compute_partial_without_exemplars, select_exemplars};
 use takt_engine::{Bitmap, EvalAborted, EvalContext, MetricsPlan, PartialMetrics};
 use takt_model::TimeRange;
+use takt_trace::rollup::DurationPrecision;
 use takt_trace::span_groups::mix_bits;
 use takt_trace::{Column, Projection, SpanColumns};
 use takt_traceql::MetricsFunction;
@@ -147,9 +148,10 @@ fn request_for_counts(
         TraceDetail::None
     };
 
+    let precision = plans().map(MetricsPlan::duration_precision).max();
     ScanRequest {
         is_start_coarse: !plans().any(MetricsPlan::needs_exact_starts),
-        is_duration_coarse: !plans().any(MetricsPlan::needs_exact_durations),
+        duration_precision: precision.unwrap_or(DurationPrecision::Exact),
         ..fields.request(
             columns.fold(Projection::only([]), Projection::union),
             traces,

@@ -618,7 +618,7 @@ fn few_rows_need_one_chunk_of_each_column_and_coarse_times_need_none() {
 
     let coarse = ScanRequest {
         is_start_coarse: true,
-        is_duration_coarse: true,
+        duration_precision: takt_trace::rollup::DurationPrecision::PowerOfTwo,
         traces: TraceDetail::None,
         ..times
     };
