@@ -208,7 +208,7 @@ pub(super) const FIELDS: &[TextOverrideDefinition] = &[
         FLAG,
         check_boolean,
         "Whether to read the sample rate from the W3C trace state to scale the metrics.",
-    ).with_default("false"),
+    ).with_default("true"),
     define_user_override(
         "metrics_generator.processor.span_metrics.histogram_buckets",
         LIST,
@@ -268,7 +268,7 @@ pub(super) const FIELDS: &[TextOverrideDefinition] = &[
         FLAG,
         check_boolean,
         "Whether to read the sample rate from the W3C trace state to scale the metrics.",
-    ).with_default("false"),
+    ).with_default("true"),
     define_user_override(
         "metrics_generator.processor.host_info.host_identifiers",
         LIST,

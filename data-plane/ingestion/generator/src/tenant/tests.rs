@@ -302,7 +302,6 @@ fn a_sampled_span_stands_for_others_but_for_their_size() {
     let mut world = World::new(&[
         "processors=span-metrics",
         NAME_ONLY,
-        "spans.enable_tracestate_span_multiplier=true",
         "spans.span_multiplier_key=p",
     ]);
     let by_state = Span {
