@@ -23,6 +23,7 @@ use tempfile::TempDir;
 
 use super::golden::{agree, recorded_sample};
 use super::maintenance::{TENANT, jobs};
+use super::sampling::traffic::is_in_sampled_half;
 use super::{
     AT_ONCE, FREQUENT_JOBS, FREQUENT_REPORTS, UNBOUNDED, binary, directory, shop, shop_requests,
 };
@@ -352,9 +353,8 @@ async fn sampling_policies_shard_sizes_and_redactions_apply_to_all_processes() {
     b.run().await.unwrap();
     settle(&[&a, &b]).await.unwrap();
 
-    // The policy keeps a trace if the last 56 bits of its ID are in the upper half of their range.
     let mut kept = trace_sizes(&corpus, 0..2);
-    kept.retain(|id, _| id.as_bytes()[18] >= b'8');
+    kept.retain(|id, _| is_in_sampled_half(id));
     let kept: u64 = kept.values().sum();
     assert_eq!(complete_count(&a, " with (extrapolate=false)").await, kept);
     let dropped = complete_count(&b, " with (extrapolate=false, dropped=true)").await;

@@ -11,6 +11,7 @@ use takt_testkit::{
 };
 
 use super::cluster::{count, finds};
+use super::sampling::traffic::is_in_sampled_half;
 use super::{UNBOUNDED, binary, directory, send, shop_requests, wait_for_problems};
 
 async fn has_problem(server: &Server, kind: &str) {
@@ -128,7 +129,7 @@ async fn a_process_that_has_lost_its_view_samples_only_when_it_has_one_again() {
     control.server.run().await.expect("it starts again");
     settle(&[&control.server, &data]).await.unwrap();
     let traces = spans_by_trace(&corpus.request(0, ReplayOptions::default())).unwrap();
-    let kept = traces.iter().filter(|(id, _)| id.as_bytes()[18] >= b'8');
+    let kept = traces.iter().filter(|(id, _)| is_in_sampled_half(id));
     let kept = kept.map(|(_, spans)| *spans as u64).sum();
     let found = count(&data, " with (extrapolate=false)").await.unwrap();
     assert_eq!(found, (kept, None));

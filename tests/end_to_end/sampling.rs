@@ -21,13 +21,13 @@ use std::process::{Command, Output};
 use prost::Message as _;
 use serde_json::{Value, json};
 use takt_testkit::spans::StatusCode;
-use takt_testkit::spans::prelude::ExportTraceServiceRequest;
+use takt_testkit::spans::prelude::{ExportTraceServiceRequest, Span};
 use takt_testkit::{Corpus, ReplayOptions, Server, TIMEOUT, Work};
 use tempfile::TempDir;
 
 use super::access::{run_script, shell_examples};
 use super::{UNBOUNDED, binary, complaint, directory, shop_requests, start};
-use traffic::{SPANS_PER_TRACE, TestTrace, kept_spans, send_traces, test_traces};
+use traffic::{SPANS_PER_TRACE, TestTrace, kept_spans, send_spans, send_traces, test_traces};
 
 const TENANT: &str = "single-tenant";
 
@@ -224,6 +224,24 @@ async fn kept_spans_record_their_sample_rate_and_metrics_extrapolate_from_it() {
         let marked = body.to_string().matches(state).count() as u64;
         assert_eq!(marked, SPANS_PER_TRACE, "{body}");
     }
+}
+
+#[tokio::test]
+async fn a_sample_rate_applies_to_trace_ids_that_end_in_a_timestamp() {
+    const MICROS: u64 = 1_760_000_000_000_000;
+    let dir = directory();
+    let server = start_with_tenant(&dir, QUICK).await;
+    create_policy(&server, "tenth", percent_rule(10)).await;
+
+    let spans = (1..=1000_u64).map(|number| Span {
+        trace_id: [number.to_be_bytes(), (MICROS + number).to_be_bytes()].concat(),
+        ..TestTrace(number).root()
+    });
+    send_spans(&server, spans).await;
+
+    let kept = stored_spans(&server).await;
+    assert!((70..130).contains(&kept), "{kept}");
+    assert_eq!(count_spans(&server, "").await, 10 * kept);
 }
 
 #[tokio::test]

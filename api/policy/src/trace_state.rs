@@ -65,7 +65,8 @@ impl RecordedDecision {
     /// Whether metrics must ignore the span, which can be the case only if it was dropped and later restored.
     ///
     /// Metrics ignore a span that a user restored. They also ignore a restored span that random sampling had dropped,
-    /// because the kept spans are weighted to stand for it, so it would count twice.
+    /// because the kept spans are weighted to stand for it, so it would count twice. Random sampling does not apply to
+    /// a late span that a policy always keeps, so its recorded threshold is [`Threshold::NEVER`].
     #[must_use]
     pub fn is_excluded_from_metrics(&self) -> bool {
         self.restored.is_some_and(|back| {

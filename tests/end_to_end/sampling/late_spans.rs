@@ -76,8 +76,8 @@ async fn a_late_error_restores_its_trace_even_after_a_crash() {
     assert!(explanation["version"].is_u64(), "{explanation}");
     assert_stored_after_restores(&server, 3).await;
 
-    // The traces that `half` keeps already stand for this one, so it has no weight.
-    assert_eq!(count_spans(&server, "").await, 0);
+    // Only the error counts, because the traces that `half` keeps stand for the earlier spans.
+    assert_eq!(count_spans(&server, "").await, 1);
 
     // In a backtest, late spans do not count towards `span_count`, but can restore a trace.
     let policies = "
@@ -86,6 +86,26 @@ async fn a_late_error_restores_its_trace_even_after_a_crash() {
     let report = simulate(&server, policies, &[]);
     assert!(report.contains("long: keeps 0,"), "{report}");
     assert!(report.contains("errors: keeps 1,"), "{report}");
+}
+
+#[tokio::test]
+async fn a_late_error_counts_once_whether_its_trace_was_kept_or_dropped() {
+    let dir = directory();
+    let server = start_sampling(&dir, QUICK).await;
+    let traces = [("dropped", TRACE), ("kept", TestTrace::KEPT_BY_HALF)];
+    send_spans(&server, traces.map(|(_, trace)| trace.root())).await;
+    server.settle().await.unwrap();
+
+    let errors = traces.map(|(name, trace)| trace.child(2).named(name).failed("declined"));
+    send_spans(&server, errors).await;
+    wait_until_kept(&server, TRACE, 2).await;
+    assert_stored_after_restores(&server, 4).await;
+
+    for (name, expected) in [("dropped", 1.0), ("kept", 1.0), ("checkout", 2.0)] {
+        let query = format!(r#"{{ name = "{name}" }} | count_over_time()"#);
+        let response = get_json(&server, &format!("/api/metrics/query?since=1h&q={query}")).await;
+        assert_eq!(response["series"][0]["value"], expected, "{response}");
+    }
 }
 
 #[tokio::test]

@@ -5,6 +5,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use takt_kit::{Clock as _, SystemClock};
+use takt_model::TraceId;
+use takt_sampling::trace_randomness;
 use takt_testkit::Server;
 use takt_testkit::spans::prelude::*;
 use takt_trace::span_groups::mix_bits;
@@ -49,12 +51,13 @@ impl TestTrace {
 
     fn numeric_id(self) -> u128 {
         let high = u128::from(mix_bits(self.0 + 1));
-        let low = u128::from(mix_bits(!self.0));
-        let mut id = (high << 64 | low).to_be_bytes();
+        let wanted = if self.is_in_half() { 0xf } else { 0x1 };
 
-        // A sampler compares the last seven bytes with its threshold.
-        id[9] = if self.is_in_half() { 0xf0 } else { 0x10 };
-        u128::from_be_bytes(id)
+        // Search for an ID whose randomness begins with the wanted digit.
+        let mut ids = (0..1000_u64)
+            .map(|attempt| high << 64 | u128::from(mix_bits(!self.0 ^ (attempt << 32))));
+        ids.find(|id| trace_randomness(TraceId(id.to_be_bytes()), [""]) >> 52 == wanted)
+            .unwrap()
     }
 
     /// Returns the root span, whose ID is 1.
@@ -81,6 +84,11 @@ impl TestTrace {
         }
         [self.root(), self.child(2), last]
     }
+}
+
+/// Whether a sample rate of 50 % keeps the trace with this hexadecimal ID, if it has no trace state.
+pub(crate) fn is_in_sampled_half(id: &str) -> bool {
+    trace_randomness(TraceId::parse(id).unwrap(), [""]) >= 1 << 55
 }
 
 pub(crate) fn test_traces(numbers: Range<u64>) -> Vec<TestTrace> {

@@ -136,7 +136,7 @@ export async function sendImport(otlp: string, id: number, size: number) {
   }
 }
 
-/** So many traces of one span; `from` tells them from others. The last 56 bits of their ids, which shares go by, are spread evenly. */
+/** So many traces of one span; `from` tells them from others. */
 export const sendMany = (otlp: string, from: number, length: number, span: TestSpan, tenant?: string) =>
   sendTraces(
     otlp,

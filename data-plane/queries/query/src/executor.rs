@@ -5,7 +5,6 @@
 
 pub(crate) mod context;
 pub(crate) mod job_cache;
-pub(crate) mod non_random_id_cache;
 pub(crate) mod queriers;
 pub(crate) mod read;
 pub(crate) mod restored_trace_cache;
@@ -25,7 +24,6 @@ use takt_recent::{ReadMeter, RecentSpanLocator, RejectedSpanLog};
 use takt_store_reader::CatalogueReader;
 
 use self::job_cache::JobCache;
-use self::non_random_id_cache::NonRandomIdCache;
 use self::queriers::{QuerierClient, QuerierPool};
 use self::restored_trace_cache::RestoredTraceCache;
 use self::split_trace_cache::SplitTraceCache;
@@ -84,7 +82,6 @@ pub(crate) struct ExecutorState {
     pub(crate) queriers: QuerierPool,
     pub(crate) job_cache: JobCache,
     pub(crate) restored_traces: RestoredTraceCache,
-    pub(crate) non_random_ids: NonRandomIdCache,
     pub(crate) split_traces: SplitTraceCache,
     /// See [`Executor::set_repair_times`].
     pub(crate) repair_times: Mutex<BTreeMap<TenantId, UnixNano>>,
@@ -115,7 +112,6 @@ impl Executor {
             queriers: QuerierPool::new(settings, queriers, metrics),
             job_cache: JobCache::new(settings.job_cache_bytes),
             restored_traces: RestoredTraceCache::default(),
-            non_random_ids: NonRandomIdCache::default(),
             split_traces: SplitTraceCache::default(),
             repair_times: Mutex::default(),
             deps,

@@ -12,7 +12,6 @@ pub(crate) mod locate;
 pub(crate) mod marks;
 pub(crate) mod mask;
 pub(crate) mod matching_parts;
-pub(crate) mod non_random_ids;
 pub(crate) mod recent;
 mod redaction;
 pub(crate) mod row_group;
@@ -26,7 +25,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use futures::future::{join, join_all};
+use futures::future::join_all;
 use takt_block::{BlockKey, BlockMeta};
 use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 use takt_peers::{JournalTracker, Peers};
@@ -36,7 +35,6 @@ use takt_trace::{Segment, SpanColumns};
 use self::dropped::pending_restore::sources_with_pending_restores;
 use self::locate::BYTES_PER_NEW_TRACE;
 use self::mask::read_visible_segment;
-use self::non_random_ids::check_estimates;
 use self::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
 use self::redaction::redact_trace;
 use self::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
@@ -164,24 +162,17 @@ pub(crate) async fn list_sources_for_plan(
         // A part of a trace matters even if it lies outside the window.
         _ => widen_by_one_hour(window),
     };
-    let estimated: &[TenantId] = match plan {
-        QueryPlan::Metrics(metrics) if metrics.options.extrapolate => tenants,
-        _ => &[],
-    };
     let listing = Box::pin(sources_with_pending_restores(
         context, tenants, window, within, &running,
     ));
-    let check = Box::pin(check_estimates(context, estimated, window));
-    let (each, finding) = join(listing, check).await;
 
-    let mut each = each?;
+    let mut each = listing.await?;
     let max_bytes = context.settings().trace_index_bytes as u64;
     let has_omitted = omit_distant_tempo_blocks(&mut each, window, max_bytes);
     let mut all = visible_sources(context, tenants, each, None, &running).await?;
     if has_omitted && plan.split_scope() == SplitScope::All {
         all.warnings.push(DISTANT_TEMPO_BLOCKS.to_owned());
     }
-    all.warnings.extend(finding.warning(running.handle()));
     Ok((all, running))
 }
 

@@ -136,7 +136,7 @@ fn add_span_details(
     outcome: SamplingOutcome,
     spans: &SpanColumns,
 ) {
-    let first = recorded_sampling_decisions(spans, 0).min_by_key(|recorded| recorded.at);
+    let first = recorded_sampling_decisions(spans, 0).min_by_key(|it| (it.at, it.is_late));
     let verdict = first
         .as_ref()
         .map(SamplingVerdict::from_recorded)

@@ -104,7 +104,7 @@ impl Backtest {
                         .entry(id)
                         .or_insert_with(|| self.policies.probes.empty_trace_features(id));
                     probed.add_span_to_trace(late, row);
-                    late.sampled_by = Threshold::ALWAYS;
+                    late.randomness.sampled_by = Threshold::ALWAYS;
                     self.heap += late.heap_bytes() - known;
                 } else {
                     probed.add_span_to_trace(trace, row);
@@ -114,7 +114,7 @@ impl Backtest {
                 }
             }
             // Ignore the thresholds of stored spans: Takt wrote them, and the backtest also reads the dropped traces.
-            trace.sampled_by = Threshold::ALWAYS;
+            trace.randomness.sampled_by = Threshold::ALWAYS;
             self.heap += trace.heap_bytes() - before;
         }
     }
@@ -151,7 +151,7 @@ impl Backtest {
                 let decisions =
                     self.policies
                         .decide(&traces, second, &mut self.traffic, |at, opinion| {
-                            if opinion.vote.keeps_trace(traces[at].randomness)
+                            if opinion.vote.keeps_trace(traces[at].randomness.value)
                                 || opinion.is_shadow && opinion.vote == SamplingVote::Drop
                             {
                                 kept_by[at][usize::from(opinion.is_shadow)].push(opinion.policy);
@@ -162,7 +162,7 @@ impl Backtest {
                 outcomes.map(move |(((trace, late), decision), [mut kept_by, shadows])| {
                     let late = late.filter(|_| !decision.is_kept);
                     let revived_by = late.and_then(|it| {
-                        policies.policy_triggering_restore(&it, second, decision.vetoed_by())
+                        policies.policy_keeping_late_spans(&it, second, decision.vetoed_by())
                     });
                     kept_by.extend(revived_by.filter(|by| !kept_by.contains(by)));
                     let outcome = BacktestOutcome {

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use serde::{Deserialize, Serialize};
 use takt_model::TenantId;
 
-use crate::{MinuteSet, PolicyEffect};
+use crate::PolicyEffect;
 
 const DAY: u64 = 24 * 3600;
 
@@ -19,9 +19,6 @@ pub struct DailySamplingCounts {
     pub kept: u64,
     /// A trace counts for the policy that decided on it, and for each shadow policy that would keep or drop it.
     pub policies: Vec<PolicyEffectCount>,
-    /// The minutes in which traces started whose IDs were found on this day not to be random.
-    #[serde(default, skip_serializing_if = "MinuteSet::is_empty")]
-    pub non_random_ids: MinuteSet,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,7 +131,6 @@ impl DailySamplingCounts {
         self.start = other.start;
         self.traces += other.traces;
         self.kept += other.kept;
-        self.non_random_ids.merge(other.non_random_ids);
         other.policies.into_iter().for_each(|more| self.add(more));
     }
 

@@ -1,6 +1,7 @@
 //! Sampling decisions: their encoding in the journal, and how they are recorded in the trace state of spans.
 
 use std::borrow::Cow;
+use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 use takt_model::{TraceId, UnixNano, named};
@@ -8,7 +9,7 @@ use takt_policy::sampling::{PolicyId, Threshold};
 use takt_policy::trace_state::{self, RecordedDecision, RestoreTrigger};
 use takt_trace::filter::SpanAction;
 
-use crate::hash::{combine_hashes, fnv};
+use crate::randomness::UpstreamSampling;
 
 /// Encoded size of a trace ID and its decision in bytes, without the optional `held_until`.
 const BYTES: usize = 44;
@@ -18,6 +19,9 @@ const UNTOUCHED: u64 = 1 << 62;
 const UNKNOWN: u64 = 1 << 61;
 /// Flag that is set if `version` and `from` follow in the encoded entry. Entries of earlier releases have neither.
 const LONG: u64 = 1 << 60;
+/// The flags of an entry that is not a decision, but has the randomness of the next one in place of a threshold.
+/// Release 0.3.0 reads it as a decision for the same trace, which the next entry replaces.
+const RANDOMNESS: u64 = UNTOUCHED | UNKNOWN;
 const TIMING_SHIFT: u32 = 58;
 const USER_RESTORE: u64 = 1 << 57;
 const THRESHOLD: u64 = (1 << 57) - 1;
@@ -42,6 +46,9 @@ pub struct SamplingDecision {
     pub is_kept: bool,
     /// The sampling threshold. A trace is kept if its 56-bit randomness value is at least this high.
     pub threshold: Threshold,
+    /// The trace's randomness, if the trace is kept and a lower value would have dropped it. Decisions of release 0.3.0
+    /// have none.
+    pub randomness: Option<NonZeroU64>,
     /// The policy that decided. `None` if no policy voted to sample the trace and no policy dropped it explicitly.
     /// Such a trace is kept only if no active policy can keep traces.
     pub by: Option<PolicyId>,
@@ -77,6 +84,8 @@ pub enum DecisionTiming {
     Early = 1,
     /// Dropped, and then kept because of a late span or a user's request. Its earlier spans still have to be restored.
     Restoring = 2,
+    /// Needs no restore, and its further spans are copied without waiting. This includes a trace that was kept by
+    /// chance, and then got a late span that a policy always keeps.
     Restored = 3,
 }
 
@@ -107,6 +116,7 @@ impl SamplingDecision {
     pub const UNTOUCHED: Self = Self {
         is_kept: true,
         threshold: Threshold::ALWAYS,
+        randomness: None,
         by: None,
         weight: SamplingWeightMode::Untouched,
         version: 0,
@@ -128,16 +138,17 @@ impl SamplingDecision {
         Some((self.by?, effect))
     }
 
-    /// Returns whether a policy dropped the trace explicitly, as opposed to no policy keeping it.
-    #[must_use]
-    pub fn is_explicitly_dropped(&self) -> bool {
-        self.timing == DecisionTiming::Due
-            && matches!(self.policy_effect(), Some((_, PolicyEffect::Dropped)))
+    /// Returns the policy that dropped the trace explicitly, if any, even if a user has restored the trace since.
+    pub(crate) fn vetoed_by(&self) -> Option<PolicyId> {
+        let (policy, effect) = self.policy_effect()?;
+        (effect == PolicyEffect::Dropped && !self.is_kept_for_late_span()).then_some(policy)
     }
 
-    /// Returns the policy that dropped the trace explicitly, if any.
-    pub(crate) fn vetoed_by(&self) -> Option<PolicyId> {
-        self.by.filter(|_| self.is_explicitly_dropped())
+    fn is_kept_for_late_span(&self) -> bool {
+        matches!(
+            self.timing,
+            DecisionTiming::Restoring | DecisionTiming::Restored
+        ) && !self.is_user_restore
     }
 
     /// Returns whether the sampler has copied all of the trace's spans that arrived before this decision.
@@ -151,8 +162,11 @@ impl SamplingDecision {
         self.timing != DecisionTiming::Due && offset >= self.from
     }
 
-    pub(crate) fn is_restorable_at(&self, offset: u64) -> bool {
-        !self.is_kept && self.timing == DecisionTiming::Due && offset >= self.from
+    /// Returns whether spans at `offset` are late, and would change the decision if a policy always kept them. They
+    /// would not if the trace's spans are already certain to be kept and counted.
+    pub(crate) fn may_change_at(&self, offset: u64) -> bool {
+        let is_certain = self.is_kept && self.threshold == Threshold::ALWAYS;
+        offset >= self.from && !is_certain && !self.is_kept_for_late_span()
     }
 
     /// Returns what to do with a span when the sampler first reads it. The span is copied to the kept spans at once if
@@ -162,11 +176,18 @@ impl SamplingDecision {
         match (self.copies_spans_on_arrival(span.offset), self.is_kept) {
             (false, _) => SpanAction::Drop,
             (true, true) => self.kept_span_action(span),
-            (true, false) => SpanAction::KeepWithTraceState(
-                self.to_recorded_decision(span, Some(self.restore_reason()))
-                    .write_to_trace_state(span.state),
-            ),
+            (true, false) => self.restored_span_action(span),
         }
+    }
+
+    /// Returns the action for a span that arrives when its dropped trace is already to be restored.
+    fn restored_span_action(&self, span: SpanToCopy<'_>) -> SpanAction {
+        let mut recorded = self.to_recorded_decision(span, Some(self.restore_reason()));
+        if self.is_kept_for_late_span() {
+            // Random sampling did not apply to this span, so no other span represents it.
+            recorded.threshold = Threshold::NEVER;
+        }
+        SpanAction::KeepWithTraceState(recorded.write_to_trace_state(span.state))
     }
 
     /// Returns whether a user's request or a late span caused the restore. Meaningful only for a dropped trace that is
@@ -191,33 +212,46 @@ impl SamplingDecision {
     }
 
     fn kept_span_action(&self, span: SpanToCopy<'_>) -> SpanAction {
-        let SpanToCopy { trace, state, .. } = span;
-        let before = trace_state::threshold(state);
-        let brought = trace_state::randomness(state);
-        let after = match (self.weight, before) {
-            (SamplingWeightMode::Untouched, _) => return SpanAction::Keep,
-            (SamplingWeightMode::Known, before) => {
-                // Ignore an upstream threshold that should have dropped this span. The decision's threshold still
-                // applies.
-                let before = before
-                    .filter(|it| it.keeps_trace(brought.unwrap_or_else(|| low_56_bits(trace))));
-                Some(before.map_or(self.threshold, |before| before.max(self.threshold)))
-            }
-            (SamplingWeightMode::Unknown, _) => None,
+        let state = match self.weight {
+            SamplingWeightMode::Untouched => return SpanAction::Keep,
+            SamplingWeightMode::Known => self.weighted_trace_state(span),
+            SamplingWeightMode::Unknown => trace_state::with_threshold(span.state, None),
         };
-        let mut state = Cow::Borrowed(state);
-        if let (Some(_), None, Some(derived)) =
-            (after, brought, randomness_for_sequential_id(trace))
-        {
-            state = trace_state::with_randomness(&state, derived).into();
-        }
-        if after != before {
-            state = trace_state::with_threshold(&state, after).into();
-        }
         SpanAction::KeepWithTraceState(
             self.to_recorded_decision(span, None)
                 .write_to_trace_state(&state),
         )
+    }
+
+    /// Returns the trace state of a kept span, with the threshold that gives its weight, and with the randomness.
+    fn weighted_trace_state(&self, span: SpanToCopy<'_>) -> String {
+        let own = match self.copies_spans_on_arrival(span.offset) {
+            true => Threshold::ALWAYS,
+            false => self.threshold,
+        };
+        let upstream = UpstreamSampling::from_trace_state(span.trace, span.state);
+        let randomness = self.randomness.map(NonZeroU64::get);
+        let is_independent = upstream
+            .zip(randomness)
+            .is_some_and(|(upstream, value)| upstream.randomness != value);
+
+        let threshold = match upstream {
+            None => own,
+            // The span has passed two independent samplers, so their probabilities multiply.
+            Some(upstream) if is_independent && own != Threshold::ALWAYS => {
+                own.scale_probability(upstream.threshold.probability())
+            }
+            Some(upstream) => own.max(upstream.threshold),
+        };
+
+        let mut state = Cow::Borrowed(span.state);
+        if let Some(value) = randomness
+            && !is_independent
+            && trace_state::randomness(span.state).is_none()
+        {
+            state = trace_state::with_randomness(span.state, value).into();
+        }
+        trace_state::with_threshold(&state, Some(threshold))
     }
 
     /// Returns what to do with a span when writing the store of dropped traces, which retains them for a limited time.
@@ -249,35 +283,22 @@ impl SamplingDecision {
     }
 }
 
-/// Derives from the trace ID the 56-bit value that is compared with sampling thresholds. Applies unless a span's trace
-/// state has an explicit randomness value.
-pub(crate) fn randomness(trace: TraceId) -> u64 {
-    randomness_for_sequential_id(trace).unwrap_or_else(|| low_56_bits(trace))
-}
-
-/// Returns a hash of the trace ID as its randomness, if the ID looks like a counter instead of a random number.
-///
-/// An ID looks like a counter if the top 24 of its last 56 bits are zero. Only one random ID in 17 million does. Such a
-/// small value is below almost every threshold, so without the hash the trace would hardly ever be kept (ADR 49).
-fn randomness_for_sequential_id(trace: TraceId) -> Option<u64> {
-    let [.., a, b, c, d] = trace.0;
-    let low = u64::from(u32::from_be_bytes([a, b, c, d]));
-    (low_56_bits(trace) == low).then(|| combine_hashes(fnv(&trace.0), low) >> 8)
-}
-
-pub(crate) fn low_56_bits(trace: TraceId) -> u64 {
-    let [.., a, b, c, d, e, f, g] = trace.0;
-    u64::from_be_bytes([0, a, b, c, d, e, f, g])
-}
-
 /// Encodes decisions for the journal.
 ///
 /// Each entry has the trace ID (16 bytes), the threshold and flags (8), the policy ID or 0 (4), the version (8) and the
 /// offset `from` (8). If `held_until` is not 0, it follows (8). Numbers are little-endian.
+///
+/// A decision's randomness precedes it, as an entry that ends after the policy ID.
 #[must_use]
 pub fn encode(decisions: &[(TraceId, SamplingDecision)]) -> Vec<u8> {
     let mut out = Vec::with_capacity(decisions.len() * BYTES);
     for (trace, decision) in decisions {
+        if let Some(randomness) = decision.randomness {
+            out.extend_from_slice(&trace.0);
+            out.extend_from_slice(&(randomness.get() | RANDOMNESS).to_le_bytes());
+            out.extend_from_slice(&0_u32.to_le_bytes());
+        }
+
         let weight = match decision.weight {
             SamplingWeightMode::Untouched => UNTOUCHED,
             SamplingWeightMode::Known => 0,
@@ -314,10 +335,19 @@ pub fn decode(mut bytes: &[u8]) -> (Vec<(TraceId, SamplingDecision)>, &[u8]) {
     fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
         bytes.split_off(..N)?.try_into().ok()
     }
+    fn take_head(bytes: &mut &[u8]) -> Option<(TraceId, u64, u32)> {
+        let trace = TraceId(take(bytes)?);
+        let bits = u64::from_le_bytes(take(bytes)?);
+        Some((trace, bits, u32::from_le_bytes(take(bytes)?)))
+    }
     let decisions = std::iter::from_fn(|| {
-        let trace = TraceId(take(&mut bytes)?);
-        let bits = u64::from_le_bytes(take(&mut bytes)?);
-        let by = u32::from_le_bytes(take(&mut bytes)?);
+        let (mut trace, mut bits, mut by) = take_head(&mut bytes)?;
+        let mut randomness = None;
+        if bits & !THRESHOLD == RANDOMNESS {
+            randomness = NonZeroU64::new(bits & THRESHOLD);
+            (trace, bits, by) = take_head(&mut bytes)?;
+        }
+
         let [version, from] = match bits & LONG {
             0 => [0, u64::MAX],
             _ => [take(&mut bytes)?, take(&mut bytes)?].map(u64::from_le_bytes),
@@ -341,6 +371,7 @@ pub fn decode(mut bytes: &[u8]) -> (Vec<(TraceId, SamplingDecision)>, &[u8]) {
         let decision = SamplingDecision {
             is_kept: bits & KEPT != 0,
             threshold,
+            randomness,
             by: (by > 0).then_some(PolicyId(by)),
             weight,
             version: version & !HELD,
@@ -368,11 +399,19 @@ mod tests {
         }
     }
 
+    fn half_by(randomness: u64) -> SamplingDecision {
+        SamplingDecision {
+            randomness: NonZeroU64::new(randomness),
+            ..half()
+        }
+    }
+
     #[test]
     fn decisions_come_back_from_their_bytes() {
         let dropped = SamplingDecision {
             is_kept: false,
             threshold: Threshold::NEVER,
+            randomness: None,
             by: None,
             weight: SamplingWeightMode::Unknown,
             version: 17,
@@ -384,6 +423,7 @@ mod tests {
         let all = [
             (TraceId([1; 16]), half()),
             (TraceId([2; 16]), dropped),
+            (TraceId([4; 16]), half_by(0x90 << 48)),
             (TraceId([3; 16]), SamplingDecision::UNTOUCHED),
         ];
         let mut bytes = encode(&all);
@@ -396,29 +436,37 @@ mod tests {
     }
 
     #[test]
-    fn ids_that_are_counted_are_kept_as_often_as_random_ones_and_say_by_what() {
-        for shift in [0, 64, 100] {
-            let ids = (1..=10_000_u128).map(|n| TraceId((n << shift).to_be_bytes()));
-            let kept: Vec<_> = ids
-                .filter(|id| half().threshold.keeps_trace(randomness(*id)))
-                .collect();
-            assert!((4_800..5_200).contains(&kept.len()), "{}", kept.len());
+    fn a_kept_span_gets_the_randomness_and_the_probability_of_all_its_samplers() {
+        const LAST_BITS: u64 = (1 << 56) - 1;
+        const OTHER: u64 = 0x90 << 48;
+        for (randomness, state, expected) in [
+            (OTHER, "a=1", "ot=th:8;rv:90000000000000,a=1"),
+            (OTHER, "ot=th:0", "ot=th:8;rv:90000000000000"),
+            (
+                OTHER,
+                "ot=th:4;rv:90000000000000",
+                "ot=th:8;rv:90000000000000",
+            ),
+            (LAST_BITS, "ot=th:c", "ot=th:c;rv:ffffffffffffff"),
+            // The upstream sampler has used another value.
+            (OTHER, "ot=th:c", "ot=th:e"),
+            (
+                OTHER,
+                "ot=th:8;rv:a0000000000000",
+                "ot=th:c;rv:a0000000000000",
+            ),
+        ] {
             let span = SpanToCopy {
-                trace: kept[0],
-                state: "a=1",
+                trace: TraceId([0xff; 16]),
+                state,
                 offset: 0,
                 at: UnixNano::from_secs(7),
             };
-            let state = format!(
-                "takt=at:7;th:8;p:3,ot=th:8;rv:{:014x},a=1",
-                randomness(kept[0])
-            );
             assert_eq!(
-                half().span_action_after_wait(span),
-                SpanAction::KeepWithTraceState(state)
+                half_by(randomness).span_action_after_wait(span),
+                SpanAction::KeepWithTraceState(format!("takt=at:7;th:8;p:3,{expected}"))
             );
         }
-        assert_eq!(randomness(TraceId((1_u128 << 32).to_be_bytes())), 1 << 32);
     }
 
     #[test]

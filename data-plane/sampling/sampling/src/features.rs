@@ -2,13 +2,11 @@
 //! tenant's policies need.
 
 use takt_model::{SpanId, TraceId};
-use takt_policy::sampling::Threshold;
 use takt_policy::support::ROOT_PREFIX;
-use takt_policy::trace_state;
 use takt_trace::{Dict, SpanColumns, SpanStatusCode, ValueRef};
 
-use crate::decision::randomness;
 use crate::hash::{combine_hashes, fnv};
+use crate::randomness::TraceRandomness;
 use crate::span::{RowPredicate, SpanPredicate, lookup_attribute, span_trace_state};
 
 /// Maximum number of spans per trace that are recorded for anomaly detection and for the trace's call pattern (which
@@ -36,9 +34,7 @@ pub(crate) struct TraceFeatures {
     pub(crate) spans: u32,
     /// Size of the spans when encoded as OTLP.
     pub(crate) bytes: u64,
-    pub(crate) randomness: u64,
-    /// The lowest threshold that an upstream sampler applied to any of the spans.
-    pub(crate) sampled_by: Threshold,
+    pub(crate) randomness: TraceRandomness,
     /// The operation of the root span or, until the root arrives, of the earliest span.
     pub(crate) entry: OperationHash,
     pub(crate) has_root: bool,
@@ -135,8 +131,7 @@ impl FeatureExtractor {
             end: 0,
             spans: 0,
             bytes: 0,
-            randomness: randomness(id),
-            sampled_by: Threshold::NEVER,
+            randomness: TraceRandomness::new(id),
             entry: 0,
             has_root: false,
             root_wait: None,
@@ -197,14 +192,8 @@ impl BatchFeatureExtractor<'_> {
         trace.bytes += table.bytes[ordinal] * self.bytes_per_kib
             / 1024
             / u64::from(table.spans[ordinal].max(1));
-        let state = Some(span_trace_state(columns, row)).filter(|state| !state.is_empty());
-        if let Some(brought) = state.and_then(trace_state::randomness) {
-            trace.randomness = brought;
-        }
-        let sampled_by = state.and_then(trace_state::threshold);
-        trace.sampled_by = trace
-            .sampled_by
-            .min(sampled_by.unwrap_or(Threshold::ALWAYS));
+        let state = span_trace_state(columns, row);
+        trace.randomness.add_span(trace.id, state);
         trace.is_unevaluated |= self.was_aborted();
         for (number, holds) in self.tests.iter().flatten().enumerate() {
             if !trace.any_span_matches(number) && holds(row) {

@@ -1,5 +1,5 @@
 //! Hash functions that must be the same in every process and release, because saved statistics use their results as
-//! keys.
+//! keys, and samplers must agree on a trace's randomness.
 
 /// Returns the 64-bit FNV-1a hash.
 pub(crate) fn fnv<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> u64 {

@@ -19,9 +19,9 @@ mod decision;
 mod features;
 mod hash;
 mod matching;
-mod minutes;
 mod ottl;
 mod policies;
+mod randomness;
 mod rule;
 mod selector;
 mod span;
@@ -36,8 +36,8 @@ pub use decision::{
     DecisionTiming, END_OF_DECISIONS, PolicyEffect, SamplingDecision, SamplingWeightMode,
     SpanCopyOffsets, SpanToCopy, decode, encode,
 };
-pub use minutes::MinuteSet;
 pub use policies::{PolicyVote, TailPolicySet, UnsupportedPolicy, check_policy};
+pub use randomness::trace_randomness;
 pub use selector::SpanSelector;
 pub use span::{TruncatedField, truncate_strings};
 pub use traffic::TrafficStats;

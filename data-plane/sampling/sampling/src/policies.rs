@@ -1,6 +1,7 @@
 //! Compiles a tenant's sampling policies, and combines their votes into decisions.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU64;
 
 use takt_model::UnixNano;
 use takt_policy::sampling::{CombinedVote, PolicyId, SamplingVote, Threshold};
@@ -309,12 +310,12 @@ impl TailPolicySet {
         })
     }
 
-    /// Returns a policy that is certain to keep an already dropped trace, judging only by its `late` spans.
+    /// Returns a policy that is certain to keep an already decided trace, judging only by its `late` spans.
     ///
     /// Returns `None` if the late spans make any policy certain to drop the trace. `vetoed_by` is the policy that
     /// dropped the trace explicitly, if any. The check is then stricter: the late spans must prove that no policy can
     /// drop the trace. While traces are kept by default, that proof is enough, and the result is `vetoed_by` itself.
-    pub(crate) fn policy_triggering_restore(
+    pub(crate) fn policy_keeping_late_spans(
         &self,
         late: &TraceFeatures,
         second: u64,
@@ -402,9 +403,12 @@ impl PolicyVoteTally {
             vetoed,
         } = self.verdict;
         let hangs_on_salt = !vetoed && self.salted < self.plain;
+        let is_kept = threshold.keeps_trace(trace.randomness.value);
+        let is_by_chance = is_kept && threshold != Threshold::ALWAYS;
         SamplingDecision {
-            is_kept: threshold.keeps_trace(trace.randomness),
+            is_kept,
             threshold,
+            randomness: NonZeroU64::new(trace.randomness.value).filter(|_| is_by_chance),
             by: policy.filter(|_| vetoed || threshold != Threshold::NEVER),
             version,
             weight: if hangs_on_salt {

@@ -7,7 +7,6 @@ pub(crate) mod anomaly;
 pub(crate) mod budget;
 pub(crate) mod diversity;
 pub(crate) mod rates;
-mod trace_ids;
 mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,8 +67,6 @@ pub struct TrafficStats {
     pub(crate) days: Vec<DailySamplingCounts>,
     #[serde(default)]
     pub(crate) waits: waits::RootSpanWaitTimes,
-    #[serde(skip)]
-    pub(crate) id_check: trace_ids::TraceIdCheck,
     /// Whether a rule has reached its limit on groups, operations or call patterns since this flag was cleared.
     #[serde(skip)]
     pub(crate) has_full_rule: bool,
@@ -91,7 +88,7 @@ impl RuleStateId {
 impl CandidateTrace<'_> {
     /// Returns the trace's size in `unit`, multiplied by the probability that this sampler keeps the trace.
     fn expected_volume(&self, unit: VolumeUnit) -> f64 {
-        let came = self.trace.sampled_by.probability();
+        let came = self.trace.randomness.sampled_by.probability();
         unit.measure(self.trace) * (self.threshold.probability() / came).min(1.0)
     }
 
@@ -101,7 +98,7 @@ impl CandidateTrace<'_> {
         if part < 1.0 {
             self.threshold = self
                 .threshold
-                .max(self.trace.sampled_by)
+                .max(self.trace.randomness.sampled_by)
                 .scale_probability(part);
         }
     }

@@ -109,7 +109,6 @@ pub struct SamplingWindow {
 /// A reason why a tenant's policies do not keep the traces that they should.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SamplingIssue {
-    NonRandomIds,
     /// A condition reads a value of which it sees only the start.
     LongValues,
     /// A rule tracks as many groups, operations or call patterns as it can.
@@ -259,7 +258,7 @@ impl SamplingWindow {
                     |at, opinion| match opinion.vote {
                         _ if !opinion.is_shadow => {}
                         SamplingVote::Drop => count((opinion.policy, PolicyEffect::WouldDrop)),
-                        vote if vote.keeps_trace(batch.traces[at].randomness) => {
+                        vote if vote.keeps_trace(batch.traces[at].randomness.value) => {
                             count((opinion.policy, PolicyEffect::WouldKeep))
                         }
                         SamplingVote::Keep(_) | SamplingVote::Pass => {}
@@ -287,11 +286,6 @@ impl SamplingWindow {
             stands.policy_effect().into_iter().for_each(&mut count);
             day.traces += 1;
             day.kept += u64::from(decision.is_kept);
-            if let Some(minutes) = traffic.id_check.add(trace, stands.threshold) {
-                day.non_random_ids.merge(minutes);
-                self.issues
-                    .insert((SamplingIssue::NonRandomIds, tenant.clone()));
-            }
         }
         if std::mem::take(&mut traffic.has_full_rule) {
             self.issues
@@ -331,7 +325,8 @@ impl SamplingWindow {
     /// Records that a user has restored a dropped trace, so that its later spans are kept too.
     pub fn record_user_restore(&mut self, tenant: &TenantId, trace: TraceId) {
         if let Some(dropped) = self.decisions(tenant).get(trace)
-            && dropped.is_restorable_at(u64::MAX)
+            && !dropped.is_kept
+            && dropped.timing == DecisionTiming::Due
             && self.cache.try_admit_pending_restore(tenant)
         {
             let from = self.resumed.ahead.max(self.read.unwrap_or(0));
@@ -345,19 +340,16 @@ impl SamplingWindow {
         }
     }
 
-    /// Records that the earlier spans of `traces` have been restored.
+    /// Records that the earlier spans of `traces` have been restored. Skips a trace whose decision a late span has
+    /// changed in the meantime.
     pub fn mark_restored(&mut self, tenant: &TenantId, traces: &[(TraceId, SamplingDecision)]) {
-        let timing = DecisionTiming::Restored;
-        let done = traces.iter().map(|(trace, decision)| {
-            (
-                *trace,
-                SamplingDecision {
-                    timing,
-                    ..*decision
-                },
-            )
-        });
-        self.cache.record(tenant, done.collect());
+        let (current, timing) = (self.decisions(tenant), DecisionTiming::Restored);
+        let done = traces
+            .iter()
+            .filter(|(trace, decision)| current.get(*trace) == Some(*decision))
+            .map(|&(trace, decision)| (trace, SamplingDecision { timing, ..decision }))
+            .collect();
+        self.cache.record(tenant, done);
     }
 
     /// Returns the numbers of pending and of rejected restores. A restore is rejected if its tenant has too many

@@ -5,23 +5,21 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Valu
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use takt_model::{UnixNano, named};
+use takt_policy::trace_state;
 
 const SERVICE: &str = "takt-canary";
 /// Key of the span attribute that repeats the trace ID. A search selects the test trace by this attribute.
 const ATTRIBUTE: &str = "canary.trace";
-/// The largest value of a trace ID's low 56 bits, which samplers use as the trace's random number.
-const HIGHEST: u128 = (1 << 56) - 1;
-/// The smallest value of a trace ID's low 56 bits that samplers use as a random number. If the value is lower, samplers
-/// assume that the IDs are sequential, and hash the ID instead.
-const LOWEST: u128 = 1 << 32;
+/// The largest random value that a trace state can give to samplers.
+const HIGHEST: u64 = (1 << 56) - 1;
 
 named! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum ProbeKind {
-        /// A trace whose ID has the highest random value, so any sample rate above 0 keeps the trace. The kinds
+        /// A trace with the highest random value, so any sample rate above 0 keeps the trace. The kinds
         /// `Split`, `Late` and `Huge` use the same value.
         Likely => "likely",
-        /// A trace whose ID has the lowest usable random value, so any realistic sample rate below 1 drops the trace.
+        /// A trace with the lowest random value, so any sample rate below 1 drops the trace.
         Unlikely => "unlikely",
         /// A trace whose second half is sent over another connection.
         Split => "split",
@@ -52,11 +50,11 @@ pub(crate) struct ReportedSamplingDecision {
 impl ProbeTrace {
     pub(crate) fn new(kind: ProbeKind, seed: u64, now: UnixNano) -> Self {
         let randomness = if kind == ProbeKind::Unlikely {
-            LOWEST
+            0
         } else {
             HIGHEST
         };
-        let id = u128::from(seed) << 64 | (kind as u128 + 1) << 56 | randomness;
+        let id = u128::from(seed) << 64 | (kind as u128 + 1);
         let count: u64 = if kind == ProbeKind::Huge { 5000 } else { 6 };
         let spans = (1..=count).map(|number| Span {
             trace_id: id.to_be_bytes().into(),
@@ -66,6 +64,7 @@ impl ProbeTrace {
             } else {
                 Vec::new()
             },
+            trace_state: trace_state::with_randomness("", randomness),
             name: kind.name().to_owned(),
             start_time_unix_nano: now.0 - 2_000_000 + number,
             end_time_unix_nano: now.0 - number,
@@ -162,7 +161,7 @@ impl ReportedSamplingDecision {
     /// Checks this decision, and returns the weight with which a metrics query must count each span: 1 divided by the
     /// sample rate, or 0 for a dropped trace. `shares` lists the distinct sample rates stored in the trace's spans.
     ///
-    /// Fails if the reported sample rate should have led to the opposite decision for this trace ID. For a kept trace,
+    /// Fails if the reported sample rate should have led to the opposite decision for this trace. For a kept trace,
     /// also fails if `shares` does not match the reported rate.
     pub(crate) fn expected_weight(
         self,

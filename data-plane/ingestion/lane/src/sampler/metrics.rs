@@ -70,7 +70,7 @@ takt_kit::metrics! {
         reviving: Gauge,
         #[metric(
             "takt_sampler_traces_not_revived",
-            "Dropped traces that were not restored when a late span matched a keep policy, because too many of the tenant's traces were already being restored"
+            "Dropped traces whose earlier spans were not restored at once when a late span matched a keep policy, because too many of the tenant's traces were already being restored"
         )]
         not_revived: Counter,
         #[metric(

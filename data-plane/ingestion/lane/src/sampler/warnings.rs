@@ -11,8 +11,7 @@ use takt_sampling::SamplingIssue;
 use tokio::time::Instant;
 
 /// The kind of problem that reports each issue.
-const PROBLEMS: [(SamplingIssue, &str); 3] = [
-    (SamplingIssue::NonRandomIds, "trace_ids"),
+const PROBLEMS: [(SamplingIssue, &str); 2] = [
     (SamplingIssue::LongValues, "sampling_long_values"),
     (SamplingIssue::TooManyGroups, "sampling_groups"),
 ];
@@ -82,15 +81,6 @@ fn describe(issue: SamplingIssue, tenants: &[&str]) -> Problem {
     let names = tenants[..count.min(MAX_NAMES)].join("`, `");
     let more = if count > MAX_NAMES { " and others" } else { "" };
     let (cause, detail) = match issue {
-        SamplingIssue::NonRandomIds => (
-            "trace IDs are not random",
-            format!(
-                "Policies keep too many or too few traces of `{names}`{more}, and estimates in metrics are wrong. \
-                 The last 7 bytes of the IDs may contain a timestamp or a counter, or an SDK may sample by them at a low rate. \
-                 Make the senders generate random IDs, or write a random value to the trace state (`ot=rv:…`). \
-                 If you cannot, set `hash_salt` in the `probabilistic` policies; metrics then cannot estimate the full traffic."
-            ),
-        ),
         SamplingIssue::LongValues => (
             "policies test values longer than 64 KiB",
             format!(
@@ -116,8 +106,8 @@ fn describe(issue: SamplingIssue, tenants: &[&str]) -> Problem {
 mod tests {
     use super::*;
 
-    fn non_random_ids(tenant: &str) -> BTreeSet<(SamplingIssue, TenantId)> {
-        BTreeSet::from([(SamplingIssue::NonRandomIds, TenantId::new(tenant).unwrap())])
+    fn long_values(tenant: &str) -> BTreeSet<(SamplingIssue, TenantId)> {
+        BTreeSet::from([(SamplingIssue::LongValues, TenantId::new(tenant).unwrap())])
     }
 
     #[test]
@@ -126,11 +116,11 @@ mod tests {
         let (warning, start) = (SamplingWarnings::new(problems.clone()), Instant::now());
         let detail = || problems.local_problems().remove(0).detail;
 
-        warning.update(non_random_ids("a"), start);
-        warning.update(non_random_ids("b"), start + DURATION / 2);
-        assert!(detail().contains("of `a`, `b`, and"), "{}", detail());
+        warning.update(long_values("a"), start);
+        warning.update(long_values("b"), start + DURATION / 2);
+        assert!(detail().contains("of `a`, `b` may"), "{}", detail());
         warning.update(BTreeSet::new(), start + DURATION);
-        assert!(detail().contains("of `b`, and"), "{}", detail());
+        assert!(detail().contains("of `b` may"), "{}", detail());
         warning.update(BTreeSet::new(), start + DURATION * 2);
         assert_eq!(problems.local_problems(), []);
     }
@@ -141,7 +131,7 @@ mod tests {
         let warning = SamplingWarnings::new(problems.clone());
         warning.add_sampler();
         warning.add_sampler();
-        warning.update(non_random_ids("a"), Instant::now());
+        warning.update(long_values("a"), Instant::now());
 
         warning.remove_sampler();
         assert_eq!(problems.local_problems().len(), 1);

@@ -2,7 +2,6 @@
 
 mod cluster;
 mod maintenance;
-mod policies;
 mod process;
 mod random;
 
@@ -512,14 +511,6 @@ impl Fixture {
             .release_sealed_segment(&spec.tenant, segment.target_block().unwrap());
     }
 
-    /// Gives a tenant a sampling policy. No sampler runs: tests put spans where one would have put them.
-    pub(crate) async fn sample(&self, tenant: &str) {
-        self.view.publish(View {
-            sampling: policies::half_of(tenant).await,
-            ..View::default()
-        });
-    }
-
     /// Deletes all blocks of the tenant, and publishes a view in which a redaction has just finished.
     pub(crate) async fn redact_all(&self) {
         let tenant = TenantId::for_single_tenant_mode();
@@ -595,15 +586,6 @@ impl Fixture {
     pub(crate) fn object_path(&self, object: &str) -> PathBuf {
         let blocks = self.dir.path().join("blocks");
         blocks.join(TenantId::SINGLE).join(object)
-    }
-
-    /// Stores `json` as the counts of a sampler that has stopped, for the day that starts at `day`.
-    pub(crate) async fn save_decision_counts(&self, tenant: &str, day: u64, json: String) {
-        let tenant = TenantId::new(tenant).unwrap();
-        let key = takt_store::decision_counts::CountsKey { day, id: 1 };
-        let store = self.catalogue.store();
-        let put = store.put_decision_counts(&tenant, key, json.into());
-        put.await.unwrap();
     }
 
     /// Starts the task that restores the dropped parts of kept traces.

@@ -21,7 +21,6 @@ mod job_cache;
 mod latency;
 mod mcp;
 mod missing_data;
-mod non_random_ids;
 mod orders;
 mod placements;
 mod quantiles;

@@ -87,13 +87,13 @@ impl RateBudget {
     fn sample_bottom_k(&self, allowed: f64, candidates: &mut [CandidateTrace<'_>]) -> f64 {
         let kept = candidates
             .iter()
-            .filter(|one| one.threshold.keeps_trace(one.trace.randomness));
+            .filter(|one| one.threshold.keeps_trace(one.trace.randomness.value));
         let mut kept: Vec<_> = kept.map(|one| one.trace).collect();
-        kept.sort_by_key(|trace| Reverse(trace.randomness));
+        kept.sort_by_key(|trace| Reverse(trace.randomness.value));
         let mut spent = 0.0;
         for trace in kept {
             if spent + self.unit.measure(trace) > allowed {
-                let above = Threshold::new(trace.randomness + 1).unwrap_or(Threshold::NEVER);
+                let above = Threshold::new(trace.randomness.value + 1).unwrap_or(Threshold::NEVER);
                 for candidate in candidates {
                     candidate.threshold = candidate.threshold.max(above);
                 }

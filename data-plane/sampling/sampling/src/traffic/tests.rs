@@ -58,8 +58,8 @@ impl Tenant {
         for second in seconds {
             for trace in &mut traces {
                 self.sent += 1;
-                let lowest = trace.sampled_by.get();
-                trace.randomness =
+                let lowest = trace.randomness.sampled_by.get();
+                trace.randomness.value =
                     lowest + combine_hashes(self.sent, 0) % (Threshold::NEVER.get() - lowest);
             }
             let decisions =
@@ -71,7 +71,10 @@ impl Tenant {
                 .filter(|(_, decision)| decision.is_kept)
             {
                 kept[kind].traces += 1.0;
-                kept[kind].weight += 1.0 / threshold.max(each[kind].0.sampled_by).probability();
+                kept[kind].weight += 1.0
+                    / threshold
+                        .max(each[kind].0.randomness.sampled_by)
+                        .probability();
             }
         }
         kept
@@ -216,7 +219,9 @@ fn rare_keys_are_kept_whole_within_the_share_also_behind_another_sampler() {
         share: 100_000_000,
         ..VolumetricRule::default()
     }));
-    let frequent = changed(&["frequent"], |span| span.trace_state = "ot=th:c".into());
+    let frequent = changed(&["frequent"], |span| {
+        span.trace_state = "ot=th:c;rv:f0000000000000".into()
+    });
     let [frequent, rare] =
         Tenant::with(&[tenth]).send(0..300, [(&frequent, 498), (&calls(&["rare"]), 2)]);
     assert_eq!((rare.traces, rare.weight), (600.0, 600.0));

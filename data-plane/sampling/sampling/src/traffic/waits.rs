@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use takt_model::TraceId;
 
 use super::anomaly::HOUR;
-use crate::decision::low_56_bits;
 use crate::features::OperationHash;
+use crate::randomness::low_56_bits;
 
 /// Maximum number of operations per tenant that have a learned wait time. The same limit applies separately to the
 /// traces that are watched for a late root span.

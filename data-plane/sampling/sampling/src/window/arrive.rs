@@ -237,9 +237,8 @@ impl SamplingWindow {
         }
     }
 
-    /// Handles the spans in `decided`, which arrived after the decision on their traces. If these spans make a policy
-    /// keep a dropped trace, queues a restore of that trace. Returns whether any of the spans must be copied
-    /// immediately.
+    /// Handles the spans in `decided`, which arrived after the decision on their traces. Returns whether any of them must
+    /// be copied immediately.
     fn handle_late_spans(
         &mut self,
         spans: &EvaluatedRecords<'_>,
@@ -256,7 +255,7 @@ impl SamplingWindow {
         let mut late = BTreeMap::new();
         for (row, decision) in decided
             .iter()
-            .filter(|(_, decision)| decision.is_restorable_at(offset))
+            .filter(|(_, decision)| decision.may_change_at(offset))
         {
             let id = columns.traces.id[columns.trace[*row as usize] as usize];
             let (trace, _) = late
@@ -264,23 +263,41 @@ impl SamplingWindow {
                 .or_insert_with(|| (policies.probes.empty_trace_features(id), *decision));
             probed.add_span_to_trace(trace, *row);
         }
-        for (id, (trace, dropped)) in late {
-            if let by @ Some(_) =
-                policies.policy_triggering_restore(&trace, self.now.as_secs(), dropped.vetoed_by())
-                && self.cache.try_admit_pending_restore(tenant)
+        for (id, (trace, before)) in late {
+            let second = self.now.as_secs();
+            if let Some(by) = policies.policy_keeping_late_spans(&trace, second, before.vetoed_by())
             {
-                let (from, version) = (offset.max(self.resumed.ahead), policies.version);
-                let revived = SamplingDecision {
-                    by,
-                    version,
-                    timing: DecisionTiming::Restoring,
-                    from,
-                    ..dropped
-                };
-                self.cache.record(tenant, vec![(id, revived)]);
+                let mut decision = self.keep_further_spans(tenant, before, offset);
+                if !decision.is_kept {
+                    (decision.by, decision.version) = (Some(by), policies.version);
+                }
+                self.cache.record(tenant, vec![(id, decision)]);
                 goes_ahead = true;
             }
         }
         goes_ahead
+    }
+
+    /// Returns the decision that replaces `before`, because a policy always keeps the trace's spans at `offset`.
+    ///
+    /// These and all further spans are kept with the weight one, whether the trace was kept by chance or dropped. The
+    /// earlier spans of a dropped trace are restored, unless too many of the tenant's traces wait for that.
+    fn keep_further_spans(
+        &mut self,
+        tenant: &TenantId,
+        before: SamplingDecision,
+        offset: u64,
+    ) -> SamplingDecision {
+        let needs_restore = !before.is_kept && self.cache.try_admit_pending_restore(tenant);
+        SamplingDecision {
+            timing: match needs_restore {
+                true => DecisionTiming::Restoring,
+                false => DecisionTiming::Restored,
+            },
+            is_user_restore: false,
+            // Before a restart, other policies may have let the sampler copy these spans already.
+            from: offset.max(self.resumed.ahead).max(self.resumed.due),
+            ..before
+        }
     }
 }

@@ -1,6 +1,6 @@
 mod hold;
+mod late_weights;
 mod limits;
-mod trace_ids;
 
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use proptest::prelude::*;
@@ -14,7 +14,7 @@ use takt_trace::filter::SpanAction;
 
 use super::*;
 use crate::policies::tests::{child_span, columns, errors, policies, policy, rule, share};
-use crate::{SpanToCopy, TailPolicySet};
+use crate::{SpanToCopy, TailPolicySet, trace_randomness};
 
 const WAIT: u64 = 10;
 
@@ -43,8 +43,6 @@ fn kills() -> impl Strategy<Value = Vec<(usize, usize)>> {
 
 fn failing(trace: u8, has_failed: bool) -> Span {
     let mut span = child_span(trace);
-    // Spread the randomness, so that a sample rate keeps some traces and drops others.
-    span.trace_id[9] = trace.wrapping_mul(97);
     span.status = Some(Status {
         code: if has_failed { 2 } else { 0 },
         ..Status::default()
@@ -348,7 +346,7 @@ proptest! {
                 let rows = has(columns).map(|trace| columns.trace_rows(trace).any(|row| columns.status[row as usize] == 2));
                 rows.unwrap_or(false)
             });
-            let by_chance = u128::from_be_bytes(id.0) & ((1 << 56) - 1) >= (7 << 56) / 10;
+            let by_chance = trace_randomness(id, [""]) >= (7 << 56) / 10;
             for (copied, (_, columns)) in expected.iter_mut().zip(&run.stream) {
                 copied.extend(traces_of_spans(columns).filter(|it| *it == id && (failed || by_chance)));
             }

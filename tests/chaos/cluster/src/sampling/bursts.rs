@@ -1,5 +1,5 @@
 //! Tests a rate-limiting policy. The traces of a burst arrive in one request, so each partition decides them together
-//! and keeps those whose IDs have the highest random part.
+//! and keeps those with the highest randomness.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use takt_model::TraceId;
 use takt_policy::shards::{partition_for_virtual_shard, virtual_shard_of_trace};
+use takt_sampling::trace_randomness;
 use takt_testkit::Client;
 
 use super::traffic::{START, find_span_counts, is_in_sampled_quarter, trace_id};
@@ -48,7 +49,7 @@ pub(super) async fn check(client: &Client, bursts: u64, partitions: &[u32]) -> a
     let mut alone = 0;
     for burst in 0..bursts {
         let mut ids = Vec::from_iter(burst_trace_ids(burst));
-        ids.sort_by_key(|id| Reverse(id.0[9..].to_vec()));
+        ids.sort_by_key(|id| Reverse(trace_randomness(*id, [""])));
         let mut taken = BTreeMap::<_, usize>::new();
         for id in ids {
             let taken = taken

@@ -9,6 +9,7 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use serde_json::Value;
 use takt_model::TraceId;
 use takt_policy::shards::{partition_for_virtual_shard, virtual_shard_of_trace};
+use takt_sampling::trace_randomness;
 use takt_test_spans::{SpanExt as _, WithAttributes as _, attribute, span, span_id};
 use takt_testkit::{Client, Server, eventually};
 use tokio::time::sleep;
@@ -87,7 +88,7 @@ fn is_kept_by_policy(number: u64) -> bool {
 }
 
 pub(crate) fn is_in_sampled_quarter(id: TraceId) -> bool {
-    id.0[9] >= 0xc0
+    trace_randomness(id, [""]) >= 0xc0 << 48
 }
 
 impl Traffic {

@@ -36,11 +36,6 @@ impl QueryHandle {
         }
     }
 
-    /// Whether [`mark_partial`](Self::mark_partial) has been called.
-    pub(crate) fn is_marked_partial(&self) -> bool {
-        !self.query.partial_reasons.lock().reasons.is_empty()
-    }
-
     /// Returns the value of a successful block read. If the block is unreadable, marks the query as partial and returns `None`.
     ///
     /// # Errors

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use futures::future::join;
 use takt_block::{BlockMeta, ScanRequest, TraceFilter};
 use takt_engine::{NEWEST_FIRST, SearchOptions};
 use takt_model::{RequestCategory, TenantId, TimeRange, TraceId, UnixNano};
@@ -20,7 +19,6 @@ use crate::operations::cells::route_to_cells;
 use crate::operations::series::{extrapolate_by_default, prepare_extrapolation};
 use crate::plan::hints::{self, EXTRAPOLATE};
 use crate::plan::{self, QueryPlan};
-use crate::sources::non_random_ids::check_estimates;
 use crate::sources::source_table::SpanSource;
 use crate::sources::split_traces::SplitTraceSources;
 use crate::sources::stripes::list_stripes;
@@ -75,14 +73,10 @@ impl<'a> TraceReader<'a> {
         let estimates = prepare_extrapolation(&context, tenants, &mut weighted, &places)?;
         let is_weighted = weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
 
-        let estimated: &[TenantId] = if is_weighted { &places.local } else { &[] };
         let listing = Box::pin(list_sources_for_plan(&context, &places.local, &whole));
-        let check = Box::pin(check_estimates(&context, estimated, range));
-        let (listed, finding) = join(listing, check).await;
-        let (mut sources, running) = listed?;
+        let (mut sources, running) = listing.await?;
         warnings.append(&mut sources.warnings);
         warnings.extend(estimates);
-        warnings.extend(finding.warning(running.handle()));
         Ok(Self {
             is_weighted,
             context,

@@ -18,6 +18,8 @@ pub struct RestoreReason {
     by: Option<(Option<PolicyId>, u64)>,
     /// The sampling threshold given to restored spans that count in metrics, unless their own threshold is higher.
     threshold: Threshold,
+    /// The randomness with which that threshold kept the other part of the trace.
+    randomness: Option<u64>,
 }
 
 impl RestoreReason {
@@ -26,6 +28,7 @@ impl RestoreReason {
         back: RestoreTrigger::Manual,
         by: None,
         threshold: Threshold::ALWAYS,
+        randomness: None,
     };
 
     /// Returns the reason for a trace that a policy keeps because of a late span.
@@ -46,11 +49,23 @@ impl RestoreReason {
         let is_vetoed = |recorded: RecordedDecision| {
             recorded.policy.is_some() && recorded.threshold == Threshold::NEVER
         };
-        let by_chance = first.filter(|recorded| recorded.restored.is_none());
+        let kept_states = || {
+            let codes = kept
+                .trace_rows(0)
+                .filter_map(|row| kept.trace_state.get(row));
+            codes.map(|code| kept.trace_states.text(code))
+        };
+        // If a policy always keeps a late span, the dropped part would have been restored in any case.
+        let is_certain = kept_states().any(|state| {
+            trace_state::threshold(state) == Some(Threshold::ALWAYS)
+                && RecordedDecision::from_trace_state(state).is_some_and(|it| it.is_late)
+        });
+        let by_chance = first.filter(|recorded| recorded.restored.is_none() && !is_certain);
         (!recorded_sampling_decisions(dropped, 0).any(is_vetoed)).then(|| Self {
             back: RestoreTrigger::LateSpan,
             by: Some(first.map_or((None, 0), |recorded| (recorded.policy, recorded.version))),
             threshold: by_chance.map_or(Threshold::ALWAYS, |recorded| recorded.threshold),
+            randomness: kept_states().find_map(trace_state::randomness),
         })
     }
 
@@ -103,13 +118,55 @@ impl RestoreReason {
         {
             return recorded.write_to_trace_state(state);
         }
-        recorded.write_to_trace_state(&trace_state::with_threshold(state, Some(self.threshold)))
+
+        let state = match (self.randomness, trace_state::randomness(state)) {
+            (Some(value), None) => trace_state::with_randomness(state, value),
+            _ => state.to_owned(),
+        };
+        recorded.write_to_trace_state(&trace_state::with_threshold(&state, Some(self.threshold)))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use takt_test_spans::prelude::*;
+    use takt_trace::decode::{DecodeLimits, Decoder};
+
     use super::*;
+
+    /// Returns a trace that has a span with each of the trace states.
+    fn trace_with(states: &[&str]) -> SpanColumns {
+        let spans = (1_u64..).zip(states).map(|(id, state)| Span {
+            trace_state: (*state).to_owned(),
+            ..span(1, id)
+        });
+        let request = encode([service("shop", spans)]);
+        let mut columns = SpanColumns::default();
+        Decoder::default()
+            .append(&mut columns, &request, &DecodeLimits::UNLIMITED)
+            .unwrap();
+        columns
+    }
+
+    #[test]
+    fn a_dropped_part_has_the_weight_one_if_a_late_span_is_always_kept() {
+        let by_chance = "takt=at:1;th:c;p:2,ot=th:c;rv:d0000000000000";
+        let late_error = "takt=at:2;th:c;p:2;late:1,ot=th:0;rv:d0000000000000";
+        let dropped = trace_with(&["takt=at:1"]);
+        let restored_state = |kept: &[&str]| {
+            let reason = RestoreReason::for_split_trace(&trace_with(kept), &dropped);
+            reason.unwrap().mark_trace_state("takt=at:1")
+        };
+
+        assert_eq!(
+            restored_state(&[by_chance]),
+            "takt=at:1;p:2;back:late,ot=th:c;rv:d0000000000000"
+        );
+        assert_eq!(
+            restored_state(&[by_chance, late_error]),
+            "takt=at:1;p:2;back:late"
+        );
+    }
 
     #[test]
     fn spans_that_had_no_chance_of_their_own_weigh_as_the_part_that_was_kept() {
@@ -117,6 +174,7 @@ mod tests {
             back: RestoreTrigger::LateSpan,
             by: Some((Some(PolicyId(2)), 3)),
             threshold: Threshold::parse("c").unwrap(),
+            randomness: None,
         };
         for (dropped, back) in [
             ("takt=at:1", "takt=at:1;p:2;v:3;back:late,ot=th:c"),
