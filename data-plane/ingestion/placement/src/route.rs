@@ -45,7 +45,8 @@ pub struct PartialSuccess {
 #[derive(Debug, derive_more::From)]
 pub enum RouteError {
     TooManyTraces,
-    /// The spans may still be stored, so they must not be sent to another process.
+    /// The owner cannot write to the bucket, and may still store these spans or an earlier attempt to send them. They
+    /// must not go to another process, which would bill them again.
     OutcomeUnknown,
     /// A journal or peer did not acknowledge the spans. In a bucket cluster, the router then tries another process,
     /// unless the owner's sampler is behind.
@@ -113,7 +114,7 @@ impl Placement {
         view: &View,
         now: UnixNano,
         spans: Bytes,
-    ) -> Result<(), AppendError> {
+    ) -> Result<(), RouteError> {
         if let Self::Bucket(cluster) = self {
             let target = target_rate(cluster.settings.lane.kept.live.max_bytes);
             let sizes = cluster.peers().shard_sizes();
@@ -121,9 +122,15 @@ impl Placement {
         }
         self.local_lanes().check_sampler_backlog(tenant, view)?;
         match (self, self.spool().and_then(Spool::appender)) {
-            (Self::Kafka(_), _) => Err(AppendError::Closed),
-            (_, Some(spool)) => spool.append(tenant, now, spans).await,
-            (_, None) => self.local_lanes().append(tenant, view, now, spans).await,
+            (Self::Kafka(_), _) => Err(AppendError::Closed.into()),
+            (_, Some(spool)) => Ok(spool.append(tenant, now, spans).await?),
+            (_, None) => match self.local_lanes().append(tenant, view, now, spans).await {
+                // If only this process's link has failed, the process gives up its traces by itself.
+                Err(AppendError::Failed(_)) if matches!(self, Self::Bucket(_)) => {
+                    Err(RouteError::OutcomeUnknown)
+                }
+                appended => Ok(appended?),
+            },
         }
     }
 }
