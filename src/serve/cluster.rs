@@ -189,8 +189,10 @@ impl ServerBuilder<'_> {
         );
         let catalogues = vec![parts.lane.kept.reader(), parts.lane.dropped.reader()];
         let journal_registry = JournalRegistry::new(QueryAdapter(bucket.clone()), catalogues);
+        let journal_dir = &self.settings.journal.dir;
         let settings = bucket::Settings {
             max_adopted: cluster.max_lanes,
+            recent_spans_path: Some(journal_dir.join(takt_meter::RECENT_SPANS_FILE)),
             max_request_bytes: self.settings.journal.max_record_bytes,
             lane: wiring::ingestion_lane_settings(self.settings),
         };

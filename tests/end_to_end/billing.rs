@@ -2,6 +2,7 @@
 
 mod licences;
 mod metering;
+mod retries;
 
 use std::fs;
 use std::time::Duration;

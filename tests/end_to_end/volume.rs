@@ -85,6 +85,8 @@ async fn check_explanation(servers: &[&Server], receivers: &[&Server]) {
     for (start, receiver) in (0..SECONDS).step_by(100).zip(receivers.iter().cycle()) {
         let request = traffic(start..start + 100, 0);
         sent += request.len() as u64;
+        export(receiver, None, request.clone()).await;
+        // A retry adds nothing.
         export(receiver, None, request).await;
     }
 

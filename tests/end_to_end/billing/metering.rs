@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -108,9 +109,11 @@ impl CountingClient<'_> {
     }
 }
 
-/// Returns a request of 20 spans, of which the first `invalid` have no span ID.
+/// Returns a request of 20 new spans, of which the first `invalid` have no span ID.
 fn request_with_invalid_spans(invalid: u64) -> Vec<u8> {
-    let mut spans = Vec::from_iter((0..20).map(|number| TestTrace(number).root()));
+    static NEXT_TRACE: AtomicU64 = AtomicU64::new(0);
+    let new_trace = |_| TestTrace(NEXT_TRACE.fetch_add(1, Ordering::Relaxed));
+    let mut spans = Vec::from_iter((0..20).map(new_trace).map(TestTrace::root));
     for (_, span) in (0..invalid).zip(&mut spans) {
         span.span_id.clear();
     }

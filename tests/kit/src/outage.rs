@@ -243,9 +243,18 @@ async fn wait_for_acceptance(
     Ok(decided.elapsed())
 }
 
+/// Returns the request that follows `bytes` accepted bytes. It has new trace IDs, because repeated spans are not billed.
+fn new_request(corpus: &Corpus, index: usize, bytes: u64) -> bytes::Bytes {
+    let options = ReplayOptions {
+        salt: bytes,
+        shift: 0,
+    };
+    corpus.request(index, options)
+}
+
 /// Sends a request and returns whether it was fully accepted. If so, adds its size to `bytes`.
 async fn send(sender: &mut Sender, corpus: &Corpus, index: usize, bytes: &mut u64) -> bool {
-    let request = corpus.request(index, ReplayOptions::default());
+    let request = new_request(corpus, index, *bytes);
     let length = request.len() as u64;
     let sent = sender.send(request).await;
     let taken = sent.is_ok_and(|answer| answer.rejected_spans == 0);
@@ -261,13 +270,13 @@ async fn send_and_find(
     bytes: &mut u64,
 ) -> anyhow::Result<()> {
     let index = index % corpus.len();
+    let spans = spans_by_trace(&new_request(corpus, index, *bytes))?;
     let mut sender = data.sender().await?;
     ensure!(
         send(&mut sender, corpus, index, bytes).await,
         "spans are not taken without a control plane"
     );
     data.settle().await?;
-    let spans = spans_by_trace(&corpus.request(index, ReplayOptions::default()))?;
     let (trace, _) = spans.first_key_value().context("a request has spans")?;
     let found = data.client().span_ids(trace).await?;
     ensure!(!found.is_empty(), "trace {trace} is not found");

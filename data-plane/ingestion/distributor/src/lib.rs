@@ -12,6 +12,7 @@ mod service;
 mod traffic;
 mod truncated;
 mod validation;
+mod volume;
 
 use std::sync::Arc;
 
@@ -35,6 +36,7 @@ pub use crate::service::IngestService;
 pub use crate::traffic::{AcceptedTraffic, TrafficLog};
 use crate::truncated::TruncatedAttributes;
 use crate::validation::SpanValidation;
+use crate::volume::VolumeSampler;
 
 /// The delay that a retryable error suggests to the client.
 pub const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(5);
@@ -98,7 +100,7 @@ pub struct Distributor {
     metrics: DistributorMetrics,
     rejections: RejectedSpanLog,
     traffic: TrafficLog,
-    volume: VolumeRecorder,
+    volume: VolumeSampler,
     is_read_only: bool,
 }
 
@@ -112,7 +114,7 @@ impl Distributor {
         Self {
             metrics: DistributorMetrics::register(registry, placement.discarded_spans_metric()),
             traffic: TrafficLog::new(clock.now()),
-            volume: VolumeRecorder::default(),
+            volume: VolumeSampler::new(),
             placement,
             view,
             first_view: FirstViewGate::default(),
@@ -175,7 +177,7 @@ impl Distributor {
     /// Returns the samples of the accepted bytes.
     #[must_use]
     pub fn volume(&self) -> &VolumeRecorder {
-        &self.volume
+        &self.volume.recorder
     }
 
     /// Counts the spans and bytes that were rejected from a request that was otherwise accepted.
@@ -186,6 +188,7 @@ impl Distributor {
             ..RejectionCounts::default()
         };
         self.record_rejection(tenant, reason, counts);
+        self.bill_rejection(tenant, reason, bytes);
     }
 
     /// Counts a request that was rejected as a whole. Receivers call this, because most such
@@ -193,7 +196,7 @@ impl Distributor {
     pub fn count_rejected_request(
         &self,
         tenant: &TenantId,
-        reason: &str,
+        error: &ApiError,
         spans: RejectedSpanCount,
         bytes: u64,
     ) {
@@ -208,7 +211,11 @@ impl Distributor {
             uncounted_requests: u64::from(spans == RejectedSpanCount::Unknown),
             ..RejectionCounts::default()
         };
-        self.record_rejection(tenant, reason, counts);
+        self.record_rejection(tenant, error.reason, counts);
+        // A temporary failure is not the tenant's doing, and the request is billed when it is retried.
+        if error.code != ErrorCode::Unavailable {
+            self.bill_rejection(tenant, error.reason, bytes);
+        }
     }
 
     fn record_rejection(&self, tenant: &TenantId, reason: &str, counts: RejectionCounts) {
@@ -222,8 +229,12 @@ impl Distributor {
         if view.ensure_tenant_may_read(tenant).is_ok() {
             self.rejections.record_counts(tenant, now, &reason, counts);
         }
+    }
+
+    fn bill_rejection(&self, tenant: &TenantId, reason: &str, bytes: u64) {
         if let Some(meter) = self.placement.meter() {
-            meter.count_rejected(tenant, &view, now, (reason, counts.bytes));
+            let rejected = (reason.to_ascii_lowercase(), bytes);
+            meter.count_rejected(tenant, &self.view.load(), self.clock.now(), rejected);
         }
     }
 
@@ -432,7 +443,6 @@ impl Distributor {
         let now = self.clock.now();
         self.traffic
             .record(tenant, is_known, now, accepted.accepted_spans, kept);
-        self.volume.record(tenant, is_known, now, &body);
         for (key, count) in &truncated.keys {
             self.metrics
                 .count_truncated_attributes(&counters, key, *count);
@@ -440,6 +450,7 @@ impl Distributor {
         for (reason, amount) in validation.rejected_by_reason(bytes.saturating_sub(kept)) {
             self.count_rejected(tenant, reason, amount);
         }
+        self.volume.sample(tenant, is_known, now, body).await;
         Ok(accepted)
     }
 }

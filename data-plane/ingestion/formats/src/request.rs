@@ -15,6 +15,7 @@ use serde::de::{self, DeserializeOwned, Deserializer as _, SeqAccess};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use takt_trace::encode::{SpanConversionError, repair_json};
+use takt_trace::retries::ASSIGNED_TIMES_MARK;
 use takt_trace::wire::{put_bytes, put_fixed64, put_message};
 
 use crate::{Error, MAX_JSON_SPAN, MAX_WITHOUT_IDS};
@@ -107,13 +108,13 @@ impl<'a> OtlpBuilder<'a> {
             return Err(Error::NoIds);
         }
         self.has_decoded_span = true;
-        let mut bytes = span.encode_to_vec();
+        let bytes = span.encode_to_vec();
         let Some(duration) = scoped.untimed_duration else {
             return self
                 .append_encoded_span(resource, &scoped.scope, &bytes)
                 .map(drop);
         };
-        bytes.extend(encode_times(0, 0));
+        let bytes = [ASSIGNED_TIMES_MARK.to_vec(), bytes, encode_times(0, 0)].concat();
         self.reserve_memory(size_of::<UntimedSpan>())?;
         let spans = self.append_encoded_span(resource, &scoped.scope, &bytes)?;
         spans.untimed.push(UntimedSpan {

@@ -9,6 +9,8 @@
 mod collector;
 #[path = "samples/invalid_spans.rs"]
 mod invalid_spans;
+#[path = "samples/retries.rs"]
+mod retries;
 #[path = "samples/thrift.rs"]
 mod thrift;
 #[path = "samples/times.rs"]

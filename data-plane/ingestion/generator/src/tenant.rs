@@ -1,9 +1,7 @@
 //! Turns the spans of one tenant into series. The inputs are journal records and the current time.
 //!
-//! A request that a client repeats counts once if it has identical bytes, reaches the same journal
-//! or partition, and arrives within twice `ingestion_time_range_slack`, while its hash is still
-//! remembered. The bytes differ if Takt has added the arrival time, as it does for a Zipkin span
-//! without a timestamp.
+//! A span that a client sends again to the same journal or partition counts once. A checkpoint has only the
+//! fingerprints of whole requests, because those of all spans would make it too large.
 
 mod attributes;
 mod filter;
@@ -12,14 +10,11 @@ mod names;
 mod plan;
 mod spans;
 
-use std::collections::VecDeque;
-use std::hash::BuildHasher as _;
 use std::time::Duration;
 
-use foldhash::quality::FixedState;
-use hashbrown::HashSet;
 use takt_journal::Record;
 use takt_model::{GeneratorLimits, UnixNano};
+use takt_trace::retries::{RecentSpans, without_repeats};
 use takt_trace::stamp::is_metrics_opt_out;
 use takt_trace::walk::{self, SpanHeader};
 
@@ -33,11 +28,8 @@ use crate::metrics::TenantMetrics;
 use crate::series::{LabelSetSeries, MetricPoint, SeriesLayout, SeriesTable};
 use crate::{Settings, labels};
 
-/// Maximum number of request hashes that are remembered to detect client retries.
-const MAX_REMEMBERED: usize = 1 << 16;
-/// Number of request hashes that are remembered even if other tenants have used up the memory.
-const MIN_REMEMBERED: usize = 1 << 10;
-const REMEMBERED_BYTES: usize = 32;
+/// Maximum memory of one tenant for recognizing repeated spans.
+const MAX_RECENT_BYTES: usize = 24 << 20;
 /// Milliseconds between checks for service graph spans that have waited too long for the other side of their call.
 const EXPIRE_EVERY: u64 = 1000;
 /// Maximum milliseconds by which a stored timestamp may be in the future. State with a later timestamp came from a
@@ -56,7 +48,7 @@ pub(crate) struct TenantGenerator {
     table: SeriesTable,
     pending_halves: PendingHalfEdges,
     names: SpanNameSanitizer,
-    recent_requests: RecentRequestHashes,
+    recent: RecentSpans,
     /// The time up to which records have been processed. `expired` is the time of the last expiry check, and
     /// `collected` that of the last collection of samples. All three are in milliseconds since the Unix epoch.
     now: u64,
@@ -75,27 +67,16 @@ pub(crate) struct TenantCheckpoint {
     entities: Vec<LabelSetSeries>,
     #[prost(message, repeated, tag = "4")]
     halves: Vec<HalfEdge>,
-    /// Hashes of recent requests. `arrival_times` has their arrival times.
-    #[prost(fixed64, repeated, tag = "5")]
-    records: Vec<u64>,
-    #[prost(uint64, repeated, tag = "6")]
-    arrival_times: Vec<u64>,
+    // The tags 5 and 6 are reserved, because older checkpoints have them.
     #[prost(uint64, tag = "7")]
     now: u64,
     #[prost(uint64, tag = "8")]
     collected: u64,
     #[prost(message, required, tag = "9")]
     names: SanitizerCheckpoint,
-}
-
-/// Hashes of recent requests, to skip duplicates. A client that got no response sends the same bytes again, and the
-/// journal may contain both copies.
-#[derive(Debug, Default)]
-struct RecentRequestHashes {
-    hashes: HashSet<u64>,
-    /// The hashes with their arrival times, the oldest first.
-    in_order: VecDeque<(u64, u64)>,
-    max_len: usize,
+    /// The result of [`RecentSpans::encode_requests`].
+    #[prost(bytes = "vec", tag = "10")]
+    recent_requests: Vec<u8>,
 }
 
 impl TenantGenerator {
@@ -116,10 +97,8 @@ impl TenantGenerator {
             table: SeriesTable::new(saved.layout, saved.entities, counters),
             pending_halves: PendingHalfEdges::default(),
             names: SpanNameSanitizer::new(saved.names),
-            recent_requests: RecentRequestHashes {
-                max_len: MAX_REMEMBERED,
-                ..RecentRequestHashes::default()
-            },
+            // The fingerprints need no secret, because a collision would affect only this tenant's own metrics.
+            recent: RecentSpans::new(0, MAX_RECENT_BYTES),
             now: saved.now,
             expired: saved.now,
             collected: saved.collected,
@@ -127,25 +106,23 @@ impl TenantGenerator {
         for half in saved.halves {
             tenant.pending_halves.try_insert(half);
         }
-        for (hash, arrived_at) in saved.records.into_iter().zip(saved.arrival_times) {
-            tenant.recent_requests.insert(hash, arrived_at);
+        if let Err(error) = tenant.recent.restore(&saved.recent_requests) {
+            tracing::warn!(%error, "the metrics generator may count a retried request again");
         }
         tenant.apply_compiled_overrides();
         Ok(tenant)
     }
 
     pub(crate) fn to_checkpoint(&self, tenant: &str) -> TenantCheckpoint {
-        let (records, arrival_times) = self.recent_requests.in_order.iter().copied().unzip();
         TenantCheckpoint {
             tenant: tenant.to_owned(),
             layout: self.table.layout.clone(),
             entities: self.table.label_sets().to_vec(),
             halves: self.pending_halves.halves().cloned().collect(),
-            records,
-            arrival_times,
             now: self.now,
             collected: self.collected,
             names: self.names.to_checkpoint(),
+            recent_requests: self.recent.encode_requests(),
         }
     }
 
@@ -189,17 +166,21 @@ impl TenantGenerator {
         max_attribute_bytes: usize,
         left: usize,
     ) {
-        let (request, received) = (&record.body[..], record.received);
-        let at = unix_millis(received);
-        self.advance_time(at);
+        self.advance_time(unix_millis(record.received));
         self.divide_memory_budget(left);
-        if !self
-            .recent_requests
-            .insert(FixedState::default().hash_one(request), at)
-        {
+
+        let fingerprints = self.recent.fingerprinter(()).of_request(&record.body);
+        let is_repeat = self.recent.insert(&fingerprints, record.received);
+        if !is_repeat.is_empty() && !is_repeat.contains(&false) {
             self.table.counters.repeated_requests.inc();
             return;
         }
+        let request = without_repeats(&record.body, &is_repeat);
+        self.count_spans(&request, record.received, max_attribute_bytes);
+    }
+
+    fn count_spans(&mut self, request: &[u8], received: UnixNano, max_attribute_bytes: usize) {
+        let at = unix_millis(received);
         // A previous instance of this tenant's state may have sent samples up to this time.
         if self.collected == 0 {
             self.collected = at;
@@ -272,8 +253,8 @@ impl TenantGenerator {
         counters.skipped_requests.inc_by(has_skipped.into());
     }
 
-    /// Sets the memory limits of the tenant's series, waiting service graph spans, span name statistics and request
-    /// hashes. Each gets a fixed fraction of the tenant's budget, so that none can starve another.
+    /// Sets the memory limits of the tenant's series, waiting service graph spans, span name statistics and span
+    /// fingerprints. Each gets a fixed fraction of the tenant's budget, so that none can starve another.
     ///
     /// The budget is the tenant's usage plus the free memory `left`, divided by two. A tenant can therefore grow until
     /// it uses as much memory as remains free.
@@ -281,8 +262,7 @@ impl TenantGenerator {
         let part = self.memory_bytes().midpoint(left) / 16;
         (self.table.max_bytes, self.pending_halves.max_bytes) = (10 * part, 4 * part);
         self.names.max_bytes = part;
-        self.recent_requests.max_len =
-            (part / REMEMBERED_BYTES).clamp(MIN_REMEMBERED, MAX_REMEMBERED);
+        self.recent.set_max_bytes(part.min(MAX_RECENT_BYTES));
     }
 
     /// Advances the tenant's clock to `now` (Unix milliseconds), and expires old state. All records that arrived before
@@ -295,9 +275,8 @@ impl TenantGenerator {
             return has_forgotten;
         }
         self.expired = now;
-        // The spans of a later duplicate are outside the ingestion slack, so they are not counted anyway.
-        self.recent_requests
-            .evict_before(now.saturating_sub(2 * duration_millis(self.plan.slack)));
+        let nanoseconds = now.saturating_mul(1_000_000);
+        self.recent.advance_to(UnixNano(nanoseconds));
         self.expire_edges(now) || has_forgotten
     }
 
@@ -385,38 +364,12 @@ impl TenantGenerator {
         self.table.memory_bytes()
             + self.pending_halves.memory_bytes()
             + self.names.memory_bytes()
-            + self.recent_requests.memory_bytes()
+            + self.recent.memory_bytes()
     }
 
     /// Returns the tenant's number of Prometheus series, and the generator's own operational metrics for this tenant.
     pub(crate) fn series_count_and_metrics(&self) -> (u64, &TenantMetrics) {
         (self.table.series_count(), &self.table.counters)
-    }
-}
-
-impl RecentRequestHashes {
-    /// Adds a hash, and returns whether it is new.
-    fn insert(&mut self, hash: u64, arrived_at: u64) -> bool {
-        let is_new = self.hashes.insert(hash);
-        if is_new {
-            self.in_order.push_back((hash, arrived_at));
-            self.evict_before(0);
-        }
-        is_new
-    }
-
-    /// Removes the hashes that arrived before `before`, and the oldest ones above the limit.
-    fn evict_before(&mut self, before: u64) {
-        while let Some((hash, arrived_at)) = self.in_order.front()
-            && (*arrived_at < before || self.in_order.len() > self.max_len)
-        {
-            self.hashes.remove(hash);
-            self.in_order.pop_front();
-        }
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.in_order.len() * REMEMBERED_BYTES
     }
 }
 

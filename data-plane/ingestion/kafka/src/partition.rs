@@ -490,7 +490,7 @@ impl Log for KafkaLog {
             }
             Ok(_) => from,
             Err(error) => {
-                tracing::warn!(%error, partition = self.number, "cannot look up the earlier records of the Kafka partition; for up to a minute, this process may keep spans of oversized traces that other readers drop");
+                tracing::warn!(%error, partition = self.number, "cannot look up the earlier records of the Kafka partition; for a few minutes, this process may bill a retry again, or keep spans of oversized traces that other readers drop");
                 from
             }
         }

@@ -1,6 +1,7 @@
 //! The live store's consumer: reads new journal records and decodes their spans, so that queries can find them.
 
 use std::borrow::Cow;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use takt_journal::{LogBatch, Offset, ReadError, Record};
@@ -11,6 +12,7 @@ use takt_trace::scan::{ScannedSpan, memory_budget, scan};
 
 use crate::size_limiter::{TraceSizeLimiter, window_start};
 use crate::tenant::{IncomingRecord, SealPolicy, TenantSegments};
+use crate::untimed::UntimedSpans;
 use crate::{LiveStore, SegmentSize};
 
 /// A record's receive time is not trusted if it is more than this long before the control plane's latest event. Such a
@@ -18,6 +20,8 @@ use crate::{LiveStore, SegmentSize};
 const MAX_BEHIND_LOG: Duration = Duration::from_hours(24);
 /// Interval at which the consumer checks whether memory has been freed, while the store is above its memory limit.
 const SATURATED_PAUSE: Duration = Duration::from_millis(50);
+/// The store's memory limit, divided by this, is the meter's limit for recognizing repeated spans.
+const RECENT_SPANS_DIVISOR: usize = 4;
 
 /// An error that stops the consumer.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +30,12 @@ pub enum ConsumeError {
     Journal(#[from] ReadError),
     #[error("the live store's consumer thread stopped unexpectedly")]
     Thread(#[from] tokio::task::JoinError),
+}
+
+/// The steps that remove spans from a record before it is decoded. They depend on the earlier records.
+struct RecordFilters {
+    limiter: TraceSizeLimiter,
+    untimed: UntimedSpans,
 }
 
 impl LiveStore {
@@ -47,7 +57,10 @@ impl LiveStore {
         let covered_to = covered.map(|(_, covered)| covered.end_offset()).max();
         let covered_to = covered_to.unwrap_or_default();
         let (mut next, mut has_seen_limit) = (self.consumed_offset(), false);
-        let mut limiter = TraceSizeLimiter::default();
+        let mut filters = RecordFilters {
+            limiter: TraceSizeLimiter::default(),
+            untimed: UntimedSpans::new(),
+        };
         loop {
             if *end.borrow_and_update() <= next {
                 tokio::select! {
@@ -83,10 +96,10 @@ impl LiveStore {
             next = batch.next;
             let live = self.clone();
             let consume = move || {
-                live.consume(&batch, &mut limiter);
-                limiter
+                live.consume(&batch, &mut filters);
+                filters
             };
-            limiter = takt_kit::spawn_blocking(consume).await?;
+            filters = takt_kit::spawn_blocking(consume).await?;
             if tasks.is_stopped() {
                 return Ok(());
             }
@@ -94,8 +107,14 @@ impl LiveStore {
     }
 
     /// Decodes a batch of records into the open segments. Blocks the thread while it decodes. Records before the
-    /// consumed offset are only counted in `limiter`.
-    fn consume(&self, batch: &LogBatch, limiter: &mut TraceSizeLimiter) {
+    /// consumed offset are only counted in the size limiter.
+    fn consume(&self, batch: &LogBatch, filters: &mut RecordFilters) {
+        if let Some(meter) = &self.inner.deps.meter {
+            let max_bytes = self.inner.max_bytes.load(Ordering::Relaxed);
+            meter.set_max_recent_bytes(max_bytes / RECENT_SPANS_DIVISOR);
+        }
+
+        let RecordFilters { limiter, untimed } = filters;
         let view = self.inner.deps.view.load();
         let log = self.inner.deps.log.id();
         let consumed = self.consumed_offset();
@@ -122,9 +141,15 @@ impl LiveStore {
                     None => (record, 0),
                 };
                 let max_bytes = limits.max_bytes_per_trace.0;
-                let spans = self.append(tenant, &live, record, decode, max_bytes);
+                if let Some((reduced, repeats)) = untimed.remove_repeats(record) {
+                    let counters = self.inner.deps.metrics.for_tenant(tenant);
+                    counters.duplicates.inc_by(repeats as u64);
+                    self.append(tenant, &live, &reduced, decode, max_bytes);
+                } else {
+                    self.append(tenant, &live, record, decode, max_bytes);
+                }
                 if let Some(meter) = &self.inner.deps.meter {
-                    meter.record(log, record, spans, &view);
+                    meter.record(log, record, &view);
                     // Every reader of a partition drops these spans, but only the block builder has a meter.
                     if dropped > 0 {
                         self.inner.deps.metrics.count_dropped_spans(tenant, dropped);
@@ -161,8 +186,7 @@ impl LiveStore {
         }
     }
 
-    /// Appends a record to the tenant's open segment. Returns the number of spans in the record, including duplicates
-    /// and spans that are already in blocks.
+    /// Appends a record to the tenant's open segment, without the spans that are already in blocks.
     fn append(
         &self,
         tenant: &TenantId,
@@ -170,10 +194,9 @@ impl LiveStore {
         record: &Record,
         limits: DecodeLimits,
         max_bytes_per_trace: u64,
-    ) -> u64 {
-        let (body, covered) = remove_stored_spans(live, record);
-        let Some(body) = body else {
-            return covered;
+    ) {
+        let Some(body) = remove_stored_spans(live, record) else {
+            return;
         };
         let of_control_log = self.inner.deps.view.load().decided_at;
         let arrival = IncomingRecord {
@@ -196,27 +219,21 @@ impl LiveStore {
                     tracing::error!(%tenant, offset = record.offset.0, left_out = appended.dropped_items, "a journal record exceeds the memory limit for one request; queries return its spans without some attributes, events and links");
                 }
                 counters.reversed.inc_by(appended.reversed_spans as u64);
-                covered + (appended.spans + appended.duplicates) as u64
             }
             // The distributor scans every record before it acknowledges it, so either the scan has a bug or
             // another program wrote this record. The record is skipped, and a metric counts it.
             Err(error) => {
                 counters.malformed.inc();
                 tracing::error!(%tenant, offset = record.offset.0, %error, "a journal record is not a valid OTLP export request; queries cannot return its spans");
-                covered
             }
         }
     }
 }
 
-/// Removes the spans that are already in blocks from a record. Returns the remaining body (`None` if no span remains)
-/// and the number of removed spans.
-fn remove_stored_spans<'a>(
-    live: &TenantSegments,
-    record: &'a Record,
-) -> (Option<Cow<'a, [u8]>>, u64) {
+/// Removes the spans that are already in blocks from a record. Returns the remaining body, or `None` if no span remains.
+fn remove_stored_spans<'a>(live: &TenantSegments, record: &'a Record) -> Option<Cow<'a, [u8]>> {
     let covered = live.stored_ranges();
-    let whole = (Some(Cow::Borrowed(&*record.body)), 0);
+    let whole = Some(Cow::Borrowed(&*record.body));
     if !covered.may_contain(record.offset) {
         return whole;
     }
@@ -225,11 +242,8 @@ fn remove_stored_spans<'a>(
             .is_some_and(|trace| !covered.contains(record.offset, trace))
     };
     match scan(&record.body, is_live) {
-        Ok(found) if found.rejected == found.spans => (None, found.spans),
-        Ok(found) => (
-            Some(Cow::Owned(found.copy_without_rejected(&record.body))),
-            found.rejected,
-        ),
+        Ok(found) if found.rejected == found.spans => None,
+        Ok(found) => Some(Cow::Owned(found.copy_without_rejected(&record.body))),
         Err(_) => whole,
     }
 }

@@ -11,8 +11,9 @@
 //! - If another process writes the blocks of the same journal, [`LiveStore::release_spans_in_blocks`] frees the spans
 //!   in those blocks.
 //! - Before memory or the journal fills up, the tenants that cause it are sealed early (see the module `pressure`).
-//! - When memory runs out, the consumer waits and newer records stay in the journal. The store drops acknowledged spans
-//!   only if they come from Kafka and their trace exceeds its size limit (see the module `size_limiter`).
+//! - When memory runs out, the consumer waits and newer records stay in the journal. Apart from repeats, the store
+//!   drops acknowledged spans only if they come from Kafka and their trace exceeds its size limit (see the module
+//!   `size_limiter`).
 //!
 //! Start reading at [`LiveStore`], then `consumer`.
 
@@ -23,6 +24,7 @@ mod oversized;
 mod pressure;
 mod size_limiter;
 mod tenant;
+mod untimed;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

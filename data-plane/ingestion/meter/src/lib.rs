@@ -5,6 +5,8 @@
 //! are counted as they occur, and a crash loses what was not yet saved. If saving fails, the journal still discards the
 //! records, so a crash can then lose their counts too.
 //!
+//! A span that a client sends again is billed once. The meter recognizes it by its fingerprint (see the module `recent`).
+//!
 //! A report is saved before it is sent, and is retried until the ledger responds. The ledger ignores usage that it has
 //! already accepted (ADR 46). If a journal can outlive its process, the counts are saved in the journal, and the
 //! process that takes it over continues from them.
@@ -13,6 +15,7 @@
 //! [`Meter::record`], then `report.rs`.
 
 mod costs;
+mod recent;
 mod report;
 mod usage;
 
@@ -20,7 +23,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -33,8 +36,10 @@ use takt_journal::{Checkpoint, LogId, Offset, OpenedLog, Record, RecordOrigin};
 use takt_model::{TenantId, UnixNano};
 use takt_trace::attribution::bytes_by_labels;
 use takt_trace::filter::original_size;
+use takt_trace::retries::{RecentSpans, without_repeats};
 use uuid::Uuid;
 
+pub use recent::RECENT_SPANS_FILE;
 pub use usage::Dimension;
 
 use costs::CostAttribution;
@@ -44,6 +49,8 @@ use usage::{Usage, UsageKey};
 /// earlier record is a duplicate. Afterwards it is counted, because the log's topic may have been recreated with new
 /// offsets.
 const COPIES_REMEMBERED: Duration = Duration::from_secs(3600);
+/// Memory limit for recognizing repeated spans, until [`Meter::set_max_recent_bytes`] sets another.
+const DEFAULT_RECENT_BYTES: usize = 48 << 20;
 
 /// Counts billable usage: the spans of one journal, and the queries and rejected data of this process. Clones share
 /// their state.
@@ -54,6 +61,10 @@ pub struct Meter(Arc<Inner>);
 struct Inner {
     storage: MeterStorage,
     counts: Mutex<MeterState>,
+    /// The spans that were counted recently. Lock it before `counts`.
+    recent: Mutex<RecentSpans>,
+    /// The file in which `recent` outlasts a restart.
+    recent_path: OnceLock<PathBuf>,
     metrics: Metrics,
 }
 
@@ -99,6 +110,9 @@ struct MeterState {
     log: Uuid,
     /// The offset of the next record to count in `log`.
     counted_to: u64,
+    /// The arrival time of the last counted record, in nanoseconds since the Unix epoch.
+    #[serde(default)]
+    counted_at: u64,
     /// The ID of the log in which spans wait for a sampler, and the offset of the next record to count in that log.
     #[serde(default)]
     arrivals: Option<(Uuid, u64)>,
@@ -159,11 +173,9 @@ impl Meter {
         if counts.log != log.0 {
             (counts.log, counts.counted_to) = (log.0, end.0);
         }
-        let meter = Self(Arc::new(Inner {
-            storage: MeterStorage::File(path.to_owned(), Mutex::default()),
-            counts: Mutex::new(counts),
-            metrics: Metrics::register(registry),
-        }));
+        let storage = MeterStorage::File(path.to_owned(), Mutex::default());
+        let meter = Self::new(storage, counts, Metrics::register(registry));
+        meter.keep_recent_spans_in(path.with_file_name(RECENT_SPANS_FILE));
         if is_new {
             meter.save_start_offset();
         }
@@ -200,9 +212,17 @@ impl Meter {
                 from_the_start(&|taken| *taken.log.watch_end().borrow())
             }
         };
+        let storage = MeterStorage::Log(Arc::clone(&spans.log), tokio::sync::Mutex::default());
+        Self::new(storage, counts, metrics)
+    }
+
+    fn new(storage: MeterStorage, counts: MeterState, metrics: Metrics) -> Self {
+        let recent = RecentSpans::new(takt_kit::ids::random_seed(), DEFAULT_RECENT_BYTES);
         Self(Arc::new(Inner {
-            storage: MeterStorage::Log(Arc::clone(&spans.log), tokio::sync::Mutex::default()),
+            storage,
             counts: Mutex::new(counts),
+            recent: Mutex::new(recent),
+            recent_path: OnceLock::new(),
             metrics,
         }))
     }
@@ -239,68 +259,87 @@ impl Meter {
         }
     }
 
-    /// Counts the usage of a record of `log` that has `spans` spans, unless the record was already counted. Records
-    /// must be passed in log order. A record that a sampler copied adds only to the kept bytes, because the original
-    /// record was already counted as received.
-    pub fn record(&self, log: LogId, record: &Record, spans: u64, view: &View) {
-        let is_new = |to: &mut u64| record.offset.0 >= *to;
-        if !self
-            .0
-            .counts
-            .lock()
-            .next_offset_mut(log)
-            .is_some_and(is_new)
-        {
+    /// Counts the usage of a record of `log`, unless the record was already counted. Records must be passed in log
+    /// order. Spans that repeat recent ones are not counted. A record that a sampler copied adds only to the kept bytes,
+    /// because the original record was already counted as received.
+    pub fn record(&self, log: LogId, record: &Record, view: &View) {
+        let Some(next_offset) = self.0.counts.lock().next_offset_mut(log).copied() else {
+            return;
+        };
+        // A record that is replayed after a restart is remembered too, because its retry may follow.
+        let (_recent, is_repeat) = self.remember_spans(record);
+        if record.offset.0 < next_offset {
             return;
         }
-        let tenant = &record.tenant;
-        let is_arrival = self.0.counts.lock().log != log.0;
-        // A copy or a part of a request records its original size.
-        let size = original_size(&record.body);
-        let kept = if is_arrival { 0 } else { size };
-        if let Some(origin) = record.origin {
-            let is_first = self
-                .0
-                .counts
-                .lock()
-                .is_first_sampler_copy(origin, record.received);
-            let kept = if is_first { kept } else { 0 };
-            self.add_record_usage(log, record, view, [(Dimension::KeptBytes.into(), kept)]);
-            return;
+
+        let request = without_repeats(&record.body, &is_repeat);
+        match record.origin {
+            Some(origin) => self.count_sampler_copy(log, record, origin, &request, view),
+            None => {
+                let spans = is_repeat.iter().filter(|is_repeat| !**is_repeat).count();
+                self.count_received(log, record, &request, spans as u64, view);
+            }
         }
-        let limits = view.limits(tenant);
+    }
+
+    /// Counts `request`, the new spans of a record that a sampler copied from `origin`.
+    fn count_sampler_copy(
+        &self,
+        log: LogId,
+        record: &Record,
+        origin: RecordOrigin,
+        request: &[u8],
+        view: &View,
+    ) {
+        let made = record.received;
+        let is_first = self.0.counts.lock().is_first_sampler_copy(origin, made);
+        let kept = if is_first { original_size(request) } else { 0 };
+        self.add_record_usage(log, record, view, [(Dimension::KeptBytes.into(), kept)]);
+    }
+
+    /// Counts `request`, which has the `spans` new spans of a record that a client has sent.
+    fn count_received(&self, log: LogId, record: &Record, request: &[u8], spans: u64, view: &View) {
+        // A part of a request records its share of the original size.
+        let size = original_size(request);
+        let awaits_sampling = self.0.counts.lock().log != log.0;
+        let kept = if awaits_sampling { 0 } else { size };
+
+        let limits = view.limits(&record.tenant);
         let labels = limits.cost_labels.labels();
         let mut parts = match labels {
             [] => BTreeMap::new(),
             // A body that cannot be parsed gets no attribution. Receivers do not acknowledge such a request.
-            labels => costs::replace_long_values(
-                bytes_by_labels(&record.body, labels).unwrap_or_default(),
-            ),
+            labels => {
+                costs::replace_long_values(bytes_by_labels(request, labels).unwrap_or_default())
+            }
         };
-        let length = (record.body.len() as u64).max(1);
-        parts
-            .values_mut()
-            .for_each(|bytes| *bytes = bytes.saturating_mul(size) / length);
-        {
-            let attributed: u64 = parts.values().sum();
-            let rest = size.saturating_sub(attributed);
-            let parts = parts.iter().map(|(values, bytes)| {
-                let counted = UsageKey {
-                    dimension: Dimension::ReceivedBytes,
-                    labels: costs::to_ledger_labels(labels, values),
-                };
-                (counted, *bytes)
-            });
-            let used = [
-                (Dimension::ReceivedBytes.into(), rest),
-                (Dimension::ReceivedSpans.into(), spans),
-                (Dimension::KeptBytes.into(), kept),
-            ];
-            self.add_record_usage(log, record, view, used.into_iter().chain(parts));
+        let length = (request.len() as u64).max(1);
+        for bytes in parts.values_mut() {
+            *bytes = bytes.saturating_mul(size) / length;
         }
+        // The first part gets the bytes that rounding has left, so that none of them is without labels.
+        let mut rest = size.saturating_sub(parts.values().sum());
+        if let Some(first) = parts.values_mut().next() {
+            *first += std::mem::take(&mut rest);
+        }
+
+        let attributed = parts.iter().map(|(values, bytes)| {
+            let key = UsageKey {
+                dimension: Dimension::ReceivedBytes,
+                labels: costs::to_ledger_labels(labels, values),
+            };
+            (key, *bytes)
+        });
+        let used = [
+            (Dimension::ReceivedBytes.into(), rest),
+            (Dimension::ReceivedSpans.into(), spans),
+            (Dimension::KeptBytes.into(), kept),
+        ];
+        self.add_record_usage(log, record, view, used.into_iter().chain(attributed));
+
         if !parts.is_empty() {
             let mut costs = self.0.metrics.costs.lock();
-            costs.add(tenant, limits, parts, record.received);
+            costs.add(&record.tenant, limits, parts, record.received);
         }
     }
 
@@ -316,6 +355,7 @@ impl Meter {
         if let Some(counted_to) = counts.next_offset_mut(log) {
             *counted_to = record.offset.0 + 1;
         }
+        counts.counted_at = record.received.0;
         if !counts
             .next
             .add(&record.tenant, is_known, record.received, used)
@@ -405,221 +445,4 @@ fn load_state(path: &Path) -> io::Result<Option<MeterState>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use takt_test_spans::{SpanExt as _, encode, service, span};
-
-    use super::*;
-
-    #[test]
-    fn what_a_tenant_tells_apart_sums_to_what_it_sent() {
-        let body = Bytes::from(encode([
-            service(
-                "web",
-                [span(1, 1).named("GET /"), span(2, 1).named("GET /cart")],
-            ),
-            service("cart", [span(2, 2).child_of(1).named("load")]),
-            service("web", [span(3, 1).named("GET /health")]),
-        ]));
-        let dir = tempfile::tempdir().unwrap();
-        let log = LogId(Uuid::from_u128(1));
-        let path = dir.path().join("usage.json");
-        let meter = Meter::open(&path, log, Offset(0), &mut Registry::default());
-        let limits = takt_model::Limits {
-            cost_labels: r#"{ "resource.service.name": "service", "none": "" }"#
-                .parse()
-                .unwrap(),
-            ..takt_model::Limits::default()
-        };
-        let view = View {
-            defaults: limits.into(),
-            ..View::default()
-        };
-        let record = Record {
-            offset: Offset(0),
-            tenant: TenantId::for_single_tenant_mode(),
-            received: UnixNano(0),
-            trace_size_limit: None,
-            origin: None,
-            body: body.clone(),
-        };
-        meter.record(log, &record, 1, &view);
-        let (_, ranges) = meter.0.counts.lock().next.next_report_batch();
-        let received = ranges
-            .iter()
-            .filter(|range| range.dimension == "received_bytes");
-        let received: Vec<_> = received.collect();
-        assert!(!received.is_empty());
-        let bytes: u64 = received.iter().map(|range| range.quantity).sum();
-        assert_eq!(bytes, body.len() as u64);
-        assert!(
-            received
-                .iter()
-                .all(|range| range.labels["none"] == "__missing__")
-        );
-        assert!(
-            received
-                .iter()
-                .all(|range| range.labels["service"] != "__missing__")
-        );
-    }
-
-    #[test]
-    fn where_the_count_of_arrivals_begins_outlasts_a_crash() {
-        let dir = tempfile::tempdir().unwrap();
-        let [spans, arrivals] = [1, 2].map(|number| LogId(Uuid::from_u128(number)));
-        for end in [0, 7] {
-            let meter = Meter::open(
-                &dir.path().join("usage"),
-                spans,
-                Offset(0),
-                &mut Registry::default(),
-            );
-            meter.track_sampler_input_log(arrivals, Offset(end));
-            assert_eq!(
-                meter.0.counts.lock().next_offset_mut(arrivals),
-                Some(&mut 0)
-            );
-        }
-    }
-
-    #[test]
-    fn what_a_sampler_copies_again_is_billed_once() {
-        let dir = tempfile::tempdir().unwrap();
-        let (path, log) = (dir.path().join("usage"), LogId(Uuid::from_u128(1)));
-        // Each case has the source log, the offset in that log, the second of the copy, and whether the copy counts.
-        let copies = [
-            (7, 1, 0, true),
-            (7, 2, 0, true),
-            (7, 2, 0, true),
-            (8, 1, 0, true),
-            (7, 1, 9, false),
-            (7, 2, 9, false),
-            (7, 3, 9, true),
-            (7, 0, 4000, true),
-        ];
-        let mut billed = 0;
-        for (offset, (source, at, second, counts)) in (0..).zip(copies) {
-            let meter = Meter::open(&path, log, Offset(0), &mut Registry::default());
-            let record = Record {
-                offset: Offset(offset),
-                tenant: TenantId::for_single_tenant_mode(),
-                received: UnixNano::from_secs(second),
-                trace_size_limit: None,
-                origin: Some(RecordOrigin {
-                    log: LogId(Uuid::from_u128(source)),
-                    offset: Offset(at),
-                }),
-                body: Bytes::from_static(&[0; 10]),
-            };
-            meter.record(log, &record, 1, &View::default());
-            meter.save_if_file_backed().unwrap();
-            billed += 10 * u64::from(counts);
-            let (_, ranges) = meter.0.counts.lock().next.next_report_batch();
-            let quantities = ranges.iter().map(|range| range.quantity);
-            assert_eq!(quantities.sum::<u64>(), billed, "copy {offset}");
-        }
-    }
-
-    #[test]
-    fn long_values_are_one() {
-        let labels: takt_model::CostAttributionLabels = r#"{ "a": "team" }"#.parse().unwrap();
-        let part = |text: String, bytes| (vec![Some(text)], bytes);
-        let long = "x".repeat(1000);
-        let parts = [
-            part(long.clone(), 4),
-            part(long + "y", 8),
-            part("1".to_owned(), 1),
-        ];
-        let parts = costs::replace_long_values(parts.into());
-        let attributed = parts.iter().map(|(values, bytes)| {
-            let attributed = costs::to_ledger_labels(labels.labels(), values);
-            (attributed["team"].clone(), *bytes)
-        });
-        let attributed: Vec<_> = attributed.collect();
-        assert_eq!(
-            attributed,
-            [("1".to_owned(), 1), ("__overflow__".to_owned(), 12)]
-        );
-    }
-
-    #[test]
-    fn a_record_that_is_read_again_is_not_counted_again() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("usage.json");
-        let open = |log, end| {
-            let log = LogId(Uuid::from_u128(log));
-            Meter::open(&path, log, Offset(end), &mut Registry::default())
-        };
-        let read_of =
-            |meter: &Meter, log: u128, from: u64, to: u64, origin: Option<RecordOrigin>| {
-                for offset in from..to {
-                    let record = Record {
-                        offset: Offset(offset),
-                        tenant: TenantId::for_single_tenant_mode(),
-                        received: UnixNano(0),
-                        trace_size_limit: None,
-                        origin,
-                        body: Bytes::from_static(&[0; 10]),
-                    };
-                    meter.record(LogId(Uuid::from_u128(log)), &record, 1, &View::default());
-                }
-                let (_, ranges) = meter.0.counts.lock().next.next_report_batch();
-                let quantities: Vec<u64> = ranges.iter().map(|range| range.quantity).collect();
-                quantities
-            };
-        let read = |meter: &Meter, from, to| {
-            let log = meter.0.counts.lock().log.as_u128();
-            read_of(meter, log, from, to, None)
-        };
-        let meter = open(1, 0);
-        assert_eq!(read(&meter, 0, 3), [30, 3, 30]);
-        meter.save_if_file_backed().unwrap();
-        assert_eq!(read(&meter, 3, 5), [50, 5, 50]);
-        // Simulate a crash: the meter reads the unsaved records again, and then further ones.
-        let meter = open(1, 5);
-        assert_eq!(read(&meter, 1, 6), [60, 6, 60]);
-        meter.save_if_file_backed().unwrap();
-        let meter = open(2, 0);
-        assert_eq!(read(&meter, 0, 1), [70, 7, 70], "another log begins at 0");
-        for damage in [
-            |path: &Path| fs::write(path, "{"),
-            |path: &Path| fs::remove_file(path),
-        ] {
-            damage(&path).unwrap();
-            let meter = open(2, 4);
-            let nothing: [u64; 0] = [];
-            assert_eq!(read(&meter, 0, 4), nothing, "it may be billed already");
-            assert_eq!(read(&meter, 4, 5), [10, 1, 10]);
-            meter.save_if_file_backed().unwrap();
-        }
-        assert!(dir.path().join("usage.damaged").exists());
-
-        // Sampled spans count as received in the log in which they arrived. Their copies count only as kept bytes.
-        let log = LogId(Uuid::from_u128(7));
-        let origin = Some(RecordOrigin {
-            log,
-            offset: Offset(1),
-        });
-        let meter = open(2, 5);
-        let before = read(&meter, 0, 0);
-        assert_eq!(
-            read_of(&meter, 7, 0, 1, None),
-            before,
-            "nobody said that it counts"
-        );
-        meter.track_sampler_input_log(log, Offset(0));
-        let after: Vec<u64> = before
-            .iter()
-            .zip([20, 2, 0])
-            .map(|(one, more)| one + more)
-            .collect();
-        assert_eq!(read_of(&meter, 7, 0, 2, None), after);
-        let after = vec![after[0], after[1], after[2] + 20];
-        assert_eq!(read_of(&meter, 2, 5, 7, origin), after);
-        meter.save_if_file_backed().unwrap();
-        let meter = open(2, 7);
-        meter.track_sampler_input_log(log, Offset(9));
-        assert_eq!(read_of(&meter, 7, 0, 2, None), after);
-    }
-}
+mod tests;

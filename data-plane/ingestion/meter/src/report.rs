@@ -51,7 +51,7 @@ impl Meter {
                 }
             };
         }
-        self.save_or_warn().await;
+        self.save_for_restart().await;
         Ok(())
     }
 

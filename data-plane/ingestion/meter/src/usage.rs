@@ -34,7 +34,7 @@ named! {
     /// A kind of metered usage, with the name that rate cards use for it.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
     pub enum Dimension {
-        /// Bytes of acknowledged spans, as uncompressed OTLP.
+        /// Bytes of the spans in the journal, as uncompressed OTLP. Spans that are sent again count once.
         ReceivedBytes => "received_bytes",
         ReceivedSpans => "received_spans",
         /// Bytes of the spans that were kept. Without sampling, these are all spans.

@@ -13,6 +13,7 @@ mod spool;
 mod standby;
 
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,6 +50,8 @@ pub struct Settings {
     /// the lanes that are left.
     pub max_adopted: usize,
     pub max_request_bytes: usize,
+    /// The file in which the meter of the process's own journal remembers the billed spans during a restart.
+    pub recent_spans_path: Option<PathBuf>,
     pub lane: takt_lane::Settings,
 }
 
@@ -192,6 +195,10 @@ impl BucketCluster {
             }
             sleep(RETRY).await;
         };
+        if let Some(path) = self.settings.recent_spans_path.clone() {
+            let meter = own.meter.clone();
+            takt_kit::blocking(move || meter.keep_recent_spans_in(path)).await;
+        }
         let (control, stages) = (&self.deps.control, &own.lifecycle.tasks.stages);
         control.report_usage(own.meter.clone(), &stages.build);
         tracing::info!(log = %own.lifecycle.journal.name(), "started a new journal");

@@ -466,7 +466,8 @@ impl Receiver {
         refusal: &ReceiveError,
         sent: &RequestAccounting,
     ) {
-        let reason = refusal.to_api_error().reason;
+        let error = refusal.to_api_error();
+        let reason = error.reason;
         self.metrics().count_rejected_request(transport, reason);
         tracing::debug!(reason, %refusal, "export request rejected");
         // Another cell counts its own rejections.
@@ -475,7 +476,7 @@ impl Receiver {
         {
             let spans = self.rejected_span_count(tenant, refusal, sent);
             let distributor = &self.0.deps.distributor;
-            distributor.count_rejected_request(tenant, reason, spans, sent.bytes);
+            distributor.count_rejected_request(tenant, &error, spans, sent.bytes);
         }
     }
 

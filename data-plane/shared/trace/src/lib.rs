@@ -6,8 +6,8 @@
 //! - Resources and scopes are stored once and referenced by row.
 //! - Encoding [`SpanColumns`] returns the OTLP fields that were decoded, apart from the decoder's repairs and limits.
 //!
-//! The write path also inspects and edits encoded requests without decoding them, with `scan`, `split`, `filter` and
-//! `stamp`.
+//! The write path also inspects and edits encoded requests without decoding them, with `scan`, `split`, `filter`,
+//! `stamp` and `retries`.
 //!
 //! Start reading at [`columns`], then `decode` and `encode`.
 
@@ -22,6 +22,7 @@ pub mod filter;
 pub mod label;
 pub mod projection;
 pub mod reorder;
+pub mod retries;
 pub mod rollup;
 pub mod scan;
 mod segment;

@@ -319,6 +319,7 @@ impl Environment {
     async fn serve_bucket(&self, journal_registry: &JournalRegistry, tasks: &Tasks) {
         let settings = placement::Settings {
             max_adopted: MAX_LANES,
+            recent_spans_path: None,
             max_request_bytes: MAX_REQUEST_BYTES,
             lane: lane_settings(),
         };

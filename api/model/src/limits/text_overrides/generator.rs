@@ -135,7 +135,7 @@ pub(super) const FIELDS: &[TextOverrideDefinition] = &[
         TIME,
         |text| check::check_duration_range(text, 0, 43_200),
         "Maximum difference between a span's end time and its arrival time for the span to be counted. At most 12h.",
-    ).with_default("30s"),
+    ).with_default("5m"),
     define_user_override(
         "metrics_generator.native_histogram_bucket_factor",
         "number above 1",

@@ -106,7 +106,7 @@ impl CompiledGeneratorOverrides {
                 entities: all.number("max_active_entities")?,
                 values_per_label: all.number("max_cardinality_per_label")?,
             },
-            slack: or_default("ingestion_time_range_slack", Duration::from_secs(30)),
+            slack: or_default("ingestion_time_range_slack", Duration::from_mins(5)),
             interval: or_default("collection_interval", settings.collection_interval),
             is_sent: !all.flag("disable_collection"),
         })

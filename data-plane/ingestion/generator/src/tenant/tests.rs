@@ -1,6 +1,7 @@
 mod graph;
 mod limits;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use expect_test::{Expect, expect};
@@ -128,7 +129,13 @@ impl World {
     }
 }
 
-/// Returns a span without an ID that lasts 100 ms and ends at `NOW`. `own` is an object with its
+/// Returns a new span ID, so that the span is no repeat of another.
+fn new_span_id() -> Vec<u8> {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    span_id(NEXT.fetch_add(1, Ordering::Relaxed))
+}
+
+/// Returns a new span that lasts 100 ms and ends at `NOW`. `own` is an object with its
 /// attributes, or null.
 fn recent_span(name: &str, own: Json) -> Span {
     let attributes = if own.is_null() {
@@ -136,7 +143,7 @@ fn recent_span(name: &str, own: Json) -> Span {
     } else {
         json_attributes(own)
     };
-    span(0xabc, Vec::new())
+    span(0xabc, new_span_id())
         .named(name)
         .between(NOW.0 - 100 * MILLISECOND, NOW.0)
         .with_attributes(attributes)
@@ -146,7 +153,7 @@ fn recent_span(name: &str, own: Json) -> Span {
 fn half(kind: SpanKind, call: u8, own: Json) -> Span {
     let id = if call == 0 { Vec::new() } else { vec![call; 8] };
     let (span_id, parent_span_id) = if matches!(kind, Server | Consumer) {
-        (vec![99; 8], id)
+        (new_span_id(), id)
     } else {
         (id, vec![98; 8])
     };
@@ -176,7 +183,7 @@ fn a_span_is_a_call_a_latency_and_a_size() {
         ..recent_span("get", Json::Null)
     };
     let late = Span {
-        end_time_unix_nano: NOW.0 - 30_001 * MILLISECOND,
+        end_time_unix_nano: NOW.0 - 300_001 * MILLISECOND,
         ..recent_span("late", Json::Null)
     };
     world.send(
@@ -191,7 +198,7 @@ fn a_span_is_a_call_a_latency_and_a_size() {
         traces_spanmetrics_latency_bucket{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET",le="1"} 2
         traces_spanmetrics_latency_count{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 2
         traces_spanmetrics_latency_sum{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 0.1
-        traces_spanmetrics_size_total{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 82
+        traces_spanmetrics_size_total{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 102
     "#]]);
 }
 
@@ -340,9 +347,10 @@ fn a_sampled_span_stands_for_others_but_for_their_size() {
 #[test]
 fn counters_outlast_other_overrides_and_a_request_that_comes_again() {
     let mut world = World::new(&["processors=span-metrics"]);
-    world.send(json!("a"), [recent_span("one", Json::Null)]);
+    let retried = recent_span("one", Json::Null);
+    world.send(json!("a"), [retried.clone()]);
     world.restart();
-    world.send(json!("a"), [recent_span("one", Json::Null)]);
+    world.send(json!("a"), [retried]);
     world.configure(&[
         "processors=span-metrics-count,span-metrics-latency",
         "spans.histogram_buckets=1",
@@ -362,6 +370,17 @@ fn counters_outlast_other_overrides_and_a_request_that_comes_again() {
     assert_eq!(world.lines("calls_total").len(), 1);
     world.configure(&[]);
     assert_eq!(world.lines("").len(), 0);
+}
+
+#[test]
+fn a_span_counts_once_in_any_batch_even_if_its_retry_takes_minutes() {
+    let mut world = World::new(&["processors=span-metrics-count"]);
+    let [first, second, third] = [(); 3].map(|()| recent_span("one", Json::Null));
+    world.send(json!("a"), [first.clone(), second.clone()]);
+    world.wait(290);
+    world.send(json!("a"), [second, third]);
+    world.send(json!("a"), [first]);
+    assert_eq!(world.sum("calls_total"), 3.0);
 }
 
 #[test]

@@ -70,7 +70,7 @@ impl IncomingSpanDecoder {
                 });
                 self.metrics.count_received(tenant, count);
                 if let Some((log, meter)) = &self.meter {
-                    meter.record(*log, record, count, &view);
+                    meter.record(*log, record, &view);
                 }
             }
             let truncated = takt_sampling::truncate_strings(&mut columns);
