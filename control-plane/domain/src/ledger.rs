@@ -17,6 +17,7 @@ mod names;
 mod period;
 mod rejection;
 mod rules;
+mod service;
 mod tenant_ledger;
 mod terms;
 
@@ -28,6 +29,7 @@ pub(crate) mod invariants;
 pub mod invoice;
 pub mod rate_card;
 pub mod rating;
+pub mod timeline;
 pub mod usage;
 
 use std::sync::{Arc, LazyLock};

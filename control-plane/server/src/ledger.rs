@@ -217,6 +217,7 @@ fn parse_usage_range(range: node::UsageRange) -> Result<OffsetRangeUsage, Status
         to: range.to,
         quantity: range.quantity,
         used_at: UnixNano(range.used_at),
+        last_used_at: range.last_used_at.map(UnixNano),
         labels: range.labels,
     })
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_model::{Limits, TenantId, UnixNano};
+use takt_model::{Limits, TenantId, TimeRange, UnixNano};
 
 use super::invoice::{LineItem, compute_bill};
 use super::{BillingPeriod, Currency, Dimension, EffectiveDate, Ledger, TenantLedger};
 
-/// Time from the start of a month until forecasts are available. Earlier usage says too little about the whole month.
+/// Time from the start of a month, or of a new customer's service, until forecasts are available. Earlier usage says
+/// too little about the whole month.
 pub const FORECAST_AFTER: Duration = Duration::from_hours(72);
 
 /// Name of the usage dimension that counts received bytes. A monthly budget in bytes limits this usage.
@@ -99,6 +100,7 @@ pub fn ledger_with_replaced_usage(
 ) -> Ledger {
     let mut book = TenantLedger::clone(ledger.tenant_ledger(tenant));
     book.usage.insert(period, Arc::new(usage));
+    book.timelines.clear();
     book.repriced.clear();
     book.attributed.clear();
     let mut ledger = ledger.clone();
@@ -141,42 +143,43 @@ pub(crate) fn affordable_kept_bytes(
     Some(u64::try_from(bytes).unwrap_or(u64::MAX))
 }
 
-/// Returns a copy of the ledger with the tenant's usage extrapolated linearly to the end of the month. Returns `None`
-/// during the month's first three days.
+/// Returns a copy of the ledger in which the tenant's usage continues at its average rate until the end of the month.
+/// Returns `None` during the first three days of the month or of the service.
 fn extrapolate_to_month_end(
     ledger: &Ledger,
     tenant: &TenantId,
     period: BillingPeriod,
     now: UnixNano,
 ) -> Option<Ledger> {
-    let passed = now.since(period.start());
+    let mut book = TenantLedger::clone(ledger.tenant_ledger(tenant));
+
+    // The days before a customer's start say nothing about its rate of usage.
+    let service_start = book.service_periods(period).first().map(|it| it.time.start);
+    let start = service_start.filter(|start| *start <= now);
+    let start = start.unwrap_or(period.start());
+    let passed = now.since(start);
     if passed < FORECAST_AFTER {
         return None;
     }
-    let (whole, passed) = (
-        period.end().since(period.start()).as_nanos(),
-        passed.as_nanos(),
-    );
-    let scale = |quantity: u64| {
-        let scaled = u128::from(quantity) * whole / passed;
-        u64::try_from(scaled).unwrap_or(u64::MAX)
+
+    let remaining = period.end().since(now);
+    let rest_of_month = TimeRange {
+        start: now,
+        end: UnixNano(period.end().0 - 1),
     };
-    let mut book = TenantLedger::clone(ledger.tenant_ledger(tenant));
-    if let Some(usage) = book.usage.get(&period).cloned() {
-        // The extrapolated usage gets the most recent prices.
-        let repriced = book.repriced.keys();
-        let repriced = repriced.filter(|(since, _)| since.period() == period);
-        let last: BTreeMap<_, _> = repriced.map(|(since, of)| (of.clone(), *since)).collect();
-        for (dimension, since) in last {
-            let quantity = usage.get(&dimension).copied().unwrap_or_default();
-            if let Some(part) = book.repriced.get_mut(&(since, dimension)) {
-                *part = part.saturating_add(scale(quantity).saturating_sub(quantity));
-            }
+    if let Some(usage) = book.usage.get_mut(&period) {
+        for (dimension, total) in Arc::make_mut(usage) {
+            let key = (period, dimension.clone());
+            let timeline = Arc::make_mut(book.timelines.entry(key).or_default());
+            let so_far = total.saturating_sub(timeline.quantity_during(UnixNano::MIN..start));
+
+            let expected = u128::from(so_far) * remaining.as_nanos() / passed.as_nanos();
+            let expected = u64::try_from(expected).unwrap_or(u64::MAX);
+            timeline.add(rest_of_month, expected);
+            *total = total.saturating_add(expected);
         }
-        let usage = usage.iter();
-        let usage = usage.map(|(dimension, quantity)| (dimension.clone(), scale(*quantity)));
-        book.usage.insert(period, Arc::new(usage.collect()));
     }
+
     let mut ledger = ledger.clone();
     ledger.books.insert(tenant.clone(), Arc::new(book));
     Some(ledger)

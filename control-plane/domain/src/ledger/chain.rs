@@ -11,13 +11,13 @@
 //! | text | tenant |
 //! | 8 | number of the posting, from 1 |
 //! | 8 | time of the posting, Unix nanoseconds |
-//! | 1 | 1 usage, 2 entry |
+//! | 1 | 1 usage, 2 entry, 3 usage with its time |
 //!
 //! A usage posting continues with: source (text), epoch (8), start of its prices (4, see
 //! [`EffectiveDate::to_stored_number`](super::EffectiveDate::to_stored_number)), the period it is late for (4, see
 //! `BillingPeriod::to_month_number`, or 0), number of lines (4), and for each line dimension (text), from (8), to (8),
 //! quantity (8). If any line has labels, the labels of each line follow: their number (4), and for each label its name
-//! (text) and value (text).
+//! (text) and value (text). Usage with its time has the first (8) and the last (8) time of use before all of that.
 //!
 //! An entry continues with: cause (1), the cause's subject, memo (text), number of lines (4), and for each line account
 //! (1), the SKU (text) if the account is revenue, currency (3), amount (8, two's complement).
@@ -32,7 +32,7 @@
 use std::fmt;
 
 use sha2::{Digest as _, Sha256};
-use takt_model::{TenantId, UnixNano, debug_with_name};
+use takt_model::{TenantId, TimeRange, UnixNano, debug_with_name};
 
 use super::effective_date::EffectiveDate;
 use super::entry::{Account, EntryCause, LedgerEntry};
@@ -46,11 +46,13 @@ const DOMAIN: &[u8] = b"takt-posting-1";
 pub struct UsagePosting {
     pub source: Source,
     pub epoch: u64,
-    /// The day from which the usage's prices apply: the first day of its billing month, or a later day of that month
-    /// on which a new price list started.
+    /// The first day of the usage's billing month. For usage without a `time`, it can also be a later day of that
+    /// month, on which its price list started.
     pub since: EffectiveDate,
     /// For usage that was reported late, the already closed month in which it occurred. It is billed in a later month.
     pub late_for: Option<BillingPeriod>,
+    /// The first and the last time of use. Postings that release 0.3.0 must be able to read have none.
+    pub time: Option<TimeRange>,
     pub lines: Vec<UsageLine>,
 }
 
@@ -206,7 +208,14 @@ impl PostingEncoder {
     }
 
     fn write_usage(&mut self, usage: &UsagePosting) {
-        self.0.push(1);
+        match usage.time {
+            None => self.0.push(1),
+            Some(time) => {
+                self.0.push(3);
+                self.write_number(time.start.0);
+                self.write_number(time.end.0);
+            }
+        }
         self.write_text(usage.source.as_str());
         self.write_number(usage.epoch);
         self.0.extend(usage.since.to_stored_number().to_be_bytes());

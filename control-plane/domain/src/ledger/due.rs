@@ -130,8 +130,8 @@ fn may_have_minimum_charge(book: &TenantLedger, is_served: bool, period: Billing
     })
 }
 
-/// Returns the months up to and including `through` that have usage or may have a minimum charge, but no invoice. A
-/// voided invoice counts as an invoice, because an operator chose not to bill that month.
+/// Returns the months up to and including `through` that have billable usage or may have a minimum charge, but no
+/// invoice. A voided invoice counts as an invoice, because an operator chose not to bill that month.
 fn unbilled_periods(
     book: &TenantLedger,
     is_served: bool,
@@ -142,8 +142,9 @@ fn unbilled_periods(
     let periods = periods.take_while(move |period| Some(*period) <= through);
     periods.filter(move |period| {
         let mut invoices = book.invoices.values();
-        let is_used =
-            || book.usage.contains_key(period) || may_have_minimum_charge(book, is_served, *period);
+        let is_used = || {
+            may_have_minimum_charge(book, is_served, *period) || book.has_billable_usage(*period)
+        };
         !book.is_past_retention(*period)
             && !invoices.any(|invoice| invoice.bill.period == *period)
             && is_used()

@@ -44,6 +44,11 @@ impl EffectiveDate {
         self.period
     }
 
+    /// Returns the midnight at which the day begins.
+    pub(super) fn start(self) -> UnixNano {
+        UnixNano::from_secs(self.period.start().as_secs() + u64::from(self.day_index) * DAY)
+    }
+
     /// Returns whether this is the first day of a month.
     #[must_use]
     pub fn is_month_start(self) -> bool {

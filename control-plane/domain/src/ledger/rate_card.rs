@@ -80,10 +80,10 @@ pub struct BillingTerms {
     pub minimum: Option<i64>,
     /// Tax rate on usage, in parts per million. See [`compute_bill`](super::invoice::compute_bill).
     pub tax_ppm: u32,
-    /// Start of service, if service starts partway through the first period of these terms. That period's minimum
-    /// charge and included quantities are then prorated.
+    /// Start of these terms, if that is partway through their first period. Until then, the previous terms apply, or
+    /// nothing is billed. The period's minimum charge and included quantities are prorated.
     pub since: Option<UnixNano>,
-    /// End of service. The minimum charge and the free quantities are prorated up to this time, and zero after it.
+    /// End of service. Later usage is not billed, and the minimum charge and the free quantities are prorated.
     pub until: Option<UnixNano>,
     /// Name and address of the recipient of invoices.
     pub recipient: String,

@@ -138,6 +138,11 @@ rejections! {
         of: Currency,
         currency: Currency,
     } => Conflict.into_field_details("card", "TERMS_CURRENCY"),
+    #[error(
+        "the billing terms change their currency in the middle of `{0}`, but an invoice has only one; \
+         start the new terms at the beginning of a month"
+    )]
+    CurrencyChangesMidMonth(BillingPeriod) => Conflict.into_field_details("since", "TERMS_CURRENCY"),
     #[error("tenant `{0}` has reached the limit of {MAX_TERMS} sets of billing terms")]
     TooManyTerms(TenantId) => Conflict.into_details("TOO_MANY_TERMS"),
     #[error("tenant `{0}` has no billing terms for period `{1}`; set its terms first")]

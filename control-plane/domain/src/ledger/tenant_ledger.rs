@@ -5,7 +5,8 @@
 //! | head of the chain | one number and hash |
 //! | balances | one per account and currency; each SKU ever sold adds a revenue account to the fixed ones |
 //! | usage by period and dimension | 36 open and 24 closed periods, 64 dimensions each |
-//! | usage after a mid-month price change | one total per price list and dimension |
+//! | usage by time | 128 slices per open period and dimension; about one per day once the period is closed |
+//! | untimed usage after a mid-month price change | one total per price list and dimension |
 //! | usage by labels | 100 label sets per period and dimension; further sets are merged |
 //! | watermarks (how far a source has reported) | one per source and dimension, at most 16,384 |
 //! | recent bookkeeping entries | 128; older ones are in the control log's history |
@@ -23,6 +24,7 @@ use super::entry::{Account, EntryCause, LedgerEntry};
 use super::invoice::Invoice;
 use super::names::{Dimension, Labels, Source};
 use super::rate_card::BillingTerms;
+use super::timeline::{MAX_SLICES, UsageTimeline};
 use super::usage::UsageWatermark;
 use super::{BillingPeriod, Currency, EffectiveDate, Event, LedgerError};
 use crate::{Map, State};
@@ -40,7 +42,9 @@ pub struct TenantLedger {
     /// Account balances, in millionths of a currency unit. A debit is positive. Each currency's balances sum to zero.
     pub balances: Map<(Account, Currency), i64>,
     pub usage: Map<BillingPeriod, Arc<BTreeMap<Dimension, u64>>>,
-    /// The part of `usage` that is charged under a price list that started in the middle of a billing period. The key
+    /// The part of `usage` whose time is known. The rest is *untimed*: it was posted by release 0.3.0, or beside it.
+    pub timelines: Map<(BillingPeriod, Dimension), Arc<UsageTimeline>>,
+    /// The untimed usage that is charged under a price list that started in the middle of a billing period. The key
     /// is the price list's start day and the dimension.
     pub repriced: Map<(EffectiveDate, Dimension), u64>,
     /// The part of `usage` that has cost attribution labels.
@@ -71,9 +75,9 @@ impl TenantLedger {
         Some((*from, terms))
     }
 
-    /// Returns the usage of `dimension` from the start of `period` until the day `end`, exclusive. Usage is totalled
-    /// per price list, so `end` must be the first day of a price list or of the next period.
-    pub(super) fn usage_before(
+    /// Returns the untimed usage of `dimension` from the start of `period` until the day `end`, exclusive. It is
+    /// totalled per price list, so `end` must be the first day of a price list or of the next period.
+    pub(super) fn untimed_usage_before(
         &self,
         period: BillingPeriod,
         dimension: &Dimension,
@@ -85,7 +89,11 @@ impl TenantLedger {
         let later = later.take_while(|((since, _), _)| since.period() == period);
         let later = later.filter(|((_, of), _)| of == dimension);
         let later = later.fold(0, |sum: u64, (_, quantity)| sum.saturating_add(*quantity));
-        used.unwrap_or_default().saturating_sub(later)
+
+        let timeline = self.timelines.get(&(period, dimension.clone()));
+        let timed = timeline.map_or(0, |timeline| timeline.total());
+        let untimed = used.unwrap_or_default().saturating_sub(timed);
+        untimed.saturating_sub(later)
     }
 
     /// Returns a dimension's labelled usage in `period`, by set of labels.
@@ -181,7 +189,10 @@ impl TenantLedger {
             hash: posting.hash,
         };
         match &posting.content {
-            PostingContent::Usage(usage) => self.apply_usage(usage),
+            PostingContent::Usage(usage) => {
+                self.apply_usage(usage);
+                self.add_to_timelines(usage);
+            }
             PostingContent::Entry(entry) => {
                 self.apply_entry(posting.number, entry);
                 self.entries
@@ -225,6 +236,37 @@ impl TenantLedger {
         }
     }
 
+    fn add_to_timelines(&mut self, usage: &UsagePosting) {
+        let Some(time) = usage.time else { return };
+        let period = usage.since.period();
+        let boundaries = self.service_boundaries();
+
+        for line in &usage.lines {
+            let key = (period, line.dimension.clone());
+            let timeline = Arc::make_mut(self.timelines.entry(key).or_default());
+            timeline.add(time, line.quantity);
+            if timeline.slices.len() > MAX_SLICES {
+                timeline.merge_oldest(MAX_SLICES, period, &boundaries);
+            }
+        }
+    }
+
+    /// Merges the timelines of the open periods up to `through` as far as possible.
+    fn merge_timelines(&mut self, through: BillingPeriod) {
+        let boundaries = self.service_boundaries();
+        let keys = self.timelines.keys();
+        let closing: Vec<_> = keys
+            .filter(|(period, _)| Some(*period) > self.closed_through && *period <= through)
+            .cloned()
+            .collect();
+
+        for key in closing {
+            if let Some(timeline) = self.timelines.get_mut(&key) {
+                Arc::make_mut(timeline).merge_oldest(0, key.0, &boundaries);
+            }
+        }
+    }
+
     fn apply_entry(&mut self, number: u64, entry: &LedgerEntry) {
         for line in &entry.lines {
             let key = (line.account.clone(), line.currency);
@@ -240,6 +282,7 @@ impl TenantLedger {
     }
 
     pub(super) fn close_period(&mut self, period: BillingPeriod) {
+        self.merge_timelines(period);
         self.closed_through = self.closed_through.max(Some(period));
         let closed: Vec<BillingPeriod> = self
             .usage
@@ -253,6 +296,7 @@ impl TenantLedger {
         }
         let forgotten = self.forgotten_through;
         remove_old_keys(&mut self.attributed, |(of, _, _)| Some(*of) <= forgotten);
+        remove_old_keys(&mut self.timelines, |(of, _)| Some(*of) <= forgotten);
         remove_old_keys(&mut self.repriced, |(since, _)| {
             Some(since.period()) <= forgotten
         });
@@ -260,7 +304,7 @@ impl TenantLedger {
 }
 
 /// Removes keys from the start of the map while `is_old` returns true.
-fn remove_old_keys<K: Ord + Clone>(kept: &mut Map<K, u64>, is_old: impl Fn(&K) -> bool) {
+fn remove_old_keys<K: Ord + Clone, V: Clone>(kept: &mut Map<K, V>, is_old: impl Fn(&K) -> bool) {
     while let Some((oldest, _)) = kept.get_min().cloned()
         && is_old(&oldest)
     {

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use takt_model::{Revision, TenantId, UnixNano};
 
 use super::rules::BillingCommandHandler;
+use super::service::ServicePeriod;
 use super::tenant_ledger::check_tenant_known;
 use super::{
-    BillingPeriod, BillingTerms, CardName, Currency, EffectiveDate, Event, ItemisedCharges,
+    BillingPeriod, BillingTerms, CardName, Currency, EffectiveDate, Event, ItemisedCharges, Ledger,
     LedgerError, Sku, TenantLedger, rate_card,
 };
 use crate::precondition::check_version;
@@ -45,7 +47,7 @@ pub(super) fn put_price_list(
         }
     }
     let lists = state.ledger.cards.get(name).map(|card| &card.lists);
-    // Usage is split by price list when it is posted, so a new mid-month list cannot start today or earlier.
+    // Untimed usage is split by price list when it is posted, so a new mid-month list cannot start today or earlier.
     let today = EffectiveDate::containing(facts.at);
     let is_there = lists.is_some_and(|lists| lists.contains_key(&from));
     if !from.is_month_start() && from <= today && !is_there {
@@ -63,7 +65,8 @@ pub(super) fn put_price_list(
     for (tenant, book) in &state.ledger.books {
         // A month in which the next list starts is billed with both lists.
         let has_them = |bill: &ItemisedCharges| {
-            bill.card == *name
+            let services = book.service_periods(bill.period);
+            (bill.card == *name || services.iter().any(|it| it.terms.card == *name))
                 && bill.period >= from.period()
                 && next.is_none_or(|next| EffectiveDate::from(bill.period) < next)
         };
@@ -128,12 +131,40 @@ impl BillingCommandHandler<'_> {
             from,
             terms: terms.clone(),
         }];
+
+        // Terms that begin in mid-month share that month with the terms before them.
         let next = self.book.terms.range(from.next()..).next();
-        let next = next.map(|(next, _)| *next);
+        let last = next.and_then(|(next, later)| match later.since {
+            Some(_) => Some(*next),
+            None => next.previous(),
+        });
+        let mut changed = self.book.clone();
+        changed.terms.insert(from, Arc::new(terms.clone()));
+        for month in last.into_iter().chain([from]) {
+            check_single_currency(&self.state.ledger, &changed.service_periods(month))?;
+        }
+
         events.extend(self.book.invalidate_drafts(self.tenant, |bill| {
-            bill.period >= from && next.is_none_or(|next| bill.period < next)
+            bill.period >= from && last.is_none_or(|last| bill.period <= last)
         })?);
         Ok(events)
+    }
+}
+
+/// Checks that the service periods of one month have the same currency, because they share an invoice.
+pub(super) fn check_single_currency(
+    ledger: &Ledger,
+    services: &[ServicePeriod<'_>],
+) -> Result<(), LedgerError> {
+    let currency = |service: &ServicePeriod<'_>| {
+        let card = ledger.cards.get(&service.terms.card);
+        card.map(|card| card.currency)
+    };
+    match services {
+        [earlier, later] if currency(earlier) != currency(later) => {
+            Err(LedgerError::CurrencyChangesMidMonth(later.month))
+        }
+        _ => Ok(()),
     }
 }
 

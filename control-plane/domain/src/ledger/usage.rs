@@ -7,13 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_model::{TenantId, UnixNano};
+use takt_model::{TenantId, TimeRange, UnixNano};
 
 use super::chain::{HashChainHead, PostingContent, UsageLine, UsagePosting};
 use super::names::{Dimension, Labels, Source};
 use super::tenant_ledger::check_tenant_known;
 use super::{BillingPeriod, EffectiveDate, Event, Ledger, LedgerError, TenantLedger};
 use crate::State;
+use crate::cluster::outdated_nodes;
 
 /// Maximum number of items ([`OffsetRangeUsage`]) in one usage report.
 pub const MAX_RANGES: usize = 1000;
@@ -31,6 +32,8 @@ pub const MAX_WATERMARKS: usize = 16_384;
 pub const MAX_OPEN_PERIODS: usize = 36;
 /// Maximum time by which a source's clock may be ahead of the control plane's: one day.
 const AHEAD_NANOS: u64 = 86_400_000_000_000;
+/// The feature level from which postings record the time of their usage.
+pub const TIMED_USAGE_LEVEL: u32 = 9;
 
 /// The usage of one tenant in one dimension, such as received bytes. The reporting source numbers its usage with
 /// offsets, and this usage covers the offsets `from..to`.
@@ -44,10 +47,24 @@ pub struct OffsetRangeUsage {
     pub to: u64,
     /// Quantity of the dimension used in the range.
     pub quantity: u64,
-    /// Time of the usage, which determines its billing period.
+    /// Time of the first use, which determines the billing period.
     pub used_at: UnixNano,
+    /// Time of the last use, if that was later. A time on another day counts as the end of the first day.
+    pub last_used_at: Option<UnixNano>,
     /// Cost attribution labels. Label sets beyond the limit are merged, and labels that are too long are dropped.
     pub labels: Labels,
+}
+
+impl OffsetRangeUsage {
+    fn time(&self) -> TimeRange {
+        let midnight = EffectiveDate::containing(self.used_at).start();
+        let end_of_day = UnixNano(midnight.plus(crate::time::DAY).0 - 1);
+        let last = self.last_used_at.unwrap_or(self.used_at);
+        TimeRange {
+            start: self.used_at,
+            end: last.min(end_of_day).max(self.used_at),
+        }
+    }
 }
 
 /// How far one source has reported one dimension of a tenant's usage: the last range of offsets that was recorded.
@@ -61,9 +78,13 @@ pub struct UsageWatermark {
     pub quantity: u64,
 }
 
-/// Where a piece of usage is billed: the day from which its prices apply, which also determines the billing month,
-/// and, for usage that was reported late, the closed month in which it occurred.
-type UsageBillingDates = (EffectiveDate, Option<BillingPeriod>);
+/// The fields of a [`UsagePosting`] that say when its usage occurred and in which month it is billed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct UsageBillingDates {
+    since: EffectiveDate,
+    late_for: Option<BillingPeriod>,
+    time: Option<TimeRange>,
+}
 
 /// Whether a reported range of usage offsets continues from the last posted range, or was already posted.
 enum NextOrDuplicate {
@@ -75,6 +96,8 @@ enum NextOrDuplicate {
 struct PendingUsage<'a> {
     ledger: &'a Ledger,
     book: &'a TenantLedger,
+    /// Whether postings may have a time. Release 0.3.0 cannot read it.
+    is_timed: bool,
     marks: BTreeMap<Dimension, UsageWatermark>,
     totals: BTreeMap<(BillingPeriod, Dimension), u64>,
     /// Label sets in the report that the tenant's ledger does not have yet.
@@ -208,7 +231,7 @@ fn post_tenant_usage(
         });
     }
     check_tenant_known(state, tenant)?;
-    let mut draft = PendingUsage::new(&state.ledger, tenant);
+    let mut draft = PendingUsage::new(state, tenant);
     for range in ranges {
         draft.add_range(source, epoch, range, now)?;
     }
@@ -216,10 +239,12 @@ fn post_tenant_usage(
 }
 
 impl<'a> PendingUsage<'a> {
-    fn new(ledger: &'a Ledger, tenant: &TenantId) -> Self {
+    fn new(state: &'a State, tenant: &TenantId) -> Self {
         Self {
-            ledger,
-            book: ledger.tenant_ledger(tenant),
+            ledger: &state.ledger,
+            book: state.ledger.tenant_ledger(tenant),
+            is_timed: state.cluster.level >= TIMED_USAGE_LEVEL
+                && outdated_nodes(state, TIMED_USAGE_LEVEL).next().is_none(),
             marks: BTreeMap::new(),
             totals: BTreeMap::new(),
             fresh: BTreeSet::new(),
@@ -242,8 +267,8 @@ impl<'a> PendingUsage<'a> {
             NextOrDuplicate::Duplicate => return Ok(()),
             NextOrDuplicate::Next => {}
         }
-        let counted = self.billing_dates_for(range.used_at, now)?;
-        let period = counted.0.period();
+        let counted = self.billing_dates_for(range, now)?;
+        let period = counted.since.period();
         let key = (period, range.dimension.clone());
         let before = self.totals.get(&key).copied().unwrap_or_else(|| {
             let usage = self.book.usage.get(&period);
@@ -300,28 +325,33 @@ impl<'a> PendingUsage<'a> {
         key.2
     }
 
-    /// Returns the day whose prices apply to usage at `used_at`. If the usage's month is already closed, returns the
-    /// first day of the first open month, together with the closed month. Fails if `used_at` is over a day ahead.
+    /// Returns the dates with which a range is posted. If its month is already closed, it is billed in the first open
+    /// month. Fails if its time is over a day ahead.
     fn billing_dates_for(
         &self,
-        used_at: UnixNano,
+        range: &OffsetRangeUsage,
         now: UnixNano,
     ) -> Result<UsageBillingDates, LedgerError> {
-        if used_at.0 > now.0.saturating_add(AHEAD_NANOS) {
+        if range.used_at.0 > now.0.saturating_add(AHEAD_NANOS) {
             return Err(LedgerError::UsageFromTheFuture);
         }
-        let period = BillingPeriod::containing(used_at);
-        Ok(match self.book.closed_through {
+
+        let day = EffectiveDate::containing(range.used_at);
+        let period = day.period();
+        let (since, late_for) = match self.book.closed_through {
             Some(closed) if period <= closed => (closed.next().into(), Some(period)),
-            Some(_) | None => (
-                self.price_list_start_date(EffectiveDate::containing(used_at)),
-                None,
-            ),
+            Some(_) | None if self.is_timed => (period.into(), None),
+            Some(_) | None => (self.price_list_start_date(day), None),
+        };
+        Ok(UsageBillingDates {
+            since,
+            late_for,
+            time: self.is_timed.then(|| range.time()),
         })
     }
 
     /// Returns the start day of the tenant's price list that is in effect on `day`, or the first day of the month of
-    /// `day` if that is later.
+    /// `day` if that is later. Only the untimed postings for release 0.3.0 need it.
     fn price_list_start_date(&self, day: EffectiveDate) -> EffectiveDate {
         let terms = self.book.terms(day.period());
         let card = terms.and_then(|(_, terms)| self.ledger.cards.get(&terms.card));
@@ -342,12 +372,13 @@ impl<'a> PendingUsage<'a> {
         Ok(self
             .lines
             .into_iter()
-            .map(|((since, late_for), lines)| {
+            .map(|(dates, lines)| {
                 let usage = UsagePosting {
                     source: source.clone(),
                     epoch,
-                    since,
-                    late_for,
+                    since: dates.since,
+                    late_for: dates.late_for,
+                    time: dates.time,
                     lines,
                 };
                 let posting = head.append(tenant, now, PostingContent::Usage(usage));

@@ -172,6 +172,7 @@ impl World {
                     to: from + len,
                     quantity: *quantity,
                     used_at: UnixNano(self.now.0 - days_ago * DAY),
+                    last_used_at: None,
                     labels: BTreeMap::new(),
                 }],
             },
@@ -392,6 +393,7 @@ proptest! {
                     to: from + len,
                     quantity: (from..from + len).map(quantity).sum(),
                     used_at: world.now,
+                    last_used_at: None,
                     labels: BTreeMap::new(),
                 }],
             });

@@ -10,6 +10,7 @@ use takt_domain::ledger::invoice::{self, InvoiceDetails, ItemisedCharges};
 use takt_domain::ledger::rate_card::{
     BillingRateCard, Price, PricingTier, RateCardPrices, TieredPricingModel,
 };
+use takt_domain::ledger::timeline::{UsageSlice, UsageTimeline};
 use takt_domain::ledger::usage::UsageWatermark;
 use takt_domain::ledger::{
     BillingPeriod, BillingTerms, CardName, Credit, Currency, Dimension, EffectiveDate, Event,
@@ -93,12 +94,14 @@ row! { u64, number: u64 = ReversedEntry(by) }
 row! {
     TenantLedger, tenant: TenantId = Book {
         balances, usage, closed_through, forgotten_through, terms, credits, commitments, invoices, entries,
-        reversed, version, attributed, repriced; watermarks = marks
+        reversed, version, attributed, repriced, timelines; watermarks = marks
     } + head: HashChainHead { ; number = head_number, hash = head_hash }
 }
 row! { UsageWatermark, source: Source, dimension: Dimension = UsageMark { epoch, from, to, quantity } }
 row! { u64, period: BillingPeriod, dimension: Dimension, labels: Labels = AttributedUsage(quantity) }
 row! { u64, since: EffectiveDate, dimension: Dimension = RepricedUsage(quantity) }
+row! { UsageTimeline, period: BillingPeriod, dimension: Dimension = UsageTimeline { slices } }
+message! { UsageSlice = UsageSlice { start, end, quantity } }
 
 /// Stores the balance of one account in one currency, reusing the message for a line of a ledger entry.
 impl Row<stored::EntryLine> for i64 {

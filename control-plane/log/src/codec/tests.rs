@@ -49,6 +49,7 @@ fn corpus() -> Vec<(&'static str, Event)> {
         ledger::taken_back(),
         policies::dismissed(),
         tenants::suspension_confirmed(),
+        ledger::timed(),
     ]
     .concat()
 }
@@ -167,6 +168,7 @@ fn of_level_8() -> State {
         let later = [
             ledger::attributed(),
             ledger::repriced(),
+            ledger::timed(),
             ledger::taken_back(),
             cluster::noted(),
             policies::dismissed(),

@@ -217,6 +217,7 @@ async fn what_a_node_reports_where_it_follows_reaches_the_leader() {
             to: 10,
             quantity: 1,
             used_at: 1_700_000_000_000_000_000,
+            last_used_at: None,
             labels: [].into(),
         }],
         ..PostUsageRequest::default()

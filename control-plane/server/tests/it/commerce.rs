@@ -617,6 +617,7 @@ fn report(from: u64, to: u64, quantity: u64) -> node::PostUsageRequest {
             to,
             quantity,
             used_at: USED,
+            last_used_at: None,
             labels: [].into(),
         }],
         ..node::PostUsageRequest::default()

@@ -123,6 +123,7 @@ async fn report(channel: &Channel, by: Option<&str>) -> Result<(), Status> {
             to: 10,
             quantity: 1,
             used_at: NOW.0,
+            last_used_at: None,
             labels: [].into(),
         }],
         ..PostUsageRequest::default()

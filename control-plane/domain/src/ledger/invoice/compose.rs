@@ -5,6 +5,9 @@
 //! included quantities do not restart at a price change: earlier usage in the period counts towards them. The minimum
 //! charge comes from the period's first price list.
 //!
+//! If the terms change within the period, each set of terms bills its own part, with its own tiers and a prorated
+//! minimum charge. The later terms determine the tax and the invoice's details.
+//!
 //! Promotional credits are discounts, and reduce the taxable amount. Prepaid credits and commitments are means of
 //! payment. They are not taxed when bought, so the usage that they pay for is taxed here.
 
@@ -15,10 +18,11 @@ use uuid::Uuid;
 
 use super::{ItemisedCharges, LineItem};
 use crate::ledger::entry::{Account, EntryCause, EntryLine as Booking, LedgerEntry};
-use crate::ledger::money::Ratio;
 use crate::ledger::names::{CardName, Sku};
-use crate::ledger::rate_card::{BillingRateCard, BillingTerms, Price};
+use crate::ledger::rate_card::{BillingRateCard, BillingTerms, Price, RateCardPrices};
 use crate::ledger::rating::{CumulativeUsageRange, compute_tier_costs};
+use crate::ledger::service::ServicePeriod;
+use crate::ledger::terms::check_single_currency;
 use crate::ledger::{
     BillingPeriod, EffectiveDate, Ledger, LedgerError, SpendCommitment, TenantLedger,
 };
@@ -53,43 +57,31 @@ fn build_bill(
     card_override: Option<&CardName>,
 ) -> Result<ItemisedCharges, LedgerError> {
     let book = ledger.tenant_ledger(tenant);
-    let agreed = book.terms(period);
-    let (from, terms) = match card_override {
-        None => {
-            let missing = || LedgerError::TermsMissing(tenant.clone(), period);
-            let (from, terms) = agreed.ok_or_else(missing)?;
-            (from, terms.clone())
-        }
-        Some(card) => {
-            let terms = BillingTerms {
-                card: card.clone(),
-                overrides: BTreeMap::new(),
-                minimum: None,
-                tax_ppm: agreed.map_or(0, |(_, terms)| terms.tax_ppm),
-                since: agreed.and_then(|(_, terms)| terms.since),
-                until: agreed.and_then(|(_, terms)| terms.until),
-                recipient: String::new(),
-                cost_centre: String::new(),
-                payment_days: None,
-            };
-            (agreed.map_or(period, |(from, _)| from), terms)
-        }
-    };
-    let card = ledger
-        .cards
-        .get(&terms.card)
-        .ok_or_else(|| LedgerError::CardUnknown(terms.card.clone()))?;
-    let (since, list) = card
-        .opening_price_list(period)
-        .ok_or_else(|| LedgerError::NoPrices(terms.card.clone(), period))?;
-    let share = proration_ratio(from, &terms, period);
-    let smallest = card.currency.micros_per_minor_unit();
-    let mut lines = usage_line_items(book, card, &terms, period, share)?;
+    let mut services = book.service_periods(period);
+    let substitute = card_override.map(|card| BillingTerms {
+        card: card.clone(),
+        overrides: BTreeMap::new(),
+        minimum: None,
+        tax_ppm: book.terms(period).map_or(0, |(_, terms)| terms.tax_ppm),
+        since: None,
+        until: None,
+        recipient: String::new(),
+        cost_centre: String::new(),
+        payment_days: None,
+    });
+    if let Some(terms) = &substitute {
+        replace_terms(&mut services, terms, period);
+    }
+    let missing = || LedgerError::TermsMissing(tenant.clone(), period);
+    let terms = services.last().ok_or_else(missing)?.terms;
+    let (card, since, list) = opening_prices(ledger, terms, period)?;
+    check_single_currency(ledger, &services)?;
+
+    let (mut lines, shortfall) = usage_charges(ledger, book, &services)?;
     let mut owed = UnpaidCharges::from_lines(&lines);
-    let minimum = share.scale_amount(terms.minimum.unwrap_or(list.minimum), smallest);
-    if owed.total() < i128::from(minimum) {
-        owed.minimum = i128::from(minimum) - owed.total();
-        let amount = amount_to_i64(owed.minimum)?;
+    if shortfall > 0 {
+        owed.minimum = shortfall;
+        let amount = amount_to_i64(shortfall)?;
         lines.push(LineItem::Minimum { amount });
     }
     lines.extend(owed.pay_with_credits(book, card, period)?);
@@ -123,34 +115,87 @@ fn build_bill(
         list: since,
         total: amount_to_i64(amounts().sum())?,
         lines,
-        details: super::InvoiceDetails::new(list, &terms),
+        details: super::InvoiceDetails::new(list, terms),
     })
 }
 
-/// Returns the fraction of `period` that lies between the start and the end of service in `terms`. `from` is the first
-/// billing month of those terms.
-fn proration_ratio(from: BillingPeriod, terms: &BillingTerms, period: BillingPeriod) -> Ratio {
-    let (start, end) = (period.start().0, period.end().0);
-    let since = terms.since.filter(|_| from == period);
-    let since = since.map_or(start, |since| since.0.clamp(start, end));
-    let until = terms.until.map_or(end, |until| until.0.clamp(since, end));
-    Ratio::new(until - since, end - start)
+/// Makes `terms` apply in all of `services`, or in the whole `month` if there are none.
+fn replace_terms<'a>(
+    services: &mut Vec<ServicePeriod<'a>>,
+    terms: &'a BillingTerms,
+    month: BillingPeriod,
+) {
+    for service in &mut *services {
+        service.terms = terms;
+    }
+    if services.is_empty() {
+        services.push(ServicePeriod {
+            terms,
+            month,
+            time: month.start()..month.end(),
+            is_last: true,
+        });
+    }
 }
 
+/// Returns the rate card of `terms`, and the start day and the prices of the list with which `period` begins.
+fn opening_prices<'a>(
+    ledger: &'a Ledger,
+    terms: &BillingTerms,
+    period: BillingPeriod,
+) -> Result<(&'a BillingRateCard, EffectiveDate, &'a RateCardPrices), LedgerError> {
+    let card: &BillingRateCard = ledger
+        .cards
+        .get(&terms.card)
+        .ok_or_else(|| LedgerError::CardUnknown(terms.card.clone()))?;
+    let (since, list) = card
+        .opening_price_list(period)
+        .ok_or_else(|| LedgerError::NoPrices(terms.card.clone(), period))?;
+    Ok((card, since, list))
+}
+
+/// Returns the usage lines of a month, and the amount by which they fall short of the minimum charges.
+fn usage_charges(
+    ledger: &Ledger,
+    book: &TenantLedger,
+    services: &[ServicePeriod<'_>],
+) -> Result<(Vec<LineItem>, i128), LedgerError> {
+    let (mut lines, mut shortfall) = (Vec::new(), 0_i128);
+    for (index, service) in services.iter().enumerate() {
+        let (card, _, list) = opening_prices(ledger, service.terms, service.month)?;
+        let first_day = match index {
+            0 => service.month.into(),
+            _ => EffectiveDate::containing(service.time.start),
+        };
+        let items = usage_line_items(book, card, service, first_day)?;
+
+        let minimum = service.fraction_of_month().scale_amount(
+            service.terms.minimum.unwrap_or(list.minimum),
+            card.currency.micros_per_minor_unit(),
+        );
+        let charged: i128 = items.iter().map(|line| i128::from(line.amount())).sum();
+        shortfall += (i128::from(minimum) - charged).max(0);
+        lines.extend(items);
+    }
+    Ok((lines, shortfall))
+}
+
+/// Returns the lines for the usage of one service period. No line shows a date before `first_day`.
 fn usage_line_items(
     book: &TenantLedger,
     card: &BillingRateCard,
-    terms: &BillingTerms,
-    period: BillingPeriod,
-    share: Ratio,
+    service: &ServicePeriod<'_>,
+    first_day: EffectiveDate,
 ) -> Result<Vec<LineItem>, LedgerError> {
+    let (terms, period) = (service.terms, service.month);
+    let share = service.fraction_of_month();
     let end = EffectiveDate::from(period.next());
     let mut lines = Vec::new();
     for (sku, prices) in prices_by_sku(card, terms, period) {
         let ends = prices.iter().skip(1).map(|(from, _)| *from).chain([end]);
         for ((from, price), until) in prices.iter().zip(ends) {
             let Some(price) = price else { continue };
-            let before = |day| book.usage_before(period, &price.dimension, day);
+            let before = |day| book.billable_usage_before(service, &price.dimension, day);
             let used = CumulativeUsageRange {
                 from: if from.is_month_start() {
                     0
@@ -167,6 +212,7 @@ fn usage_line_items(
                 share,
                 card.currency.micros_per_minor_unit(),
             )?;
+            let from = first_day.max(*from);
             lines.extend(rated.into_iter().map(|part| LineItem::Usage {
                 sku: sku.clone(),
                 dimension: price.dimension.clone(),
@@ -175,7 +221,7 @@ fn usage_line_items(
                 quantity: part.quantity,
                 unit_price: part.unit_price,
                 amount: part.amount,
-                from: (!from.is_month_start()).then_some(*from),
+                from: (!from.is_month_start()).then_some(from),
             }));
         }
     }

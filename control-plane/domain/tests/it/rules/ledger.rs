@@ -8,6 +8,7 @@ mod details;
 mod entries;
 mod invoices;
 mod prices;
+mod service;
 mod usage;
 mod year;
 
@@ -292,6 +293,7 @@ pub(crate) fn range(of: &str, from: u64, to: u64, quantity: u64) -> OffsetRangeU
         to,
         quantity,
         used_at: UnixNano(period("2026-11").start().0 + DAY),
+        last_used_at: None,
         labels: BTreeMap::new(),
     }
 }

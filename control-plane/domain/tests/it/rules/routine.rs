@@ -54,6 +54,7 @@ fn what_is_about_money_is_no_routine() {
         epoch: 1,
         since: "2026-11".parse().unwrap(),
         late_for: None,
+        time: None,
         lines: Vec::new(),
     };
     let entry = LedgerEntry {

@@ -2,13 +2,15 @@
 
 use takt_domain::ledger::chain::{Posting, PostingContent, UsageLine, UsagePosting};
 use takt_domain::ledger::entry::{Account, EntryCause, EntryLine, LedgerEntry};
+use takt_model::TimeRange;
 use takt_wire::takt::control::log::v1 as stored;
 
 use crate::codec::DecodeError;
 use crate::codec::mapping::{Row, Stored, field, message, required};
 
 message! { Posting = Posting { number, at, previous, hash; content = what } }
-message! { UsagePosting = PostedUsage { source, epoch, late_for, lines; since = period } }
+message! { UsagePosting = PostedUsage { source, epoch, late_for, time, lines; since = period } }
+message! { TimeRange = UsageTime { start, end } }
 message! { UsageLine = UsageLine { dimension, from, to, quantity, labels } }
 
 impl Row<stored::Posting> for Posting {

@@ -43,6 +43,7 @@ fn measured(labels: BTreeMap<String, String>) -> PostingContent {
         epoch: 3,
         since: period("2026-11").into(),
         late_for: Some(period("2026-10")),
+        time: None,
         lines: vec![UsageLine {
             dimension: dimension(),
             from: 10,
@@ -59,6 +60,29 @@ pub(super) fn attributed() -> Corpus {
     let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let event = posting(1, measured(labels.into()));
     vec![("ledger-0001-posted-attributed", event.into())]
+}
+
+/// Returns an example of a usage posting with the time of its usage.
+pub(super) fn timed() -> Corpus {
+    let PostingContent::Usage(usage) = measured(BTreeMap::new()) else {
+        unreachable!()
+    };
+    let time = Some(takt_model::TimeRange {
+        start: UnixNano::from_secs(1_792_000_000),
+        end: UnixNano::from_secs(1_792_003_600),
+    });
+    let event = posting(1, PostingContent::Usage(UsagePosting { time, ..usage }));
+    vec![("ledger-0001-posted-timed", event.into())]
+}
+
+#[test]
+fn the_times_of_usage_survive_a_snapshot() {
+    let mut state = State::default();
+    fold(&mut state, 0, vec![timed().remove(0).1]);
+    assert_eq!(state.ledger.tenant_ledger(&tenant()).timelines.len(), 1);
+
+    let sealed = encode_snapshot(&state, &AppliedRaftPosition::default());
+    assert_eq!(decode_snapshot(&sealed).unwrap().0, state);
 }
 
 /// Returns example events with mid-month prices, and with a commitment that is charged on an invoice.
@@ -552,6 +576,7 @@ fn usage(epoch: u64, from: u64, text: &str) -> Command {
             to: from + 5,
             quantity: 1000,
             used_at: period(text).start(),
+            last_used_at: None,
             labels: BTreeMap::new(),
         }],
     }

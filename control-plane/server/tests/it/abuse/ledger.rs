@@ -281,6 +281,7 @@ fn range(tenant: &str, from: u64, to: u64, quantity: u64) -> control::UsageRange
         to,
         quantity,
         used_at: NOW.0,
+        last_used_at: None,
         labels: [].into(),
     }
 }

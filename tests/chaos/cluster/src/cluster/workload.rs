@@ -387,6 +387,7 @@ impl WorkloadClient {
                         to: from + quantity,
                         quantity,
                         used_at,
+                        last_used_at: None,
                         labels: [].into(),
                     };
                     let request = node::PostUsageRequest {

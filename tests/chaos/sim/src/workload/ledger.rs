@@ -81,6 +81,7 @@ fn usage_command(rng: &mut SmallRng, tenant: TenantId, book: &TenantLedger) -> W
         to: from + rng.random_range(1..10),
         quantity: rng.random_range(0..10_000),
         used_at: random_time(rng),
+        last_used_at: None,
         labels: BTreeMap::new(),
     };
     Wish::PostUsage {
