@@ -10,6 +10,7 @@ mod backup;
 mod billing_update;
 mod call;
 mod connection;
+mod currency;
 mod explain;
 mod flags;
 mod focus;
@@ -237,7 +238,13 @@ async fn run_method(
         .get_one("output")
         .copied()
         .unwrap_or(CtlOutputFormat::Table);
-    let request = flags::build_request(verb, matches).map_err(CtlError::Arguments)?;
+    let input = verb.method.input();
+    let document = flags::build_document(verb, matches).map_err(CtlError::Arguments)?;
+    let request =
+        flags::message_from_json(input.clone(), document.clone()).map_err(CtlError::Arguments)?;
+    let currency = currency::look_up(client, (&input, &document), &[]).await?;
+    money::reject_ambiguous_numbers(&input, &document, currency).map_err(CtlError::Arguments)?;
+
     if verb.method.is_client_streaming() {
         bail!(
             "`{}` needs a stream of requests, which `takt ctl` cannot send; call it through the API",

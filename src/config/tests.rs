@@ -34,6 +34,22 @@ fn said(config: &Config) -> String {
 }
 
 #[test]
+fn a_budget_is_a_decimal_amount_and_a_small_whole_number_is_rejected() {
+    let file = |amount| format!("overrides: {{ defaults: {{ budget: {{ amount: {amount} }} }} }}");
+    for amount in ["200.00", "'200.0'", "200000000"] {
+        let config = read(&file(amount)).unwrap();
+        assert_eq!(
+            config.settings.overrides.budget_amount, 200_000_000,
+            "{amount}"
+        );
+    }
+
+    let problem = problems(&file("200"));
+    let spellings = ["\"200.00\"", "\"0.0002\""];
+    assert!(spellings.iter().all(|it| problem.contains(it)), "{problem}");
+}
+
+#[test]
 fn a_small_journal_has_smaller_segments() {
     let small = read("journal: { max_bytes: 20MiB }").unwrap();
     assert_eq!(small.settings.journal.segment_bytes, 5 << 20);

@@ -20,7 +20,7 @@ use documents::ResourceDocument;
 
 use super::call::{AdminClient, reason_code};
 use super::schema::{AdminSchema, CHANGE, MethodCommand, ServiceCommand};
-use super::{flags, money, show, warnings};
+use super::{currency, flags, money, show, warnings};
 
 /// A prepared request that creates, changes or deletes one resource.
 struct ApplyStep<'a> {
@@ -130,6 +130,10 @@ async fn plan_steps<'a>(
         let found = fetch_resource(client, noun, &document.fields).await;
         let FetchedResource { key, current } = found.map_err(in_document)?;
         let (step, left_out) = build_step(document, current).map_err(in_document)?;
+        if !document.is_json {
+            let checked = reject_ambiguous_numbers(client, &step, &steps).await;
+            checked.map_err(in_document)?;
+        }
         if let Some(line) = first_lines.insert((&noun.name, key), document.line) {
             bail!(
                 "{}: the document at line {line} describes the same resource; merge the two documents",
@@ -142,6 +146,18 @@ async fn plan_steps<'a>(
         steps.push(step);
     }
     Ok(steps)
+}
+
+/// Checks the whole numbers of `step` in the currency that applies after the `earlier` steps.
+async fn reject_ambiguous_numbers(
+    client: &AdminClient,
+    step: &ApplyStep<'_>,
+    earlier: &[ApplyStep<'_>],
+) -> Result<()> {
+    let input = step.verb.method.input();
+    let planned: Vec<&Value> = earlier.iter().map(|step| &step.json).collect();
+    let currency = currency::look_up(client, (&input, &step.json), &planned).await?;
+    money::reject_ambiguous_numbers(&input, &step.json, currency)
 }
 
 impl ApplyStep<'_> {
@@ -210,9 +226,6 @@ fn build_step<'a>(
     };
     // Validate the request before any dry run is sent.
     flags::message_from_json(verb.method.input(), step.json.clone())?;
-    if !document.is_json {
-        money::reject_ambiguous_numbers(&verb.method.input(), &step.json)?;
-    }
     warnings::print_unit_warnings(&verb.method.input(), &step.json);
     Ok((step, left_out))
 }

@@ -78,9 +78,9 @@ pub(super) async fn backup(
             return Err(error).with_context(|| format!("cannot check whether `{to}` exists"));
         }
     }
-    let mut stream = client
-        .stream(verb, flags::build_request(verb, matches)?)
-        .await?;
+    let document = flags::build_document(verb, matches)?;
+    let request = flags::message_from_json(verb.method.input(), document)?;
+    let mut stream = client.stream(verb, request).await?;
     let mut file = BufWriter::new(Arc::clone(&location.store), location.path.clone());
     let mut bytes = 0;
     let written: Result<()> = async {

@@ -62,7 +62,8 @@ async fn fill_omitted_terms(
     };
     // The minimum and custom prices do not carry over to another rate card, which may use another currency.
     let command: wire::SetTermsRequest = request.transcode_to()?;
-    let card = command.terms.map(|terms| terms.card).unwrap_or_default();
+    let wanted = command.terms.unwrap_or_default();
+    let card = wanted.card;
     if !card.is_empty() && card != terms.card {
         terms.minimum = None;
         terms.overrides.clear();
@@ -71,7 +72,7 @@ async fn fill_omitted_terms(
     terms.since = terms.since.filter(|_| before.from == from);
     let begin = from
         .parse::<EffectiveDate>()
-        .map(|start| start.period().start().0);
+        .map(|start| wanted.since.unwrap_or(start.period().start().0));
     terms.until = terms
         .until
         .filter(|until| begin.is_ok_and(|begin| *until > begin));

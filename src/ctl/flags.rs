@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::schema::{AdminSchema, MethodCommand, ServiceCommand, is_recursive};
 use super::{from_yaml, money, policies, text, warnings};
+use crate::input::amount::BillingValueKind;
 
 /// Maximum nesting depth at which the fields of a message become separate flags.
 const DEPTH_MAX: usize = 2;
@@ -79,10 +80,10 @@ fn with_help_text(command: Command, doc: &str) -> Command {
 fn build_arg(schema: &AdminSchema, verb: &MethodCommand, flag: &RequestFlag) -> Arg {
     let field = flag.field();
     let doc = schema.field_doc(field);
-    let unit = money::BillingValueKind::for_field(field);
+    let unit = money::kind_of_field(field, None);
     let is_time = field.kind() == Kind::Fixed64 && !field.is_list();
     let time = is_time.then_some("Also accepts a time such as `2027-01-31T12:00:00Z`.");
-    let help = match unit.map(money::BillingValueKind::help).or(time) {
+    let help = match unit.map(BillingValueKind::help).or(time) {
         Some(more) => format!("{doc} {more}"),
         None => doc.to_owned(),
     };
@@ -217,11 +218,11 @@ pub(super) fn fields_set_by_flags(
         .then(|| explicit.map(|flag| flag.path).collect())
 }
 
-/// Builds the request from the arguments.
+/// Builds the JSON form of the request from the arguments. [`message_from_json`] converts it.
 ///
 /// # Errors
 /// Fails if a value is invalid for its field, or if the file is not a valid request.
-pub(super) fn build_request(verb: &MethodCommand, matches: &ArgMatches) -> Result<DynamicMessage> {
+pub(super) fn build_document(verb: &MethodCommand, matches: &ArgMatches) -> Result<Value> {
     let mut json = match matches.try_get_one::<String>(FILE).ok().flatten() {
         Some(file) => from_yaml::read_message_file(&verb.method.input(), file)?,
         None => Value::Object(Map::new()),
@@ -237,9 +238,9 @@ pub(super) fn build_request(verb: &MethodCommand, matches: &ArgMatches) -> Resul
         set_at_path(&mut json, &flag.path, value)?;
     }
     policies::normalize_policy_request(verb.method.name(), &mut json)?;
-    money::reject_ambiguous_numbers(&verb.method.input(), &json)?;
+    money::reject_ambiguous_numbers(&verb.method.input(), &json, None)?;
     warnings::print_unit_warnings(&verb.method.input(), &json);
-    message_from_json(verb.method.input(), json)
+    Ok(json)
 }
 
 /// Builds a protobuf message from JSON. Accepts shorthands such as `2Ki`.
@@ -288,7 +289,7 @@ fn parse_flag_values(field: &FieldDescriptor, values: &[&str]) -> Result<Value> 
             .context("the duration is too long")?
             .into());
     }
-    match money::BillingValueKind::for_field(field) {
+    match money::kind_of_field(field, None) {
         // Keep the value as written, so that the check for ambiguous numbers can tell `5` from `0.000005`.
         Some(unit) => unit.parse(text).map(|_| text.into()),
         None => parse_single_value(&field.kind(), text),

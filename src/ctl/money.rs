@@ -1,163 +1,37 @@
-//! Amounts of money and tax rates. The API counts both in millionths; people read and write `5.95` and `19%`.
+//! Converts the amounts of money and the tax rates in requests and responses, which the API counts in millionths.
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value as Reflected};
 use serde_json::{Map, Value};
 use takt_domain::ledger::{Currency, MAX_AMOUNT};
+use takt_wire::billing_units::{BillingUnit, unit_of};
 
+use super::show::message_to_json;
 use super::text::{self, LeafField};
-use super::update::get_nested_message;
+use crate::input::amount::{
+    BUDGET_OVERRIDE, BillingValueKind, UNIT, decimal_places, format_fixed_point, format_percentage,
+};
 
-/// Full name of the protobuf message for a budget. A budget's quantities are money if its field `of` names a currency,
-/// and bytes otherwise.
-const BUDGET: &str = "takt.admin.v1.Budget";
-/// Name of the only override whose value is an amount of money.
-const BUDGET_OVERRIDE: &str = "budget.amount";
-/// Name of the only field of a sampling policy that is an amount of money.
-const POLICY_BUDGET: &str = "max_amount_per_month";
-/// Millionths in a currency unit.
-const UNIT: i64 = 1_000_000;
-const CENT: i64 = UNIT / 100;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum BillingValueKind {
-    Money,
-    TaxRate,
-}
-
-impl BillingValueKind {
-    /// Returns the unit of a field, if it has one. Every signed 64-bit field of the billing API is an amount of money.
-    pub(super) fn for_field(field: &FieldDescriptor) -> Option<Self> {
-        let file = field.parent_file();
-        let is_billing = ["/ledger.proto", "/costs.proto"].map(|end| file.name().ends_with(end));
-        match text::value_kind(field) {
-            Kind::Uint64 if field.name() == POLICY_BUDGET => Some(Self::Money),
-            Kind::Int64 if field.name() == "amount" => Some(Self::Money),
-            _ if !is_billing.contains(&true) => None,
-            Kind::Int64 => Some(Self::Money),
-            Kind::Uint32 if field.name().ends_with("ppm") => Some(Self::TaxRate),
-            _ => None,
-        }
-    }
-
-    fn for_leaf(leaf: &LeafField<'_>) -> Option<Self> {
-        let is_override = leaf
-            .field
-            .parent_file()
-            .name()
-            .ends_with("/overrides.proto");
-        let is_budget = (is_override && leaf.name == BUDGET_OVERRIDE)
-            || (*leaf.kind == Kind::Uint64 && is_cost_budget(leaf.field, leaf.currency));
-        Self::for_field(leaf.field).or_else(|| is_budget.then_some(Self::Money))
-    }
-
-    pub(super) fn placeholder(self) -> &'static str {
-        match self {
-            Self::Money => "AMOUNT",
-            Self::TaxRate => "RATE",
-        }
-    }
-
-    pub(super) fn help(self) -> &'static str {
-        match self {
-            Self::Money => {
-                "On the command line, write the amount with a decimal point, such as `5.00`."
-            }
-            Self::TaxRate => "On the command line, write a percentage, such as `19%`.",
-        }
-    }
-
-    /// Parses an amount or a tax rate into millionths. A whole number such as `5` means five millionths; `5.0` means
-    /// five units.
-    ///
-    /// # Errors
-    /// Fails if the text is not such a value, or is more precise than a millionth.
-    pub(super) fn parse(self, text: &str) -> Result<i64> {
-        if let Ok(millionths) = text.parse() {
-            return Ok(millionths);
-        }
-        match self {
-            Self::Money => parse_fixed_point(text, 6).with_context(|| {
-                format!("`{text}` is not an amount; write one such as `5.00`, with at most 6 decimal places")
-            }),
-            Self::TaxRate => {
-                let percent = text.strip_suffix('%').map(str::trim_end);
-                percent.and_then(|percent| parse_fixed_point(percent, 4)).with_context(|| {
-                    format!("`{text}` is not a tax rate; write a percentage such as `19%`, with at most 4 decimal places")
-                })
-            }
-        }
-    }
-
-    /// Whether a person could mean a whole number as units or as percent, rather than as millionths.
-    ///
-    /// That is so for a price that would be less than a cent, and for another amount that would be less than 100 cents.
-    /// A currency without cents, such as the yen, has larger numbers, so its unit takes the place of the cent.
-    fn is_ambiguous(self, leaf: &LeafField<'_>, number: i64) -> bool {
-        let coin = leaf
-            .currency
-            .map_or(CENT, Currency::micros_per_minor_unit)
-            .max(CENT);
-        let max = match self {
-            Self::Money if leaf.field.name() == "unit_price" => coin - 1,
-            Self::Money => 100 * coin - 1,
-            Self::TaxRate => 100,
-        };
-        (1..=max).contains(&number.saturating_abs())
-    }
-
-    /// Returns the error message for an ambiguous whole number, with a spelling for each of its meanings.
-    fn describe_ambiguity(self, number: i64) -> String {
-        let millionths = self.format_as_input(number.into(), None);
-        match self {
-            Self::Money => format!(
-                "{number} is ambiguous; write `\"{number}.00\"` for an amount in whole units, or `\"{millionths}\"` for millionths"
-            ),
-            Self::TaxRate => format!(
-                "{number} is ambiguous; write `{number}%` for percent, or `{millionths}` for parts per million"
-            ),
-        }
-    }
-
-    /// Formats a value so that a command reads it back unchanged. Even an amount in yen thus has a decimal point.
-    fn format_as_input(self, millionths: i128, currency: Option<Currency>) -> String {
-        match self {
-            Self::Money => format_fixed_point(millionths, 6, decimal_places(currency).max(1)),
-            Self::TaxRate => format_percentage(millionths),
-        }
+/// Returns the kind of a field's values if the protos mark them as money or as a tax rate. `currency` is the one that
+/// the field's message names.
+pub(super) fn kind_of_field(
+    field: &FieldDescriptor,
+    currency: Option<Currency>,
+) -> Option<BillingValueKind> {
+    match unit_of(field.full_name())? {
+        BillingUnit::Amount => Some(BillingValueKind::Money),
+        BillingUnit::AmountOrBytes => currency.and(Some(BillingValueKind::Money)),
+        BillingUnit::Price => Some(BillingValueKind::UnitPrice),
+        BillingUnit::TaxRate => Some(BillingValueKind::TaxRate),
+        BillingUnit::Unspecified => None,
     }
 }
 
-/// Whether a field belongs to a budget for money, rather than for bytes.
-fn is_cost_budget(field: &FieldDescriptor, currency: Option<Currency>) -> bool {
-    field.parent_message().full_name() == BUDGET && currency.is_some()
-}
-
-/// Multiplies a decimal number by ten to the power of `places`. Returns `None` unless the result is a whole number.
-fn parse_fixed_point(text: &str, places: usize) -> Option<i64> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
-    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
-    let is_number = is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction);
-    let fraction = fraction.trim_end_matches('0');
-    (is_number && fraction.len() <= places).then_some(())?;
-    format!("{whole}{fraction:0<places$}").parse().ok()
-}
-
-/// Divides by ten to the power of `places`, and shows at least `min_places` decimal places.
-pub(super) fn format_fixed_point(number: i128, places: usize, min_places: usize) -> String {
-    let digits = format!("{:0width$}", number.unsigned_abs(), width = places + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - places);
-    let (sign, fraction) = (
-        if number < 0 { "-" } else { "" },
-        fraction.trim_end_matches('0'),
-    );
-    let text = format!("{sign}{whole}.{fraction:0<min_places$}");
-    text.trim_end_matches('.').to_owned()
-}
-
-/// Returns the decimal places of a currency, or two if it is unknown.
-fn decimal_places(currency: Option<Currency>) -> usize {
-    currency.map_or(2, Currency::decimal_places)
+fn kind_of_leaf(leaf: &LeafField<'_>) -> Option<BillingValueKind> {
+    if leaf.name == BUDGET_OVERRIDE && text::is_overrides_map(leaf.field) {
+        return Some(BillingValueKind::Money);
+    }
+    kind_of_field(leaf.field, leaf.currency)
 }
 
 /// Formats an amount without rounding, and with at least the decimal places of its currency.
@@ -171,10 +45,6 @@ pub(super) fn format_estimate(millionths: i64, code: &str) -> String {
     let step: i128 = std::iter::repeat_n(10_i128, 6 - places).product();
     let rounded = (i128::from(millionths) + step / 2) / step;
     format!("{code} {}", format_fixed_point(rounded, places, places))
-}
-
-pub(super) fn format_percentage(millionths: i128) -> String {
-    format!("{}%", format_fixed_point(millionths, 4, 0))
 }
 
 /// Returns a JSON string or number as text. A float loses its trailing zeros, so `5.00` becomes `5`.
@@ -193,7 +63,7 @@ fn scalar_text(value: &Value) -> Option<String> {
 /// # Errors
 /// Fails if the value is invalid or ambiguous.
 pub(super) fn convert_to_millionths(leaf: &LeafField<'_>, value: &mut Value) -> Result<()> {
-    let (Some(unit), Some(text)) = (BillingValueKind::for_leaf(leaf), scalar_text(value)) else {
+    let (Some(unit), Some(text)) = (kind_of_leaf(leaf), scalar_text(value)) else {
         return Ok(());
     };
     // The server checks overrides.
@@ -202,7 +72,7 @@ pub(super) fn convert_to_millionths(leaf: &LeafField<'_>, value: &mut Value) -> 
     }
     let millionths = unit.parse(&text)?;
     // Programs write whole numbers of millionths as `5.0`, and people write amounts as `5.00`.
-    if unit == BillingValueKind::Money && value.is_f64() && !text.contains('.') {
+    if unit != BillingValueKind::TaxRate && value.is_f64() && !text.contains('.') {
         ensure!(
             !(1..=MAX_AMOUNT / UNIT).contains(&millionths.saturating_abs()),
             "without quotes, {}",
@@ -216,36 +86,35 @@ pub(super) fn convert_to_millionths(leaf: &LeafField<'_>, value: &mut Value) -> 
     Ok(())
 }
 
-/// Returns the kind and the number of a value that is an amount or a tax rate, written as a whole number.
-fn whole_number(leaf: &LeafField<'_>, value: &Value) -> Option<(BillingValueKind, i64)> {
-    let unit = BillingValueKind::for_leaf(leaf)?;
-    Some((unit, scalar_text(value)?.parse().ok()?))
-}
-
-/// Checks the amounts and tax rates in a document that a person may have written.
+/// Checks the amounts and tax rates in a document that a person may have written. `currency` applies to amounts for
+/// which the document names none.
 ///
 /// # Errors
 /// Fails if one is a whole number that could mean millionths as well as units or percent.
 pub(super) fn reject_ambiguous_numbers(
     message: &MessageDescriptor,
     document: &Value,
+    currency: Option<Currency>,
 ) -> Result<()> {
-    text::for_each_leaf(
-        message,
-        &mut document.clone(),
-        &mut |leaf, value| match whole_number(leaf, value) {
-            Some((unit, number)) if unit.is_ambiguous(leaf, number) => {
-                bail!("`{}`: {}", leaf.name, unit.describe_ambiguity(number))
-            }
-            _ => Ok(()),
-        },
-    )
+    text::for_each_leaf(message, &mut document.clone(), &mut |leaf, value| {
+        let (Some(unit), Some(text)) = (kind_of_leaf(leaf), scalar_text(value)) else {
+            return Ok(());
+        };
+        unit.check_unambiguous(&text, leaf.currency.or(currency))
+            .map_err(|error| anyhow!("`{}`: {error}", leaf.name))
+    })
+}
+
+/// Whether a document has a whole number that is ambiguous in some currency. The yen has the most such numbers.
+pub(super) fn depends_on_currency(message: &MessageDescriptor, document: &Value) -> bool {
+    reject_ambiguous_numbers(message, document, Currency::new("JPY").ok()).is_err()
 }
 
 /// Rewrites the millionths in a document as decimals and percentages, which are never ambiguous.
 pub(super) fn convert_to_decimals(message: &MessageDescriptor, document: &mut Value) {
     let _infallible = text::for_each_leaf(message, document, &mut |leaf, value| {
-        if let Some((unit, number)) = whole_number(leaf, value)
+        if let Some(unit) = kind_of_leaf(leaf)
+            && let Some(number) = scalar_text(value).and_then(|text| text.parse::<i64>().ok())
             && !value.is_f64()
         {
             *value = unit.format_as_input(number.into(), leaf.currency).into();
@@ -260,8 +129,8 @@ pub(super) fn format_value(
     value: &Reflected,
     currency: Option<Currency>,
 ) -> Option<String> {
-    match BillingValueKind::for_field(field)? {
-        BillingValueKind::Money => {
+    match kind_of_field(field, currency)? {
+        BillingValueKind::Money | BillingValueKind::UnitPrice => {
             let signed = value.as_i64().map(i128::from);
             let millionths = signed.or_else(|| value.as_u64().map(i128::from))?;
             Some(format_amount(millionths, currency))
@@ -272,12 +141,10 @@ pub(super) fn format_value(
 
 /// Returns the currency of a message's amounts, if the message names it.
 pub(super) fn currency_of(message: &DynamicMessage) -> Option<Currency> {
-    let named = |name| Currency::new(message.get_field_by_name(name)?.as_str()?).ok();
-    let own = named("currency").or_else(|| named("of"));
-    own.or_else(|| currency_of(&get_nested_message(message, "grant")?))
+    currency_in(message_to_json(message).ok()?.as_object()?)
 }
 
-/// Like [`currency_of`], for the `fields` of a message in JSON.
+/// Returns the currency that the `fields` of a message in JSON name.
 pub(super) fn currency_in(fields: &Map<String, Value>) -> Option<Currency> {
     let named = |name: &str| Currency::new(fields.get(name)?.as_str()?).ok();
     let own = named("currency").or_else(|| named("of"));
@@ -290,14 +157,10 @@ pub(super) fn format_with_currency(
     field: &FieldDescriptor,
     currency: Option<Currency>,
 ) -> Option<String> {
-    let is_budget = is_cost_budget(field, currency);
+    kind_of_field(field, currency)?;
     let millionths = match *message.get_field(field) {
-        Reflected::I64(number)
-            if BillingValueKind::for_field(field) == Some(BillingValueKind::Money) =>
-        {
-            i128::from(number)
-        }
-        Reflected::U64(number) if is_budget => i128::from(number),
+        Reflected::I64(number) => i128::from(number),
+        Reflected::U64(number) => i128::from(number),
         _ => return None,
     };
     Some(match currency {
@@ -320,29 +183,22 @@ mod tests {
     }
 
     #[test]
-    fn amounts_and_percentages_are_read_exactly() {
-        for (unit, text, millionths) in [
-            (BillingValueKind::Money, "5", Some(5)),
-            (BillingValueKind::Money, "5.00", Some(5_000_000)),
-            (BillingValueKind::Money, "-0.07", Some(-70_000)),
-            (BillingValueKind::Money, "0.0000010", Some(1)),
-            (
-                BillingValueKind::Money,
-                "999999999.999999",
-                Some(999_999_999_999_999),
-            ),
-            (BillingValueKind::Money, "0.0000001", None),
-            (BillingValueKind::Money, "99999999999999999999", None),
-            (BillingValueKind::Money, "5,00", None),
-            (BillingValueKind::Money, "5.", None),
-            (BillingValueKind::Money, "", None),
-            (BillingValueKind::Money, "5%", None),
-            (BillingValueKind::TaxRate, "19", Some(19)),
-            (BillingValueKind::TaxRate, "19%", Some(190_000)),
-            (BillingValueKind::TaxRate, "8.875 %", Some(88_750)),
-            (BillingValueKind::TaxRate, "0.19", None),
-        ] {
-            assert_eq!(unit.parse(text).ok(), millionths, "{text}");
+    fn every_signed_number_of_the_billing_api_is_marked_as_money() {
+        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let messages = pool.all_messages().filter(|message| {
+            let file = message.parent_file();
+            let ends = ["/ledger.proto", "/costs.proto"];
+            !message.is_map_entry() && ends.iter().any(|end| file.name().ends_with(end))
+        });
+        let signed: Vec<_> = messages
+            .flat_map(|message| Vec::from_iter(message.fields()))
+            .filter(|field| text::value_kind(field) == Kind::Int64)
+            .collect();
+
+        assert!(!signed.is_empty());
+        for field in signed {
+            let name = field.full_name();
+            assert!(unit_of(name).is_some(), "`{name}` needs a `billing_unit`");
         }
     }
 
@@ -375,7 +231,7 @@ mod tests {
             let prices = json!({ "a": { "tiers": [{ "unitPrice": price }] } });
             let list = json!({ "minimum": minimum, "prices": prices });
             let card = json!({ "currency": currency, "list": list });
-            reject_ambiguous_numbers(&request("UpdateRateCardRequest"), &card).is_ok()
+            reject_ambiguous_numbers(&request("UpdateRateCardRequest"), &card, None).is_ok()
         };
         assert!(card("EUR", 0, 0) && card("EUR", 1_000_000, 10_000));
         assert!(!card("EUR", 999_999, 0) && !card("EUR", -5, 0) && !card("EUR", 0, 9_999));
@@ -384,7 +240,7 @@ mod tests {
 
         let tax = |rate: Value| {
             let terms = json!({ "terms": { "tax_ppm": rate } });
-            reject_ambiguous_numbers(&request("SetTermsRequest"), &terms).is_ok()
+            reject_ambiguous_numbers(&request("SetTermsRequest"), &terms, None).is_ok()
         };
         assert!(tax(json!(0)) && tax(json!(190_000)) && tax(json!("0.0019%")));
         assert!(!tax(json!(19)) && !tax(json!("100")));

@@ -9,7 +9,7 @@ use serde_json::Value;
 use takt_domain::ledger::Currency;
 
 use super::{from_yaml, money};
-use crate::input::{scalar, yaml};
+use crate::input::{amount, scalar, yaml};
 
 /// Returns the placeholder for a value of this type in help text.
 pub(super) fn help_placeholder(kind: &Kind) -> String {
@@ -204,7 +204,7 @@ pub(super) fn format_with_unit(field: &str, number: u64) -> Option<String> {
     if is_fraction_field(field) {
         return Some(format!(
             "{}%",
-            money::format_fixed_point(number.into(), 7, 0)
+            amount::format_fixed_point(number.into(), 7, 0)
         ));
     }
     let duration = Duration::from_nanos(number);

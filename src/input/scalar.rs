@@ -33,7 +33,7 @@ pub(crate) fn normalize_override(name: &str, text: &str) -> String {
     let known = takt_model::all_overrides().find(|known| known.field.name == name);
     let rewritten = match known.map(|known| known.field.unit) {
         // In an amount of money, `200.0` must not become 200 millionths.
-        _ if name == "budget.amount" => None,
+        _ if name == super::amount::BUDGET_OVERRIDE => None,
         Some("bytes") => text.parse::<ByteSize>().ok().map(|size| size.0.to_string()),
         Some("count") => parse_whole_number(text).map(|count| count.to_string()),
         Some("true or false") => parse_boolean(text).map(|flag| flag.to_string()),

@@ -14,7 +14,7 @@ use takt_testkit::{ReplayOptions, Server, Work, v1};
 
 use super::access::{run_script, shell_examples};
 use super::rules::MockReceiver;
-use super::sampling::traffic::{send_traces, test_traces};
+use super::sampling::traffic::{SPANS_PER_TRACE, send_traces, test_traces};
 use super::{FREQUENT_REPORTS, ctl, directory, send, shop_requests, start};
 
 const TENANT: &str = "single-tenant";
@@ -102,6 +102,40 @@ async fn the_page_about_billing_works_as_written() {
     assert!(usage["queried_cpu_nanoseconds"] > 0, "{usage:?}");
     let charges = assert_charges_match_invoice(&server);
     assert!(charges.contains(r#""{""service"":"""#), "{charges}");
+}
+
+#[tokio::test]
+async fn only_spans_that_arrive_within_the_terms_are_billed() {
+    avoid_midnight().await;
+    let dir = directory();
+    let server = start(&dir, FREQUENT_REPORTS).await;
+    server.admin().create_tenant(TENANT).await.unwrap();
+
+    // Send one, two and three traces, and note the time after each request.
+    let mut times = Vec::new();
+    for numbers in [0..1, 1..3, 3..6] {
+        send_traces(&server, &test_traces(numbers)).await;
+        server.settle_for(Work::Usage).await.unwrap();
+        times.push(SystemClock.now().0);
+    }
+
+    let month = BillingPeriod::containing(SystemClock.now());
+    let run = |command: String| ctl(&server, &Vec::from_iter(command.split(' ')));
+    let price =
+        r#"{"dimension":"received_spans","unit":1,"scheme":"GRADUATED","tiers":[{"unitPrice":1}]}"#;
+    run(format!(
+        "billing update-rate-card spans --currency XTS --from {month} --prices spans={price}"
+    ));
+    run(format!(
+        "billing set-terms {TENANT} --from {month} --card spans --since {} --until {}",
+        times[0], times[1]
+    ));
+
+    let preview = run(format!(
+        "billing preview-invoice {TENANT} --period {month} -o json"
+    ));
+    let preview: Value = serde_json::from_str(&preview).unwrap();
+    assert_eq!(preview["invoice"]["total"], 2 * SPANS_PER_TRACE);
 }
 
 #[tokio::test]

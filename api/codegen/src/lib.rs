@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use prost::Message as _;
 
+mod billing_units;
 mod levels;
 mod methods;
 mod sdk;
@@ -124,6 +125,10 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     generated.insert(
         "levels.rs".to_owned(),
         levels::generate(&compiler.descriptor_pool())?.into_bytes(),
+    );
+    generated.insert(
+        "billing_units.rs".to_owned(),
+        billing_units::generate(&compiler.descriptor_pool())?.into_bytes(),
     );
     generated.insert("descriptors.bin".to_owned(), descriptors);
     generated.extend(sdk::generate(workspace)?);

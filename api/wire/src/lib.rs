@@ -76,5 +76,19 @@ pub mod levels {
     include!("gen/levels.rs");
 }
 
+/// The fields that the protos mark as amounts of money or tax rates (`billing_unit.proto`).
+pub mod billing_units {
+    pub use takt_stored::BillingUnit;
+
+    include!("gen/billing_units.rs");
+
+    /// Returns the unit of the field with the full name `field`, if it is marked with one.
+    #[must_use]
+    pub fn unit_of(field: &str) -> Option<BillingUnit> {
+        let (_, unit) = MARKED_FIELDS.iter().find(|(name, _)| *name == field)?;
+        BillingUnit::try_from(*unit).ok()
+    }
+}
+
 /// All proto definitions as an encoded `FileDescriptorSet`, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");

@@ -27,7 +27,8 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         let page = PageRequest::parse(request.page_size, &request.page_token, str::parse)?;
         let state = call.read_state().await?;
         let rows = state.ledger.books.range(page.key_range());
-        let rows = rows.map(|(tenant, book)| (tenant.clone(), account_to_wire(tenant, book)));
+        let rows =
+            rows.map(|(tenant, book)| (tenant.clone(), account_to_wire(&state, tenant, book)));
         let (accounts, next_page_token) = page.take_page(rows);
         Ok(wire::ListAccountsResponse {
             accounts,
@@ -38,6 +39,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         let tenant = parse_tenant(&request.tenant)?;
         let state = call.read_state().await?;
         let account = Some(account_to_wire(
+            &state,
             &tenant,
             require_tenant_ledger(&state, &tenant)?,
         ));
@@ -241,13 +243,26 @@ pub(crate) fn require_tenant_ledger<'a>(
 
 /// Returns a tenant's account as an API message. Always returns `Some`, even if the account is empty.
 pub(crate) fn find_account(state: &State, tenant: &TenantId) -> Option<wire::Account> {
-    Some(account_to_wire(tenant, state.ledger.tenant_ledger(tenant)))
+    Some(account_to_wire(
+        state,
+        tenant,
+        state.ledger.tenant_ledger(tenant),
+    ))
 }
 
-pub(crate) fn account_to_wire(tenant: &TenantId, book: &TenantLedger) -> wire::Account {
+pub(crate) fn account_to_wire(
+    state: &State,
+    tenant: &TenantId,
+    book: &TenantLedger,
+) -> wire::Account {
     let terms = book.terms.iter().map(|(from, terms)| wire::DatedTerms {
         from: from.to_string(),
         terms: terms.to_stored(),
+        currency: state
+            .ledger
+            .cards
+            .get(&terms.card)
+            .map_or_else(String::new, |card| card.currency.to_string()),
     });
     let closed = book.closed_through;
     wire::Account {

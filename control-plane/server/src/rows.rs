@@ -51,7 +51,7 @@ pub(crate) fn find(state: &State, subject: &ResourceKey) -> Option<wire::Row> {
         }
         ResourceKind::Account => {
             let book = state.ledger.books.get(tenant?)?;
-            Row::Account(ledger::account_to_wire(tenant?, book))
+            Row::Account(ledger::account_to_wire(state, tenant?, book))
         }
         ResourceKind::Credit => {
             let (tenant, id) = (tenant?, name.parse().ok()?);

@@ -5,6 +5,7 @@ use takt_model::{BlockFormat, LimitError, LimitField, Limits, OverridesPatch};
 
 use crate::config::fields::SectionReader;
 use crate::config::value::Value;
+use crate::input::amount::{BUDGET_OVERRIDE, BillingValueKind};
 use crate::input::scalar::normalize_override;
 
 impl Value for BlockFormat {
@@ -81,7 +82,14 @@ fn read_override_fields(
         if text == default {
             continue;
         }
-        match patch.set(field.name, &normalize_override(field.name, &text)) {
+        let value = match to_api_value(field.name, &text) {
+            Ok(value) => value,
+            Err(error) => {
+                fields.reject_field(name, error.to_string());
+                continue;
+            }
+        };
+        match patch.set(field.name, &value) {
             Ok(()) => {}
             Err(LimitError::Value { reason, .. }) => fields.reject_field(name, reason),
             Err(error) => fields.reject_field(name, error.to_string()),
@@ -108,6 +116,15 @@ fn read_override_fields(
             }
         }
     }
+}
+
+/// Converts the value of the limit `name` to the form that the admin API accepts, in which money counts millionths.
+fn to_api_value(name: &str, text: &str) -> anyhow::Result<String> {
+    if name != BUDGET_OVERRIDE {
+        return Ok(normalize_override(name, text));
+    }
+    BillingValueKind::Money.check_unambiguous(text, None)?;
+    Ok(BillingValueKind::Money.parse(text)?.to_string())
 }
 
 #[cfg(test)]

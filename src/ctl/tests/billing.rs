@@ -153,6 +153,49 @@ async fn files_in_json_keep_millionths_and_yaml_output_applies_again() {
     server.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_whole_number_is_judged_in_the_currency_of_the_rate_card() {
+    let server = Server::start().await;
+    for (name, currency) in [("euro", "EUR"), ("yen", "JPY")] {
+        server.ctl(&format!("tenant create {name}")).await;
+        let card = format!("billing update-rate-card {name} --from 2023-11");
+        let terms = format!("billing set-terms {name} --from 2023-11");
+        server.ctl(&format!("{card} --currency {currency}")).await;
+
+        let budget = format!("overrides change --tenant {name} --set budget.amount=5000000");
+        let assign = format!("{terms} --card {name}");
+        let minimum = |command: &str| format!("{command} --minimum 5000000");
+        server.ctl(&assign).await;
+        for command in [minimum(&card), minimum(&assign), minimum(&terms), budget] {
+            let result = server.try_ctl(&command).await;
+            if currency == "EUR" {
+                result.unwrap();
+            } else {
+                let error = format!("{:#}", result.unwrap_err());
+                assert!(error.contains("5000000 is ambiguous"), "{command}: {error}");
+            }
+        }
+    }
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let card = "kind: rate-card\ncard: won\ncurrency: KRW\nfrom: 2023-11\nlist: {}\n";
+    let terms = "kind: terms\ntenant: yen\nfrom: 2023-12\nterms: { card: won, minimum: 5000000 }\n";
+    std::fs::write(&file, format!("{card}---\n{terms}")).unwrap();
+    let apply = format!("apply -f {} --yes", file.path().display());
+    let error = format!("{:#}", server.try_ctl(&apply).await.unwrap_err());
+    assert!(error.contains("5000000 is ambiguous"), "{error}");
+
+    server
+        .ctl("billing set-terms yen --from 2023-11 --minimum 500.0")
+        .await;
+    let shown = server.ctl("ledger get-account yen").await;
+    assert!(
+        shown.contains("minimum=500") && !shown.contains("500.0"),
+        "{shown}"
+    );
+    server.stop().await;
+}
+
 #[tokio::test]
 async fn an_invalid_amount_is_named_by_its_flag() {
     let credit = "billing grant-credit a --currency EUR --amount 2,50";

@@ -58,11 +58,11 @@ export function BillingTermsSection({ account }: { account: Account }) {
   );
 }
 
-const toTermsDraft = (terms: DatedTerms["terms"]) => ({
+const toTermsDraft = (terms: DatedTerms["terms"], currency: string) => ({
   card: terms?.card,
-  minimum: terms?.minimum === undefined ? "" : formatPlainAmount(terms.minimum),
+  minimum: terms?.minimum === undefined ? "" : formatPlainAmount(terms.minimum, currency),
   tax: String((terms?.taxPpm ?? 0) / 10_000),
-  prices: toPriceDrafts(terms?.overrides ?? {}),
+  prices: toPriceDrafts(terms?.overrides ?? {}, currency),
   recipient: terms?.recipient ?? "",
   costCentre: terms?.costCentre ?? "",
   days: String(terms?.paymentDays ?? ""),
@@ -81,9 +81,10 @@ export function BillingTermsForm({ account, period = lastMonths(1)[0] ?? "", onC
   const last = effectiveAt(terms, from);
   const now = last?.terms;
   const [touched, setTouched] = useState<Partial<ReturnType<typeof toTermsDraft>>>({});
-  const draft = { ...toTermsDraft(now), ...touched };
+  const currencyOf = (name?: string) => cards.find((one) => one.card === name)?.currency ?? "";
+  const draft = { ...toTermsDraft(now, currencyOf(now?.card)), ...touched };
   const { card = cards[0]?.card ?? "", minimum, tax, prices, recipient, costCentre, days } = draft;
-  const currency = cards.find((one) => one.card === card)?.currency ?? "";
+  const currency = currencyOf(card);
   const parsedMinimum = parseOptional(money(currency), minimum);
   const ppm = MILLIONTHS.parse(tax);
   const own = fromPriceDrafts(prices, 0n);

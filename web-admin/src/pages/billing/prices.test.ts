@@ -23,9 +23,12 @@ test("prices that are written down and read again are the same", () => {
       },
     },
   });
-  const drafts = toPriceDrafts(list.prices);
+  const drafts = toPriceDrafts(list.prices, "EUR");
   expect(drafts[0]).toMatchObject({ included: "0.5", tiers: [{ upTo: "1500", price: "0.40" }, { price: "0.19375" }] });
   expect(fromPriceDrafts(drafts, 25_000_000n)).toEqual(list);
+
+  const support = (currency: string) => toPriceDrafts(list.prices, currency)[1]?.tiers[0]?.price;
+  expect(["JPY", "EUR", "KWD"].map(support)).toEqual(["90", "90.00", "90.000"]);
 });
 
 test("what is not finished is no price list", () => {
@@ -47,5 +50,5 @@ test("a quantity can have its own unit, and keeps it if the pricing unit is bina
 
   const binary = fromPriceDrafts([{ ...draft, unit: 1n << 30n, included: "10GiB" }], 0n);
   expect(binary?.prices.ingest?.included).toBe(10n << 30n);
-  expect(toPriceDrafts(binary?.prices ?? {})[0]?.included).toBe("10 GiB");
+  expect(toPriceDrafts(binary?.prices ?? {}, "EUR")[0]?.included).toBe("10 GiB");
 });

@@ -38,7 +38,7 @@ export const emptyPriceDraft = (): PriceDraft => ({
 });
 
 /** Converts prices to their form state. */
-export const toPriceDrafts = (prices: Record<string, Price>): PriceDraft[] =>
+export const toPriceDrafts = (prices: Record<string, Price>, currency: string): PriceDraft[] =>
   Object.entries(prices).map(([sku, price]) => ({
     sku,
     dimension: price.dimension,
@@ -47,7 +47,7 @@ export const toPriceDrafts = (prices: Record<string, Price>): PriceDraft[] =>
     scheme: price.scheme,
     tiers: price.tiers.map(({ upTo, unitPrice }) => ({
       upTo: upTo === undefined ? "" : formatQuantity(upTo, price),
-      price: formatPlainAmount(unitPrice),
+      price: formatPlainAmount(unitPrice, currency),
     })),
   }));
 

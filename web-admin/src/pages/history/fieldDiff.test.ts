@@ -31,6 +31,11 @@ test("what is new has all it says, amounts and moments as people read them", () 
   ]);
 });
 
+test("amounts have the decimal places of their currency", () => {
+  const credit = create(CreditSchema, { remaining: 25_000_000n, grant: { currency: "JPY", amount: 30_000_000n } });
+  expect(diffFields(CreditSchema, undefined, credit).map(({ after }) => after)).toEqual(["30", "JPY", "25"]);
+});
+
 test("one of a list is told by its name, wherever it stands", () => {
   const revenue = { account: LedgerAccount.REVENUE, sku: "ingest", currency: "EUR", amount: -5_000_000n };
   const owed = { account: LedgerAccount.RECEIVABLE, currency: "EUR", amount: 5_000_000n };

@@ -31,9 +31,13 @@ function flattenMessage(schema: DescMessage | undefined, message: Message | unde
   return found;
 }
 
-function collectFields(message: ReflectMessage, before: string, found: Map<string, string>, outer?: string) {
-  // The quantities of a price and of its tiers are in the unit of the price's dimension.
-  const dimension = (message.message as { dimension?: string }).dimension ?? outer;
+/** The usage dimension of a message's quantities, and the currency of its amounts. Nested messages inherit them. */
+type Units = { dimension?: string | undefined; currency?: string | undefined };
+
+function collectFields(message: ReflectMessage, before: string, found: Map<string, string>, outer: Units = {}) {
+  const own = message.message as Units & { grant?: Units };
+  const dimension = own.dimension ?? outer.dimension;
+  const currency = own.currency ?? own.grant?.currency ?? outer.currency;
   for (const field of message.sortedFields) {
     if (!message.isSet(field)) continue;
     const name = `${before}${fieldLabel(field)}`;
@@ -41,16 +45,17 @@ function collectFields(message: ReflectMessage, before: string, found: Map<strin
     const inner = field.name === "spec" ? "" : `${name}, `;
     const unit = dimension && field.scalar === ScalarType.UINT64 ? usageUnit(dimension) : fieldUnit(field);
     const add = (at: string, value: unknown) => {
-      if (field.message && isMessage(value)) collectFields(value, at === name ? inner : `${at}, `, found);
+      if (field.message && isMessage(value)) collectFields(value, at === name ? inner : `${at}, `, found, { currency });
       else if (unit && (typeof value === "bigint" || Number.isInteger(value)))
         found.set(at, unit.format(BigInt(String(value))));
-      else found.set(at, formatFieldValue(value, field.scalar, field.enum));
+      else found.set(at, formatFieldValue(value, field.scalar, field.enum, currency));
     };
     const value: unknown = message.get(field);
     if (field.fieldKind === "list") {
       const all = [...(value as Iterable<unknown>)];
       if (!field.message) found.set(name, all.map((one) => formatFieldValue(one, field.scalar, field.enum)).join(", "));
-      for (const [at, one] of all.entries()) if (isMessage(one)) collectListItem(one, name, at, found, dimension);
+      for (const [at, one] of all.entries())
+        if (isMessage(one)) collectListItem(one, name, at, found, { dimension, currency });
     } else if (field.fieldKind === "map") {
       for (const [key, one] of value as Iterable<[unknown, unknown]>) add(`${name} ${String(key)}`, one);
     } else add(name, value);
@@ -58,19 +63,13 @@ function collectFields(message: ReflectMessage, before: string, found: Map<strin
 }
 
 /** Flattens a list item. Names it after its string and enum fields, or after its position if it has none. */
-function collectListItem(
-  message: ReflectMessage,
-  list: string,
-  at: number,
-  found: Map<string, string>,
-  dimension?: string,
-) {
+function collectListItem(message: ReflectMessage, list: string, at: number, found: Map<string, string>, units: Units) {
   const names = message.sortedFields.filter(
     (field) => message.isSet(field) && (field.fieldKind === "enum" || field.scalar === ScalarType.STRING),
   );
   const label = names.map((field) => formatFieldValue(message.get(field), field.scalar, field.enum)).join(" ");
   const inner = new Map<string, string>();
-  collectFields(message, "", inner, dimension);
+  collectFields(message, "", inner, units);
   for (const field of names) inner.delete(fieldLabel(field));
   const name = `${list} ${label || at + 1}`;
   if (inner.size === 0) found.set(name, "yes");
@@ -83,14 +82,19 @@ const isMessage = (value: unknown): value is ReflectMessage =>
   typeof value === "object" && value !== null && "sortedFields" in value;
 
 /** Formats a field's value. By the API's convention, `fixed64` is a timestamp and `int64` is money in micro-units. */
-function formatFieldValue(value: unknown, scalar: ScalarType | undefined, of: DescEnum | undefined): string {
+function formatFieldValue(
+  value: unknown,
+  scalar: ScalarType | undefined,
+  of: DescEnum | undefined,
+  currency = "",
+): string {
   if (of) {
     const name = of.value[Number(value)]?.localName ?? String(value);
     return name.toLowerCase().replaceAll("_", " ");
   }
   if (typeof value === "bigint") {
     if (scalar === ScalarType.FIXED64) return formatDateTime(value);
-    return scalar === ScalarType.INT64 ? formatPlainAmount(value) : formatCount(value);
+    return scalar === ScalarType.INT64 ? formatPlainAmount(value, currency) : formatCount(value);
   }
   if (value instanceof Uint8Array) return Array.from(value, (byte) => byte.toString(16).padStart(2, "0")).join("");
   return typeof value === "boolean" ? (value ? "yes" : "no") : String(value);

@@ -19,8 +19,9 @@ export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyO
   const [from, setFrom] = useState(card ? now : before);
   // Unedited fields keep the values that apply in the chosen month.
   const last = (card ? effectiveAt(card.prices, from) : copyOf?.prices.at(-1))?.list;
-  const [minimum = last?.minimum ? formatPlainAmount(last.minimum) : "", setMinimum] = useState<string>();
-  const [prices = last ? toPriceDrafts(last.prices) : [emptyPriceDraft()], setPrices] = useState<PriceDraft[]>();
+  const [minimum = last?.minimum ? formatPlainAmount(last.minimum, currency) : "", setMinimum] = useState<string>();
+  const [prices = last ? toPriceDrafts(last.prices, currency) : [emptyPriceDraft()], setPrices] =
+    useState<PriceDraft[]>();
   const parsedMinimum = money(currency).parse(minimum.trim() || "0");
   const [issuer = last?.issuer ?? "", setIssuer] = useState<string>();
   const [days = String(last?.paymentDays ?? ""), setDays] = useState<string>();

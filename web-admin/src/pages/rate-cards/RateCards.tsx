@@ -23,11 +23,11 @@ import css from "./RateCards.module.css";
 const { listRateCards, deleteRateCard } = BillingService.method;
 type PriceRow = readonly [sku: string, price: Price];
 
-const columns: readonly Column<PriceRow>[] = [
+const priceColumns = (currency: string): readonly Column<PriceRow>[] => [
   { name: "Price", width: "120px", cell: ([sku]) => <b className={css.sku}>{sku}</b> },
   { name: "Usage metric", width: "200px", cell: ([, price]) => dimensionLabel(price.dimension) },
   { name: "Unit", width: "96px", cell: ([, { unit, dimension }]) => formatBilledQuantity(unit, unit, dimension) },
-  { name: "Unit price", width: "auto", cell: ([, price]) => describeTiers(price) },
+  { name: "Unit price", width: "auto", cell: ([, price]) => describeTiers(price, currency) },
   {
     name: "Free per month",
     width: "104px",
@@ -107,7 +107,7 @@ const PriceTable = ({ of: { from, list }, currency }: { of: DatedPrices; currenc
     </h3>
     <SimpleTable
       label={`Prices from ${formatMonth(from)}`}
-      columns={columns}
+      columns={priceColumns(currency)}
       rows={Object.entries(list?.prices ?? {}).sort(([a], [b]) => (a < b ? -1 : 1))}
       id={([sku]) => sku}
       empty="No prices are set."

@@ -3,10 +3,10 @@ import { formatUnitPrice } from "../../format/money";
 import { formatBilledQuantity } from "../../format/quantity";
 
 /** Describes the tiers of a price: `0.40 up to 1,000 GB, then 0.25`. */
-export function describeTiers({ tiers, unit, dimension, scheme }: Price): string {
+export function describeTiers({ tiers, unit, dimension, scheme }: Price, currency: string): string {
   const parts = tiers.map(({ upTo, unitPrice }, at) => {
     const upperLimit = upTo === undefined ? "" : ` up to ${formatBilledQuantity(upTo, unit, dimension)}`;
-    return `${upTo === undefined && at > 0 ? "then " : ""}${formatUnitPrice(unitPrice)}${upperLimit}`;
+    return `${upTo === undefined && at > 0 ? "then " : ""}${formatUnitPrice(unitPrice, currency)}${upperLimit}`;
   });
   return `${parts.join(", ")}${tiers.length > 1 && scheme === PriceScheme.VOLUME ? ", applied to the whole volume" : ""}`;
 }
@@ -15,5 +15,5 @@ export function describeTiers({ tiers, unit, dimension, scheme }: Price): string
 export function describePrice(price: Price, currency: string): string {
   const { included, unit, dimension } = price;
   const free = included > 0n ? `${formatBilledQuantity(included, unit, dimension)} free; ` : "";
-  return `${currency} per ${formatBilledQuantity(unit, unit, dimension)}: ${free}${describeTiers(price)}`;
+  return `${currency} per ${formatBilledQuantity(unit, unit, dimension)}: ${free}${describeTiers(price, currency)}`;
 }

@@ -12,7 +12,7 @@ export function BudgetField({ tenant, spec, onChange }: Props) {
   const currency = useBillingCurrency(tenant);
   const unit = per(money(currency), "month");
   const [{ max_amount_per_month: was, max_bytes_per_second: bytes = null }] = useState(spec);
-  const [text, setText] = useState(was ? formatUnitPrice(BigInt(String(was))) : "");
+  const [text = was ? formatUnitPrice(BigInt(String(was)), currency) : "", setText] = useState<string>();
   const write = (text: string) => {
     setText(text);
     // An invalid amount makes the whole policy invalid, so that it cannot be submitted.
