@@ -18,7 +18,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub use printf::PrintfError;
-pub use template::{Template, TemplateError, attribute_to_label_name};
+pub use template::{InvalidAction, RegexpError, Template, TemplateError, attribute_to_label_name};
 
 /// Maximum size of a tenant's rules as JSON.
 pub const MAX_BYTES: usize = 256 << 10;

@@ -6,8 +6,8 @@ use crate::format_float;
 const LARGE_PREFIXES: [&str; 8] = ["k", "M", "G", "T", "P", "E", "Z", "Y"];
 const SMALL_PREFIXES: [&str; 8] = ["m", "u", "n", "p", "f", "a", "z", "y"];
 const BINARY_PREFIXES: [&str; 8] = ["ki", "Mi", "Gi", "Ti", "Pi", "Ei", "Zi", "Yi"];
-/// The largest Unix time in seconds whose nanoseconds fit into an `i64`.
-const MAX_TIMESTAMP: f64 = 9_223_372_036.0;
+/// The largest number of seconds whose nanoseconds fit into an `i64`.
+const MAX_SECONDS: f64 = 9_223_372_036.0;
 
 /// A template function that formats a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Humanize {
             Self::Metric => with_large_prefix(value, 1000.0, LARGE_PREFIXES),
             Self::Binary => with_large_prefix(value, 1024.0, BINARY_PREFIXES),
             Self::Duration => duration(value),
-            Self::Timestamp if value.abs() > MAX_TIMESTAMP => format_float(value),
+            Self::Timestamp if value.abs() > MAX_SECONDS => format_float(value),
             Self::Timestamp => timestamp(value),
         }
     }
@@ -87,6 +87,35 @@ fn duration(seconds: f64) -> String {
         .collect();
     let sign = if seconds < 0.0 { "-" } else { "" };
     format!("{sign}{}", parts.join(" "))
+}
+
+/// Formats seconds as Go prints a duration, such as `1h0m2.5s`. Returns `None` if the nanoseconds
+/// do not fit into an `i64`.
+#[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
+pub(super) fn go_duration(seconds: f64) -> Option<String> {
+    const MINUTE: u64 = 60_000_000_000;
+    const HOUR: u64 = 60 * MINUTE;
+    let signed = (seconds.abs() <= MAX_SECONDS).then_some((seconds * 1e9) as i64)?;
+    let nanos = signed.unsigned_abs();
+
+    let larger_units = match nanos {
+        0..MINUTE => String::new(),
+        MINUTE..HOUR => format!("{}m", nanos / MINUTE),
+        HOUR.. => format!("{}h{}m", nanos / HOUR, nanos % HOUR / MINUTE),
+    };
+    let (unit, unit_nanos, decimals) = match nanos {
+        1..1000 => ("ns", 1, 0),
+        1000..1_000_000 => ("µs", 1000, 3),
+        1_000_000..1_000_000_000 => ("ms", 1_000_000, 6),
+        _ => ("s", 1_000_000_000, 9),
+    };
+    let rest = nanos % MINUTE;
+    let rest = format!("{}.{:0decimals$}", rest / unit_nanos, rest % unit_nanos);
+    let sign = if signed < 0 { "-" } else { "" };
+    Some(format!(
+        "{sign}{larger_units}{}{unit}",
+        trim_fraction(&rest)
+    ))
 }
 
 #[expect(

@@ -11,15 +11,19 @@ const DEFAULT_PRECISION: usize = 6;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PrintfError {
     #[error(
-        "`{0}` is not supported: use `%f`, `%e`, `%g`, `%s` or `%v` with a width and precision of at most {MAX_WIDTH}, or `%%` for a percent sign"
+        "`{0}` is not supported: use `%f`, `%e`, `%g`, `%d`, `%s`, `%q`, `%t` or `%v` with a width and precision of at most {MAX_WIDTH}, or `%%` for a percent sign"
     )]
     Verb(String),
     #[error(
         "`%{0}` cannot format `$value`, which is a float: use `%f`, or `%.0f` for a whole number"
     )]
     Number(char),
-    #[error("`%{0}` cannot format text: use `%s`")]
-    Text(char),
+    #[error("`%{letter}` cannot format {argument}: use `%{replacement}`")]
+    Type {
+        letter: char,
+        argument: &'static str,
+        replacement: &'static str,
+    },
     #[error("the format must have one verb for each argument")]
     ArgumentCount,
 }
@@ -64,8 +68,7 @@ pub(super) fn parse_format(mut format: &str) -> Result<Vec<FormatPart>, PrintfEr
 }
 
 impl Verb {
-    /// Parses the flags, width and precision in `options`. Accepts `%d` only so that
-    /// [`check_number`](Self::check_number) can name its replacement.
+    /// Parses the flags, width and precision in `options`.
     fn parse(options: &str, letter: char) -> Option<Self> {
         let parse_size = |digits: &str| match digits {
             "" => Some(0),
@@ -80,7 +83,7 @@ impl Verb {
             Some((width, precision)) => (width, Some(parse_size(precision)?)),
             None => (sizes, None),
         };
-        "dfFeEgGsv".contains(letter).then_some(Self {
+        "dfFeEgGqstv".contains(letter).then_some(Self {
             letter,
             flags: options[..options.len() - sizes.len()].to_owned(),
             width: parse_size(width)?,
@@ -91,17 +94,34 @@ impl Verb {
     /// Fails unless the verb can format a float.
     pub(super) fn check_number(&self) -> Result<(), PrintfError> {
         match self.letter {
-            'd' | 's' => Err(PrintfError::Number(self.letter)),
+            'd' | 'q' | 's' | 't' => Err(PrintfError::Number(self.letter)),
             _ => Ok(()),
         }
     }
 
-    /// Fails unless the verb can format a string.
-    pub(super) fn check_text(&self) -> Result<(), PrintfError> {
-        match self.letter {
-            's' | 'v' => Ok(()),
-            _ => Err(PrintfError::Text(self.letter)),
+    /// Fails unless the verb is one of `letters`, which are those that can format `argument`.
+    pub(super) fn check(
+        &self,
+        letters: &'static str,
+        argument: &'static str,
+    ) -> Result<(), PrintfError> {
+        match letters.contains(self.letter) {
+            true => Ok(()),
+            false => Err(PrintfError::Type {
+                letter: self.letter,
+                argument,
+                replacement: &letters[..1],
+            }),
         }
+    }
+
+    pub(super) fn format_integer(&self, value: i64) -> String {
+        let min_digits = self.precision.unwrap_or(1);
+        let digits = match (value, min_digits) {
+            (0, 0) => String::new(),
+            _ => format!("{:0min_digits$}", value.unsigned_abs()),
+        };
+        self.pad(self.sign(value < 0), &digits, self.precision.is_none())
     }
 
     pub(super) fn format_number(&self, value: f64) -> String {
@@ -121,16 +141,9 @@ impl Verb {
             digits = digits.replace('e', "E");
         }
 
-        let sign = if value.is_sign_negative() && !value.is_nan() {
-            "-"
-        } else if self.flags.contains('+') && self.letter != 'v' {
-            "+"
-        } else if self.flags.contains(' ') {
-            " "
-        } else if value.is_infinite() {
-            "+"
-        } else {
-            ""
+        let sign = match self.sign(value.is_sign_negative() && !value.is_nan()) {
+            "" if value.is_infinite() => "+",
+            sign => sign,
         };
         self.pad(sign, &digits, value.is_finite())
     }
@@ -138,7 +151,22 @@ impl Verb {
     pub(super) fn format_text(&self, text: &str) -> String {
         let length = self.precision.unwrap_or(usize::MAX);
         let text: String = text.chars().take(length).collect();
-        self.pad("", &text, true)
+        match self.letter {
+            'q' => self.pad("", &quote(&text), true),
+            _ => self.pad("", &text, true),
+        }
+    }
+
+    fn sign(&self, is_negative: bool) -> &'static str {
+        if is_negative {
+            "-"
+        } else if self.flags.contains('+') && self.letter != 'v' {
+            "+"
+        } else if self.flags.contains(' ') {
+            " "
+        } else {
+            ""
+        }
     }
 
     fn pad(&self, sign: &str, text: &str, allows_zeros: bool) -> String {
@@ -151,6 +179,24 @@ impl Verb {
             format!("{}{sign}{text}", " ".repeat(missing))
         }
     }
+}
+
+/// Returns `text` as a string literal of Go, in which control characters and unusual spaces are
+/// escaped.
+fn quote(text: &str) -> String {
+    let escaped = text.chars().map(|c| match c {
+        '"' | '\\' | '\n' | '\r' | '\t' => c.escape_default().to_string(),
+        '\x07' => r"\a".to_owned(),
+        '\x08' => r"\b".to_owned(),
+        '\x0b' => r"\v".to_owned(),
+        '\x0c' => r"\f".to_owned(),
+        _ if c.is_ascii_control() => format!(r"\x{:02x}", u32::from(c)),
+        _ if c.is_control() || (c.is_whitespace() && c != ' ') => {
+            format!(r"\u{:04x}", u32::from(c))
+        }
+        _ => c.to_string(),
+    });
+    format!("\"{}\"", String::from_iter(escaped))
 }
 
 /// Formats a number like `%g`: with at most `digits` significant digits, or with as many as are

@@ -70,7 +70,7 @@ fn what_is_wrong_is_named_with_its_place() {
         ),
         (
             r#"{"alert":"A","expr":"x","annotations":{"s":"{{ printf }}"}}"#,
-            "annotation `s`: template `{{ printf }}` is not supported",
+            "annotation `s`: template `{{ printf }}`: the first argument",
         ),
         (
             r#"{"alert":"A","expr":"x","annotations":{"s":"a {{ $value"}}"#,
@@ -187,8 +187,8 @@ fn other_function_calls_are_rejected() {
         "{{ humanize }}",
         "{{ $value | title }}",
         "{{ $value humanize }}",
-        "{{ humanize $labels.a }}",
-        "{{ $value | humanize | humanize }}",
+        "{{ humanize $labels }}",
+        "{{ $value | humanize 1 }}",
     ] {
         Template::new(text.to_owned()).unwrap_err();
     }
@@ -262,14 +262,9 @@ fn unsupported_templates_are_rejected_with_the_reason() {
         (r#"{{ printf "%f %f" $value }}"#, "one verb for each"),
         (r#"{{ $value | printf "none" }}"#, "one verb for each"),
         (r#"{{ printf "%f $value }}"#, "no closing"),
-        (
-            "{{ if $labels.a }}a{{ end }}",
-            "`{{ if $labels.a }}` is not",
-        ),
-        (r#"{{ printf "%s" (humanize $value) }}"#, "parentheses"),
-        ("{{ $value | }}", "is not supported"),
-        ("{{}}", "is not supported"),
-        (long.as_str(), "is not supported"),
+        ("{{ $value | }}", "a value is missing"),
+        ("{{}}", "a value is missing"),
+        (long.as_str(), "nested more than"),
     ] {
         let error = Template::new(text.to_owned()).unwrap_err().to_string();
         assert!(error.contains(reason), "{text}: {error}");

@@ -1,19 +1,29 @@
 //! Splits an action of a template, the text between `{{` and `}}`, into tokens.
 
-/// Maximum number of tokens in an action.
-const MAX_TOKENS: usize = 64;
+use derive_more::Display;
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
 pub(super) enum Token<'a> {
-    /// A function name, or an operand such as `$value`.
+    /// A keyword, a function name, a number, or an operand such as `$labels.name`.
+    #[display("{_0}")]
     Word(&'a str),
     /// A string literal, including its double quotes.
+    #[display("{_0}")]
     Quoted(&'a str),
     /// The contents of a string literal in backticks.
+    #[display("{_0}")]
     Raw(&'a str),
-    Pipe,
+    /// The fields that directly follow a closing parenthesis, without their first dot.
+    #[display(".{_0}")]
+    Fields(&'a str),
+    /// One of [`SYMBOLS`].
+    #[display("{_0}")]
+    Symbol(&'a str),
+    #[display("/*")]
     Comment,
 }
+
+const SYMBOLS: [&str; 6] = ["|", "(", ")", ",", ":=", "="];
 
 #[derive(Debug)]
 pub(super) struct Action<'a> {
@@ -35,8 +45,15 @@ impl<'a> Action<'a> {
 
         let mut tokens = Vec::new();
         while !rest.starts_with("}}") && !rest.starts_with("-}}") {
-            let (token, after) = Token::read(rest)?;
+            let (token, mut after) = Token::read(rest)?;
             tokens.push(token);
+            if token == Token::Symbol(")")
+                && let Some(fields) = after.strip_prefix('.')
+            {
+                let length = word_length(fields)?;
+                tokens.push(Token::Fields(&fields[..length]));
+                after = &fields[length..];
+            }
             rest = after.trim_start();
         }
 
@@ -51,19 +68,14 @@ impl<'a> Action<'a> {
             },
         })
     }
-
-    /// Whether the action has so many tokens that its function calls could nest too deeply.
-    pub(super) fn is_too_long(&self) -> bool {
-        self.tokens.len() > MAX_TOKENS
-    }
 }
 
 impl<'a> Token<'a> {
     /// Returns the first token of `text` and the text after it, or `None` if the token does not
     /// end.
     fn read(text: &'a str) -> Option<(Self, &'a str)> {
-        if let Some(rest) = text.strip_prefix('|') {
-            return Some((Self::Pipe, rest));
+        if let Some(symbol) = leading_symbol(text) {
+            return Some((Self::Symbol(symbol), &text[symbol.len()..]));
         }
         if let Some(rest) = text.strip_prefix("/*") {
             return Some((Self::Comment, rest.split_once("*/")?.1));
@@ -76,21 +88,20 @@ impl<'a> Token<'a> {
             let (literal, rest) = text.split_at(quoted_length(text)?);
             return Some((Self::Quoted(literal), rest));
         }
-        let ends_word = |&(at, c): &(usize, char)| {
-            c.is_whitespace() || c == '|' || text[at..].starts_with("}}")
-        };
-        let (end, _) = text.char_indices().find(ends_word)?;
-        Some((Self::Word(&text[..end]), &text[end..]))
+        let (word, rest) = text.split_at(word_length(text)?);
+        Some((Self::Word(word), rest))
     }
+}
 
-    /// Returns the value of a string literal. Of Go's escape sequences, it supports those of JSON.
-    pub(super) fn string(&self) -> Option<String> {
-        match self {
-            Self::Quoted(literal) => serde_json::from_str(literal).ok(),
-            Self::Raw(contents) => Some((*contents).to_owned()),
-            Self::Word(_) | Self::Pipe | Self::Comment => None,
-        }
-    }
+fn leading_symbol(text: &str) -> Option<&'static str> {
+    SYMBOLS.into_iter().find(|symbol| text.starts_with(symbol))
+}
+
+fn word_length(text: &str) -> Option<usize> {
+    let ends_word = |&(at, c): &(usize, char)| {
+        c.is_whitespace() || text[at..].starts_with("}}") || leading_symbol(&text[at..]).is_some()
+    };
+    text.char_indices().find(ends_word).map(|(at, _)| at)
 }
 
 /// Returns the length of the string literal at the start of `text`, including its quotes.
@@ -103,4 +114,38 @@ fn quoted_length(text: &str) -> Option<usize> {
             _ => at += 1,
         }
     }
+}
+
+/// Returns the value of a literal in double quotes, which has the escape sequences of Go or of JSON.
+pub(super) fn unquote(literal: &str) -> Option<String> {
+    unescape(&literal[1..literal.len() - 1]).or_else(|| serde_json::from_str(literal).ok())
+}
+
+/// Replaces the escape sequences of Go.
+fn unescape(mut text: &str) -> Option<String> {
+    let mut bytes = Vec::new();
+    while let Some((before, escape)) = text.split_once('\\') {
+        bytes.extend(before.bytes());
+
+        let letter = escape.chars().next()?;
+        let (digits, radix) = match letter {
+            '0'..='7' => (0..3, 8),
+            'x' => (1..3, 16),
+            'u' => (1..5, 16),
+            'U' => (1..9, 16),
+            _ => {
+                bytes.push(b"\x07\x08\x0c\n\r\t\x0b\\\""["abfnrtv\\\"".find(letter)?]);
+                text = &escape[1..];
+                continue;
+            }
+        };
+        text = escape.get(digits.end..)?;
+        let code = u32::from_str_radix(&escape[digits], radix).ok()?;
+        match letter {
+            'u' | 'U' => bytes.extend(char::from_u32(code)?.to_string().bytes()),
+            _ => bytes.push(u8::try_from(code).ok()?),
+        }
+    }
+    bytes.extend(text.bytes());
+    String::from_utf8(bytes).ok()
 }
