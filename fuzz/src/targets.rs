@@ -10,6 +10,7 @@ mod otlp_json;
 mod partition;
 mod query_log;
 mod rollup;
+mod template;
 mod traceql;
 
 use std::fmt;
@@ -51,6 +52,7 @@ pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<FuzzTarget>> {
         rollup::target(golden)?,
         partition::target()?,
         query_log::target()?,
+        template::target(),
     ])
 }
 

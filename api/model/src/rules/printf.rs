@@ -115,12 +115,16 @@ impl Verb {
         }
     }
 
+    pub(super) fn format_bool(&self, value: bool) -> String {
+        self.pad("", &value.to_string(), true)
+    }
+
     pub(super) fn format_integer(&self, value: i64) -> String {
         let min_digits = self.precision.unwrap_or(1);
-        let digits = match (value, min_digits) {
-            (0, 0) => String::new(),
-            _ => format!("{:0min_digits$}", value.unsigned_abs()),
-        };
+        if value == 0 && min_digits == 0 {
+            return " ".repeat(self.width);
+        }
+        let digits = format!("{:0min_digits$}", value.unsigned_abs());
         self.pad(self.sign(value < 0), &digits, self.precision.is_none())
     }
 

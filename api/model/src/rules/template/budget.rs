@@ -9,7 +9,7 @@ use super::error::ExpandError;
 
 const BASE_OUTPUT_BYTES: usize = 1 << 10;
 const OUTPUT_BYTES_PER_INPUT_BYTE: usize = 8;
-const BASE_WORK: usize = 100_000;
+const BASE_WORK: usize = 20_000;
 const WORK_PER_INPUT_BYTE: usize = 64;
 /// The work of one expression or iteration, apart from the text that it handles.
 pub(super) const STEP: usize = 16;

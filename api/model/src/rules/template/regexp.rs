@@ -5,12 +5,16 @@
 
 use regex_lite::{Regex, RegexBuilder};
 
-use super::budget::{Budget, STEP};
+use super::budget::Budget;
 use super::error::{ExpandError, RegexpError};
 
 /// The size in bytes of a compiled pattern that costs one unit of work for each byte of text.
 const BYTES_PER_WEIGHT: usize = 512;
 const MAX_WEIGHT: usize = 64;
+/// A search copies the positions of all groups, so its work also grows with their number.
+const GROUPS_PER_WEIGHT: usize = 8;
+/// Compiling a pattern takes about as long as searching this many bytes with it.
+const COMPILE_BYTES: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Regexp {
@@ -26,7 +30,10 @@ impl Regexp {
         loop {
             let limit = weight * BYTES_PER_WEIGHT;
             match RegexBuilder::new(pattern).size_limit(limit).build() {
-                Ok(regex) => return Ok(Self { regex, weight }),
+                Ok(regex) => {
+                    let weight = weight * regex.captures_len().div_ceil(GROUPS_PER_WEIGHT);
+                    return Ok(Self { regex, weight });
+                }
                 Err(error) if weight == MAX_WEIGHT => return Err(RegexpError(error)),
                 Err(_) => weight *= 2,
             }
@@ -34,7 +41,7 @@ impl Regexp {
     }
 
     pub(super) fn is_match(&self, text: &str, budget: &mut Budget) -> Result<bool, ExpandError> {
-        budget.spend(self.compile_work() + self.search_work(text))?;
+        budget.spend((COMPILE_BYTES + text.len()) * self.weight)?;
         Ok(self.regex.is_match(text))
     }
 
@@ -45,16 +52,17 @@ impl Regexp {
         replacement: &str,
         budget: &mut Budget,
     ) -> Result<String, ExpandError> {
-        budget.spend(self.compile_work() + self.search_work(text))?;
+        budget.spend((COMPILE_BYTES + text.len()) * self.weight)?;
         let references = replacement.matches('$').count();
+        let max_lookahead = self.max_lookahead();
 
         let mut replaced = String::new();
         let mut rest_start = 0;
         for captures in self.regex.captures_iter(text) {
             let found = captures.get(0).expect("group 0 is the whole match");
             let max_bytes = replacement.len() + references * found.len();
-            // The next search can read all the remaining text, even if its match is short.
-            budget.spend(max_bytes + self.search_work(&text[found.end()..]))?;
+            let reread_bytes = max_lookahead.min(text.len() - found.end());
+            budget.spend(max_bytes + (reread_bytes + 1) * self.weight)?;
 
             replaced.push_str(&text[rest_start..found.start()]);
             captures.expand(replacement, &mut replaced);
@@ -63,11 +71,14 @@ impl Regexp {
         Ok(replaced + &text[rest_start..])
     }
 
-    fn compile_work(&self) -> usize {
-        STEP * self.weight
-    }
-
-    fn search_work(&self, text: &str) -> usize {
-        (text.len() + 1) * self.weight
+    /// Estimates how far a search reads beyond its match. The next search reads those bytes again.
+    /// A repetition that is not at the end, as in `a*b|a`, can read the whole text in vain.
+    fn max_lookahead(&self) -> usize {
+        let pattern = self.regex.as_str();
+        let before_last_repetition = pattern.trim_end_matches(['*', '+', '?']);
+        match before_last_repetition.contains(['*', '+', '{']) {
+            true => usize::MAX,
+            false => pattern.len(),
+        }
     }
 }

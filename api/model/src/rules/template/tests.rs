@@ -146,7 +146,7 @@ fn functions_expand_as_in_prometheus() {
             "1.5k of 4",
         ),
         (
-            r#"{{ printf "%+d|%04d|%-4d|%.3d|%v|%t" 1 -2 3 4 5 true }}"#,
+            r#"{{ printf "%+d|%04d|%-4d|%.3d|%v|%.1t" 1 -2 3 4 5 true }}"#,
             "+1|-002|3   |004|5|true",
         ),
         (
@@ -389,7 +389,7 @@ fn time_and_memory_are_limited() {
         assert!(output.contains(reason), "{text}: {output}");
     }
     assert_rejected(&[(
-        r#"{{ match "(a{999}){999}" "" }}"#,
+        r#"{{ match "(?:(?:(?:){999}){999}){999}" "" }}"#,
         "invalid regular expression",
     )]);
 }
@@ -401,6 +401,10 @@ fn long_and_many_labels_stay_within_the_limits() {
         r#"{{ range $k, $v := $labels }}{{ if ne $k "" }}- {{ $k }}: {{ $v }};{{ end }}{{ end }}"#,
     );
     assert_eq!(list.expand(1.0, &labels).matches(": v;").count(), 200);
+
+    labels.insert("sql".to_owned(), "a\n  ".repeat(2000));
+    let one_line = parse(r#"{{ reReplaceAll `\s+` " " $labels.sql }}"#);
+    assert_eq!(one_line.expand(1.0, &labels), "a ".repeat(2000));
 
     labels.insert("stack".to_owned(), "x".repeat(1 << 20));
     let twice = parse("{{ $labels.stack }}{{ $labels.stack | toUpper }}");

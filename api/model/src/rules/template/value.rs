@@ -88,6 +88,7 @@ impl Value<'_> {
 
     pub(super) fn format(&self, verb: &Verb) -> String {
         match self {
+            Self::Bool(value) => verb.format_bool(*value),
             Self::Integer(number) => verb.format_integer(*number),
             Self::Float(number) => verb.format_number(*number),
             _ => verb.format_text(&self.to_text()),
