@@ -7,17 +7,20 @@ mod health;
 mod periods;
 pub(crate) mod report;
 pub(crate) mod stats;
+mod topology;
+
+use std::sync::Arc;
 
 use takt_engine::PartialMetrics;
 use takt_model::{TenantId, TimeRange};
 use takt_query::scan::{
-    ReportContent, ServiceReportCounts, ServiceReportQuery, ServiceSelection,
-    count_spans_by_service,
+    ReportContent, ServiceReportQuery, ServiceSelection, count_spans_by_service,
 };
 use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext};
 
 use self::periods::ReportPeriods;
 pub use self::report::ServiceReport;
+use self::topology::Topology;
 
 /// A request for a [`ServiceReport`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,24 +63,29 @@ pub async fn service_report(
     let unfiltered = match request.filter {
         Some(_) => {
             query.validate()?;
-            let query = ServiceReportQuery {
-                filter: None,
-                ..query
-            };
-            let counts = Box::pin(count_spans_by_service(context, tenants, query)).await;
-            Some(counts.map_or_else(
-                |error| {
-                    let reason = format!("some services may appear as external hosts, because the report without the filter failed: {error}");
-                    QueryResponse::new(PartialMetrics::default(), vec![reason])
-                },
-                ServiceReportCounts::into_group_keys,
-            ))
+            let topology = Box::pin(Topology::without_filter(context, tenants, query)).await;
+            Some(Arc::new(topology))
         }
         None => None,
     };
+    let build = |earlier: Option<Topology>| {
+        let unfiltered = unfiltered.clone();
+        let selection = request.selection.clone();
+        move |counts: &QueryResponse<PartialMetrics>| {
+            let (unfiltered, earlier) = (unfiltered.as_deref(), earlier.as_ref());
+            report::build_report(counts, unfiltered, earlier, periods, &selection)
+        }
+    };
+
     let counts = Box::pin(count_spans_by_service(context, tenants, query)).await?;
-    let selection = request.selection.clone();
-    let build =
-        move |counts| report::build_report(counts, unfiltered.as_ref(), periods, &selection);
-    counts.map(context, build).await
+    let (report, counts) = Box::pin(counts.map_and_keep(context, build(None))).await?;
+    // A restricted user cannot use rollups, and a scan of a whole day would be too slow.
+    if !report.message.has_unreachable_host || !context.has_full_access(tenants) {
+        return Ok(report);
+    }
+
+    // The host may be a service that stopped before both periods.
+    let earlier = Box::pin(Topology::of_day_before(context, tenants, query)).await;
+    let (report, _) = Box::pin(counts.map_and_keep(context, build(earlier))).await?;
+    Ok(report)
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId};
+use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId, ServiceReportKey};
 use takt_trace::rollup::tally;
 use takt_trace::services::{NodeKind, host_without_port};
 
@@ -29,6 +29,8 @@ pub(crate) struct CallEdgeBuilder<'a> {
     services: BTreeMap<String, BTreeSet<ServiceMapNodeId<'a>>>,
     /// For each called address, the services whose spans show that they received calls to that address.
     addresses: BTreeMap<&'a str, BTreeSet<ServiceMapNodeId<'a>>>,
+    /// For calls to an unreachable host, the service that was there before the report's periods.
+    stopped: BTreeMap<EdgeKey<'a>, ServiceMapNodeId<'a>>,
 }
 
 impl<'a> CallEdgeBuilder<'a> {
@@ -55,6 +57,52 @@ impl<'a> CallEdgeBuilder<'a> {
             .entry(peer_address(peer))
             .or_default()
             .insert(service);
+    }
+
+    /// Records the service or address that a key shows to exist.
+    pub(super) fn add_topology(&mut self, key: ServiceReportKey<'a>) {
+        match key {
+            ServiceReportKey::Requests(service)
+            | ServiceReportKey::OtherSpans(service)
+            | ServiceReportKey::BackgroundSpans(service) => self.add_service(service),
+            ServiceReportKey::Address { peer, service } => self.add_address(peer, service),
+            _ => {}
+        }
+    }
+
+    /// Returns the calls to peers that are no known service or address, and that leave most of them unanswered.
+    pub(super) fn calls_to_unreachable_hosts(&self, periods: ReportPeriods) -> Vec<EdgeKey<'a>> {
+        let mut found = Vec::new();
+        for &((caller, peer), cells) in &self.calls {
+            let is_unknown = peer.kind == NodeKind::External
+                && !self.addresses.contains_key(peer_address(peer))
+                && self.resolve_callee(caller, peer).is_none();
+            if is_unknown {
+                let [current, _] = RequestStats::from_counts(cells, periods).totals();
+                if 2.0 * current.tallies[tally::UNANSWERED] > current.requests {
+                    found.push((caller, peer));
+                }
+            }
+        }
+        found
+    }
+
+    /// Looks up the unreachable hosts in the keys of an earlier period, and returns the services that it finds.
+    /// Other calls are not affected, because an address may have passed to another program since then.
+    pub(super) fn resolve_stopped(
+        &mut self,
+        earlier_keys: impl Iterator<Item = ServiceReportKey<'a>>,
+        periods: ReportPeriods,
+    ) -> Vec<ServiceMapNodeId<'a>> {
+        let mut earlier = Self::default();
+        earlier_keys.for_each(|key| earlier.add_topology(key));
+
+        for (caller, peer) in self.calls_to_unreachable_hosts(periods) {
+            if let Some(service) = earlier.resolve_callee(caller, peer) {
+                self.stopped.insert((caller, peer), service);
+            }
+        }
+        self.stopped.values().copied().collect()
     }
 
     pub(super) fn build(&self, periods: ReportPeriods) -> BTreeMap<EdgeKey<'a>, RequestStats> {
@@ -97,6 +145,7 @@ impl<'a> CallEdgeBuilder<'a> {
         match callee.kind {
             NodeKind::External => self
                 .resolve_callee(caller, callee)
+                .or_else(|| self.stopped.get(&(caller, callee)).copied())
                 .unwrap_or_else(|| external_node(callee)),
             _ => callee,
         }

@@ -14,6 +14,7 @@ use super::environments::FailuresByEnvironment;
 use super::health::{ServiceHealth, ServiceProblem};
 use super::periods::ReportPeriods;
 use super::stats::{PeriodTotals, RequestStats, SparseCounts};
+use super::topology::Topology;
 use crate::status_and_message;
 
 const MAX_OPERATIONS: usize = 100;
@@ -42,6 +43,9 @@ pub struct ServiceReport {
     status: &'static str,
     #[serde(skip_serializing_if = "String::is_empty")]
     message: String,
+    /// Whether the map has an external host that leaves most calls unanswered.
+    #[serde(skip)]
+    pub(super) has_unreachable_host: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -183,21 +187,16 @@ struct ReportBuilder<'a> {
     operations: Vec<(&'a str, &'a str, &'a SparseCounts)>,
 }
 
-/// Builds the report from `counts`. If these are the counts of a filter, `unfiltered` has the counts of all spans.
+/// Builds the report from `counts`. If these are the counts of a filter, `unfiltered` describes all spans. `earlier`
+/// identifies the services that stopped before the report's periods.
 pub(super) fn build_report(
-    mut counts: QueryResponse<PartialMetrics>,
-    unfiltered: Option<&QueryResponse<PartialMetrics>>,
+    counts: &QueryResponse<PartialMetrics>,
+    unfiltered: Option<&Topology>,
+    earlier: Option<&Topology>,
     periods: ReportPeriods,
     selection: &ServiceSelection,
 ) -> QueryResponse<ServiceReport> {
-    counts.add_partial_reasons(unfiltered.map_or_else(Vec::new, |it| it.partial_reasons.clone()));
-    let QueryResponse {
-        message: mut partial,
-        partial_reasons,
-        warnings,
-        ..
-    } = counts;
-    partial.normalize();
+    let partial = &counts.message;
     let mut builder = ReportBuilder {
         report: ServiceReport::default(),
         periods,
@@ -208,7 +207,7 @@ pub(super) fn build_report(
         failures: FailuresByEnvironment::default(),
         operations: Vec::new(),
     };
-    let mut reasons = partial_reasons;
+    let mut reasons = counts.partial_reasons.clone();
     for group in &partial.groups {
         match (ServiceReportKey::from_group(group), &group.cells) {
             (Some(ServiceReportKey::Uncountable), _) => reasons.push(UNCOUNTABLE.to_owned()),
@@ -216,15 +215,19 @@ pub(super) fn build_report(
             _ => reasons.push(OTHER_VERSION.to_owned()),
         }
     }
-    if let Some(unfiltered) = unfiltered {
-        let keys = unfiltered
-            .message
-            .groups
-            .iter()
-            .filter_map(ServiceReportKey::from_group);
-        keys.for_each(|key| builder.add_topology(key));
+    for key in unfiltered.into_iter().flat_map(Topology::keys) {
+        builder.add_topology(key);
     }
-    if partial.groups_truncated || unfiltered.is_some_and(|it| it.message.groups_truncated) {
+    if let Some(earlier) = earlier {
+        let stopped = builder.edges.resolve_stopped(earlier.keys(), periods);
+        // With a filter, the report lists only the services that have matching spans.
+        for service in stopped.into_iter().filter(|_| unfiltered.is_none()) {
+            builder.services.entry(service).or_default();
+        }
+    }
+
+    let topologies = || unfiltered.into_iter().chain(earlier);
+    if partial.groups_truncated || topologies().any(Topology::is_truncated) {
         reasons.push(format!(
             "the report exceeds the limit of {} services, edges and operations, so some are missing",
             partial.limits.groups
@@ -235,12 +238,16 @@ pub(super) fn build_report(
         start: seconds(periods.start),
         end: seconds(periods.end),
         step_seconds: seconds(periods.step),
+        has_unreachable_host: !builder.edges.calls_to_unreachable_hosts(periods).is_empty(),
         ..builder.finish()
     };
     let mut response = QueryResponse {
-        warnings,
+        warnings: counts.warnings.clone(),
         ..QueryResponse::new(report, reasons)
     };
+    for topology in topologies() {
+        response.add_partial_reasons(topology.partial_reasons().to_vec());
+    }
     (response.message.status, response.message.message) = status_and_message(&response);
     response
 }
@@ -252,11 +259,7 @@ impl<'a> ReportBuilder<'a> {
             ServiceReportKey::Environment(name) => {
                 _ = self.report.environments.insert(name.to_owned())
             }
-            ServiceReportKey::Requests(service)
-            | ServiceReportKey::OtherSpans(service)
-            | ServiceReportKey::BackgroundSpans(service) => self.edges.add_service(service),
-            ServiceReportKey::Address { peer, service } => self.edges.add_address(peer, service),
-            _ => {}
+            _ => self.edges.add_topology(key),
         }
     }
 

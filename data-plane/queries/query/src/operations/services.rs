@@ -58,6 +58,21 @@ impl ServiceReportCounts {
         self.counts
     }
 
+    /// Like [`map`](Self::map), but also returns the counts, so that the caller can convert them again.
+    ///
+    /// # Errors
+    /// When the query is cancelled.
+    pub async fn map_and_keep<T: Send + 'static>(
+        self,
+        context: &RequestContext,
+        convert: impl FnOnce(&QueryResponse<PartialMetrics>) -> T + Send + 'static,
+    ) -> Result<(T, Self), QueryError> {
+        let Self { counts, run } = self;
+        let convert = move |_: &QueryHandle| Ok((convert(&counts), counts));
+        let (converted, counts) = context.workers().run(run.handle(), convert).await?;
+        Ok((converted, Self { counts, run }))
+    }
+
     /// Converts the counts on a worker thread, as part of their query.
     ///
     /// # Errors

@@ -20,6 +20,39 @@ async fn a_stopped_callee_gets_the_blame() {
 }
 
 #[tokio::test]
+async fn a_callee_that_stopped_before_both_periods_is_still_a_service() {
+    const LONG_AGO: u64 = 130;
+    let mut spans = Vec::new();
+    for (trace, host, service) in [(0, "10.0.0.1:81", "stock"), (1, "10.0.0.2:81", "cart")] {
+        spans.push(call(trace, 2, host).at(LONG_AGO, 100));
+        spans.push(step(trace, 3, 2, service, SERVER).at(LONG_AGO, 100));
+    }
+    for trace in 2..6 {
+        spans.push(step(trace, 1, 0, "app", SERVER).failed("failed"));
+        spans.push(call(trace, 2, "10.0.0.1:81").failed("refused"));
+    }
+    spans.push(step(6, 1, 0, "app", SERVER));
+    // An uninstrumented program now answers at the address of `cart`.
+    spans.push(call(6, 2, "10.0.0.2:81"));
+    spans.push(call(6, 3, "cards.example").failed("refused"));
+
+    let [all, of_stock] = reports(encode(&spans), ["", "&service=stock"]).await;
+    assert_eq!(
+        edges(&all),
+        [
+            "app > external:10.0.0.2:81 1 0",
+            "app > external:cards.example 1 1",
+            "app > stock 4 4"
+        ]
+    );
+    assert_eq!(
+        services(&all),
+        ["stock 0 0 unreachable", "app 5 4 failing because of stock"]
+    );
+    assert_eq!(services(&of_stock), ["stock 0 0 unreachable"]);
+}
+
+#[tokio::test]
 async fn a_rightful_404_is_not_a_cause() {
     let report = case("expected-404").await;
     assert_eq!(services(&report), ["app 7 3 failing", "coupons 4 0"]);
