@@ -1,5 +1,7 @@
 //! `takt block export`: writes the spans of blocks as OTLP, JSON or CSV.
 
+mod unique;
+
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -18,7 +20,8 @@ use takt_store::{Catalogue, Store};
 use takt_trace::encode::{encode_trace_proto, to_otlp_json};
 use takt_trace::{SpanColumns, SpanKind, SpanStatusCode};
 
-use super::{BlockSelection, format_block_count};
+use self::unique::UniqueSpanReader;
+use super::{BlockSelection, SelectedBlocks, format_block_count};
 use crate::ctl::escape_csv_cell;
 use crate::terminal::json_escape_controls;
 
@@ -65,28 +68,58 @@ enum ExportFormat {
 
 pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     let (store, format) = (catalogue.store(), args.format);
-    let selected = args.selection.find_blocks(catalogue).await?;
-    let Some(dir) = args.into else {
-        let mut pairs = selected.metas.windows(2);
-        ensure!(
-            format == ExportFormat::Csv || pairs.all(|pair| pair[0].tenant == pair[1].tenant),
-            "cannot export several tenants to one stream: select one with `--tenant`, or write to a directory with `--into`"
-        );
-        let mut out = BufWriter::new(std::io::stdout());
-        format.write_header(&mut out)?;
-        // Unlike the other commands, stop at the first failure. More output after a truncated block would hide the gap.
-        for meta in &selected.metas {
-            export_block(store, meta, format, &mut out, &ProgressBar::hidden()).await?;
-        }
-        out.flush()?;
-        return selected.report_unreadable().into_result();
+    let mut selected = args.selection.find_blocks(catalogue).await?;
+    selected
+        .metas
+        .sort_by_key(|meta| (meta.tenant.clone(), meta.arrival_sort_key()));
+    match args.into {
+        Some(dir) => Box::pin(export_to_directory(store, &selected, format, &dir)).await,
+        None => Box::pin(export_to_stdout(store, &selected, format)).await,
+    }
+}
+
+async fn export_to_stdout(
+    store: &Store,
+    selected: &SelectedBlocks,
+    format: ExportFormat,
+) -> Result<()> {
+    let mut pairs = selected.metas.windows(2);
+    ensure!(
+        format == ExportFormat::Csv || pairs.all(|pair| pair[0].tenant == pair[1].tenant),
+        "cannot export several tenants to one stream: select one with `--tenant`, or write to a directory with `--into`"
+    );
+
+    let mut reader = UniqueSpanReader::new(store, selected.metas.clone());
+    let mut out = BufWriter::new(std::io::stdout());
+    format.write_header(&mut out)?;
+    // Unlike the other commands, stop at the first failure. More output after a truncated block would hide the gap.
+    for meta in &selected.metas {
+        export_block(&mut reader, meta, format, &mut out, &ProgressBar::hidden()).await?;
+    }
+    out.flush()?;
+    warn_if_spans_may_repeat(&reader);
+    selected.report_unreadable().into_result()
+}
+
+async fn export_to_directory(
+    store: &Store,
+    selected: &SelectedBlocks,
+    format: ExportFormat,
+    dir: &Path,
+) -> Result<()> {
+    let path_of = |meta: &BlockMeta| {
+        dir.join(meta.tenant.as_str())
+            .join(format!("{}.{}", meta.block, format.extension()))
     };
+    let mut missing = selected.metas.clone();
+    missing.retain(|meta| !path_of(meta).exists());
+    let mut reader = UniqueSpanReader::new(store, missing);
+
     let mut existing = 0;
     let export = async |meta: &Arc<BlockMeta>, bar: &ProgressBar| {
-        let path =
-            dir.join(meta.tenant.as_str())
-                .join(format!("{}.{}", meta.block, format.extension()));
+        let path = path_of(meta);
         if path.exists() {
+            reader.skip(meta).await?;
             existing += 1;
             return Ok(());
         }
@@ -94,7 +127,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         let mut out = create_file(&partial)?;
         let written = async {
             format.write_header(&mut out)?;
-            export_block(store, meta, format, &mut out, bar).await?;
+            export_block(&mut reader, meta, format, &mut out, bar).await?;
             out.into_inner()?.sync_all()?;
             Ok(std::fs::rename(&partial, path)?)
         };
@@ -104,12 +137,23 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
             .inspect_err(|_| drop(std::fs::remove_file(&partial)))
     };
     let outcome = selected.for_each_block(export).await;
+
     println!(
         "{} written to `{}`; {existing} already existed",
         format_block_count(outcome.succeeded - existing),
         dir.display()
     );
+    warn_if_spans_may_repeat(&reader);
     outcome.into_result()
+}
+
+fn warn_if_spans_may_repeat(reader: &UniqueSpanReader<'_>) {
+    if reader.has_exceeded_limit() {
+        let _unimportant = writeln!(
+            crate::terminal::stderr(),
+            "warning: the export may have some spans twice, because too many traces are in several blocks"
+        );
+    }
 }
 
 fn create_file(path: &Path) -> Result<BufWriter<File>> {
@@ -121,21 +165,20 @@ fn create_file(path: &Path) -> Result<BufWriter<File>> {
 }
 
 async fn export_block(
-    store: &Store,
+    reader: &mut UniqueSpanReader<'_>,
     meta: &Arc<BlockMeta>,
     format: ExportFormat,
     out: &mut impl Write,
     bar: &ProgressBar,
 ) -> Result<()> {
-    let mut groups = store.stream_row_groups(meta).await?;
-    while let Some(group) = groups.next().await? {
-        let rows: Vec<u32> = (0..).take(group.spans.len()).collect();
+    let read = reader.read(meta, |group, rows| {
         for rows in rows.chunks(BATCH) {
             out.write_all(&format.encode(meta, &group.spans, rows)?)?;
         }
         bar.inc(group.bytes);
-    }
-    Ok(())
+        Ok(())
+    });
+    Box::pin(read).await
 }
 
 impl ExportFormat {
