@@ -68,9 +68,13 @@ impl TenantCompactor<'_> {
                 (store.stream_row_groups(source).await?, source.takt.arrived);
             while let Some(RowGroupSpans { spans, .. }) = groups.next().await? {
                 let (filter, last_parts) = (filter.clone(), Arc::clone(&last_parts));
-                let divide = move || match filter {
-                    Some(filter) => last_parts.separate_split_traces(filter(spans)),
-                    None => last_parts.separate_split_traces(spans),
+                let divide = move || {
+                    // The first release stored retried spans twice in one block, and later merges have kept the copies.
+                    let spans = reorder::dedup_spans(spans);
+                    match filter {
+                        Some(filter) => last_parts.separate_split_traces(filter(spans)),
+                        None => last_parts.separate_split_traces(spans),
+                    }
                 };
                 let (whole, parts) = takt_kit::blocking(divide).await;
                 output.add(whole, arrived).await?;

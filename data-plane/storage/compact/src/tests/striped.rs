@@ -46,6 +46,18 @@ async fn a_merge_keeps_each_span_once_and_each_trace_in_one_stripe() {
 }
 
 #[tokio::test]
+async fn a_merge_removes_the_copies_that_the_first_release_stored_in_one_block() {
+    let tenant = Tenant::new();
+    let contents = [[spans(0..5, 1), spans(3..5, 1)].concat(), spans(5..8, 1)];
+    let first = tenant.put(0, &contents[0]).await;
+    let second = tenant.put(0, &contents[1]).await;
+    assert_eq!(first.takt.spans, 7);
+    tenant.merge(&[first, second], None).await;
+
+    assert_eq!(tenant.checked().await.spans(), distinct(&contents));
+}
+
+#[tokio::test]
 async fn a_block_has_a_rollup_by_minute_if_its_stripes_share_their_cells() {
     // Each trace has a span in 17 different minutes, which is one cell too many for a stripe's rollup by minute.
     let (tenant, mut sources) = (Tenant::new(), Vec::new());
