@@ -50,16 +50,19 @@ impl LatencyComparisonArgs {
 
 /// Formats the result of a latency comparison: whether requests became slower, and a table of the causes.
 pub(super) fn render_comparison(body: &Value, screen: &TerminalScreen) -> String {
+    let (baseline, current) = (&body["baseline"], &body["current"]);
     let verdict = match str_field(body, "verdict") {
         "slower" => "Requests are slower.",
         "faster" => "Requests are faster.",
         "moreErrors" => "Requests are not slower, but more of them fail.",
+        "unchanged" if is_sample(baseline) || is_sample(current) => {
+            "A sample of the requests shows no change. To find a short or rare slowdown, narrow the time range or add a filter. If it began earlier, use a longer `--since`."
+        }
         "unchanged" => {
             "Nothing has changed. If the slowdown began earlier, use a longer `--since`."
         }
         _ => "There are too few comparable traces. Widen the time range or the filter.",
     };
-    let (baseline, current) = (&body["baseline"], &body["current"]);
     let mut out = format!(
         "{verdict}\nMean duration: {} in the baseline ({} traces), {} now ({} traces).\nChange: {} for the same requests, {} from the mix of request types.\n",
         format_abs_duration(baseline, "meanNanos"),
@@ -97,6 +100,11 @@ pub(super) fn render_comparison(body: &Value, screen: &TerminalScreen) -> String
         out = format!("{out}\n{}", causes.draw(screen));
     }
     out
+}
+
+/// Whether one side of a latency comparison has more requests than were read.
+fn is_sample(side: &Value) -> bool {
+    f64_field(side, "estimatedTraces").round() > f64_field(side, "sampledTraces")
 }
 
 fn non_outlier_trace_count(sample: &Value) -> u64 {
@@ -260,6 +268,16 @@ mod tests {
                 "gap web -> cart: load +7.00ms 1.00 -> 2.50 calls per request",
             ]
         );
+    }
+
+    #[test]
+    fn a_verdict_of_no_change_says_whether_it_comes_from_a_sample() {
+        for (requests, verdict) in [(1000, "Nothing has changed."), (90_000, "A sample of")] {
+            let side = json!({"sampledTraces": 1000, "estimatedTraces": requests});
+            let body = json!({"verdict": "unchanged", "baseline": side, "current": side});
+            let printed = render_comparison(&body, &TerminalScreen::plain());
+            assert!(printed.starts_with(verdict), "{printed}");
+        }
     }
 
     #[test]

@@ -94,6 +94,11 @@ export function describeVerdict(comparison: LatencyComparison): { heading: strin
         detail: `No service became slower.${mix}`,
       };
     case "unchanged":
+      if ([baseline, current].some((side) => Math.round(side.estimatedTraces) > side.sampledTraces))
+        return {
+          heading: "A sample shows no change",
+          detail: `To find a short or rare slowdown, narrow the time range or add a filter.${mix}${caveat}`,
+        };
       return {
         heading: "Nothing has changed",
         detail: `Requests of the same type are not measurably slower than in the baseline.${mix}${caveat}`,

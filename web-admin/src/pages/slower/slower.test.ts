@@ -24,6 +24,9 @@ test("a changed mix is explained, and an empty side is named", () => {
     requestTypes: [],
   };
   expect(describeVerdict(same).detail).not.toContain("mix");
+  expect(describeVerdict(same).heading).toBe("Nothing has changed");
+  const sampled = describeVerdict({ ...same, current: { ...sample, estimatedTraces: 9000 } });
+  expect(sampled.heading).toBe("A sample shows no change");
   expect(describeVerdict({ ...same, mixNanos: 40e6 }).detail).toContain("changed the mean duration by +40.0 ms");
   expect(describeVerdict({ ...same, verdict: "faster", addedNanos: -30e6 }).heading).toBe(
     "Requests are 30.0 ms faster",
