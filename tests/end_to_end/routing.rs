@@ -228,6 +228,18 @@ async fn a_moved_tenant_is_queried_in_both_cells_and_a_failed_cell_affects_only_
         assert_eq!(combined, expected, "{id}");
     }
 
+    // The analyses read only this cell, and say so.
+    for path in [
+        "/api/services",
+        "/api/latency/compare?since=1h",
+        "/api/differences?selection=%7Bstatus%3Derror%7D",
+    ] {
+        let response = moving.get(path).await.unwrap();
+        assert_eq!(response.status, 200, "{path}: {}", response.text());
+        let reason = response.partial.expect(path);
+        assert!(reason.contains("cell"), "{path}: {reason}");
+    }
+
     // A limit that another cell has reached is not missing data.
     let strict = first.client().with_tenant("moving");
     let strict = strict.with_failure_on_missing_data();
