@@ -8,9 +8,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use prost::Message as _;
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::UnixNano;
+use takt_trace::lossless;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -62,7 +62,7 @@ impl EncodedRequest {
     fn new(request: &ExportTraceServiceRequest) -> Self {
         Self {
             spans: spans(&request.resource_spans).count() as u64,
-            body: Bytes::from(request.encode_to_vec()),
+            body: Bytes::from(lossless::encode(request)),
         }
     }
 }
@@ -382,6 +382,31 @@ mod tests {
     fn moving_spans_to_now_keeps_their_fractions_of_a_millisecond() {
         for end in [1, 1_700_000_000_123_456_789, 4_000_000_000_000_000_007] {
             assert_eq!(time_shift_to_now(end) % 1_000_000, 0);
+        }
+    }
+
+    #[test]
+    fn a_span_keeps_its_type_in_every_otlp_file() {
+        use takt_trace::encode::{from_otlp_json, to_otlp_json};
+
+        let json = r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"5b8efff798038103d269b633813fc60c","spanId":"eee19b7ec3c1b174","type":"db.client"}]}]}]}"#;
+        let proto = from_otlp_json(json.as_bytes()).unwrap();
+        let length = u32::try_from(proto.len()).unwrap().to_le_bytes();
+        let frame = [&length[..], &proto[..]].concat();
+        let mut response = Vec::new();
+        takt_trace::wire::put_bytes(&mut response, 1, &proto);
+
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("trace");
+        for content in [json.as_bytes().to_vec(), frame, response, proto] {
+            std::fs::write(&path, content).unwrap();
+            let chunks = read::open(&path, None, UnixNano::MIN).unwrap();
+            let request = ExportTraceServiceRequest {
+                resource_spans: chunks.flat_map(|it| it.unwrap().resources).collect(),
+            };
+
+            let sent = EncodedRequest::new(&request).body;
+            assert_eq!(to_otlp_json(&sent).unwrap(), json);
         }
     }
 }

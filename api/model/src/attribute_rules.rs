@@ -23,13 +23,15 @@ pub const HASH_SECRET_FIELD: &str = "ingestion.attribute_hash_secret";
 pub const MAX_RULES: usize = 64;
 
 /// The keys by which rules select the fields outside attributes.
-const FIELD_KEYS: [&str; 9] = [
+const FIELD_KEYS: [&str; 11] = [
     "span:name",
     "span:statusMessage",
     "span:traceState",
+    "span:type",
     "event:name",
     "link:traceState",
     "resource:schemaUrl",
+    "resource:entityRefs",
     "instrumentation:name",
     "instrumentation:version",
     "instrumentation:schemaUrl",

@@ -11,6 +11,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message as _;
 use takt_trace::encode::repair_json;
+use takt_trace::lossless;
 
 use super::compression::ZSTD_MAGIC;
 use super::signal::{is_message, is_other_signal};
@@ -23,8 +24,9 @@ const MAX_FRAME: u32 = 256 << 20;
 /// The response of `/api/v2/traces`.
 #[derive(prost::Message)]
 struct TraceResponse {
-    #[prost(message, optional, tag = "1")]
-    trace: Option<TracesData>,
+    /// An encoded `TracesData`.
+    #[prost(bytes = "vec", tag = "1")]
+    trace: Vec<u8>,
 }
 
 /// Converts a length prefix to a number, in one byte order.
@@ -85,8 +87,8 @@ fn decode_single_message(bytes: &[u8]) -> Option<FileChunk> {
     }
     let has_spans =
         |trace: &TracesData| spans(&trace.resource_spans).any(|span| span.trace_id.len() == 16);
-    let trace = TracesData::decode(bytes).ok().filter(has_spans);
-    let trace = trace.or_else(|| TraceResponse::decode(bytes).ok()?.trace.filter(has_spans))?;
+    let decode = |proto: &[u8]| lossless::decode::<TracesData>(proto).ok().filter(has_spans);
+    let trace = decode(bytes).or_else(|| decode(&TraceResponse::decode(bytes).ok()?.trace))?;
     Some(trace.resource_spans.into())
 }
 
@@ -190,7 +192,7 @@ fn decode_request(request: &[u8]) -> anyhow::Result<FileChunk> {
     if is_other_signal(request).context(INVALID)? {
         return Ok(other_signal_chunk());
     }
-    let request = ExportTraceServiceRequest::decode(request).context(INVALID)?;
+    let request: ExportTraceServiceRequest = lossless::decode(request).context(INVALID)?;
     Ok(request.resource_spans.into())
 }
 

@@ -7,10 +7,10 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
-use prost::Message as _;
 use serde::de::IgnoredAny;
 use takt_trace::decode::ProtobufError;
 use takt_trace::encode::from_otlp_json;
+use takt_trace::lossless;
 use takt_trace::scan::scan;
 
 use super::{SkippedSpans, json};
@@ -87,7 +87,8 @@ pub(super) fn read_spans(
         if scanned.rejected > 0 {
             request = scanned.copy_without_rejected(&request);
         }
-        all.extend(ExportTraceServiceRequest::decode(&request[..])?.resource_spans);
+        let request: ExportTraceServiceRequest = lossless::decode(&request)?;
+        all.extend(request.resource_spans);
     }
     Ok(all)
 }

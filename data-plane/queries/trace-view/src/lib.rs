@@ -19,6 +19,7 @@ mod value;
 
 use prost::Message as _;
 use takt_engine::EvalAborted;
+use takt_trace::lossless;
 use takt_wire::tempopb::{PruneStatus, Trace};
 
 use filter::SpanFilter;
@@ -73,7 +74,7 @@ impl TraceTransform {
             );
         }
         if let Some(pruning) = &self.pruning {
-            let mut trace = decode_trace(&proto)?;
+            let mut trace = decode_trace_for_editing(&proto)?;
             match pruning.apply(&mut trace) {
                 PruneOutcome::Unchanged => {}
                 PruneOutcome::AlreadyPruned => {
@@ -83,7 +84,7 @@ impl TraceTransform {
                     );
                 }
                 PruneOutcome::Pruned => {
-                    proto = trace.encode_to_vec();
+                    proto = lossless::encode(&trace);
                     omissions.prune_status = PruneStatus::PrunedOnRead;
                     omissions.notices.push(
                         "similar spans were replaced by summary spans in this response: set `span_pruning=false` to get all spans".to_owned(),
@@ -101,4 +102,12 @@ impl TraceTransform {
 /// Fails if `proto` is not a valid `Trace` message.
 pub fn decode_trace(proto: &[u8]) -> Result<Trace, Error> {
     Trace::decode(proto).map_err(|error| Error::Encoding(error.to_string()))
+}
+
+/// Decodes an assembled trace that the caller will change, and then pass to [`lossless::encode`].
+///
+/// # Errors
+/// Fails if `proto` is not a valid `Trace` message.
+pub fn decode_trace_for_editing(proto: &[u8]) -> Result<Trace, Error> {
+    lossless::decode(proto).map_err(|error| Error::Encoding(error.to_string()))
 }

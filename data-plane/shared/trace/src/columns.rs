@@ -77,6 +77,9 @@ pub struct SpanColumns {
     pub dropped_attributes: SparseColumn<u32>,
     pub dropped_events: SparseColumn<u32>,
     pub dropped_links: SparseColumn<u32>,
+    /// The OTLP `type` of the spans that have one, as a code in the dictionary `span_types`.
+    pub span_type: SparseColumn<u32>,
+    pub span_types: Dict,
     /// Index into `resources`.
     pub resource: Vec<u32>,
     /// Index into `scopes`.
@@ -101,6 +104,10 @@ pub struct ResourceTable {
     /// Each resource's schema URL, as a code in the dictionary `schema_urls`.
     pub schema_url: SparseColumn<u32>,
     pub schema_urls: Dict,
+    /// The entity references of the resources that have any, as a code in `entity_ref_lists`.
+    pub entity_refs: SparseColumn<u32>,
+    /// Each entry has all `entity_refs` fields of one `Resource`, encoded with their tags.
+    pub entity_ref_lists: Dict,
 }
 
 /// The distinct instrumentation scopes.

@@ -12,7 +12,7 @@ use crate::dict::Dict;
 use crate::validate::{self, RESOURCE, SCOPE};
 use crate::walk::{SpanHeader, pad_id};
 pub use crate::wire::ProtobufError;
-use crate::wire::{ProtobufReader, parse_resource_or_scope_header};
+use crate::wire::{ProtobufReader, parse_resource_or_scope_header, put_bytes, put_message};
 
 use duplicates::SpanDigestSet;
 use value::{StringDecoder, decode_attribute};
@@ -214,6 +214,7 @@ impl Decoder {
             .resources
             .insert(&self.key, columns.resources.service.len())?;
         let table = &mut columns.resources;
+        let mut entity_refs = Vec::new();
         let mut fields = ProtobufReader::new(resource);
         while let Some((number, value)) = fields.next()? {
             match number {
@@ -224,8 +225,15 @@ impl Decoder {
                     &mut self.strings,
                 )?,
                 2 => put_nonzero(&mut table.dropped_attributes, row, value.varint(number)?),
+                3 => put_message(&mut entity_refs, number, |out| {
+                    self.copy_entity_ref(value.bytes(number)?, out)
+                })?,
                 _ => {}
             }
+        }
+        if !entity_refs.is_empty() {
+            let code = table.entity_ref_lists.intern(&entity_refs);
+            table.entity_refs.push(row, code);
         }
         self.strings.mark_truncated(&mut table.attrs, row);
         if !schema_url.is_empty() {
@@ -238,6 +246,18 @@ impl Decoder {
         };
         table.service.push(service);
         Ok(row)
+    }
+
+    /// Copies the fields that OTLP defines for an `EntityRef`, all of which are strings, as valid UTF-8.
+    fn copy_entity_ref(&mut self, message: &[u8], out: &mut Vec<u8>) -> Result<(), ProtobufError> {
+        let mut fields = ProtobufReader::new(message);
+        while let Some((number, value)) = fields.next()? {
+            if (1..=4).contains(&number) {
+                let text = self.strings.decode_untruncated(value.bytes(number)?);
+                put_bytes(out, number, text.as_bytes());
+            }
+        }
+        Ok(())
     }
 
     /// Returns the row of a scope, and adds the scope to the table if it is new.
@@ -300,6 +320,7 @@ impl Decoder {
             self.strings.counts.duplicates += 1;
             return Ok(());
         }
+        let mut span_type: &[u8] = &[];
         while let Some(attribute) = fields.next_bytes_if(9) {
             decode_attribute(&mut columns.attrs, row, attribute, &mut self.strings)?;
         }
@@ -317,8 +338,13 @@ impl Decoder {
                 13 => self.decode_link(columns, row, value.bytes(number)?)?,
                 14 => put_nonzero(&mut columns.dropped_links, row, value.varint(number)?),
                 16 => put_nonzero(&mut columns.flags, row, u64::from(value.fixed32(number)?)),
+                17 => span_type = value.bytes(number)?,
                 _ => {}
             }
+        }
+        if !span_type.is_empty() {
+            let code = self.strings.intern(&mut columns.span_types, span_type);
+            columns.span_type.push(row, code);
         }
         if let (Some(seen), Some(digest)) = (&mut self.seen, digest) {
             seen.insert(digest);

@@ -126,6 +126,9 @@ impl<'a> OtlpWriter<'a> {
         put_message(out, 1, |out| {
             put_attributes(out, 1, attributes);
             put_nonzero(out, 2, table.dropped_attributes.get(resource));
+            if let Some(list) = table.entity_refs.get(resource) {
+                out.extend_from_slice(table.entity_ref_lists.get(list));
+            }
         });
         for (scope, rows) in scopes {
             put_message(out, 2, |out| self.put_scope_spans(out, *scope, rows));
@@ -191,6 +194,9 @@ impl<'a> OtlpWriter<'a> {
         });
         if let Some(flags) = columns.flags.get(row) {
             put_fixed32(out, 16, flags);
+        }
+        if let Some(span_type) = columns.span_type.get(row) {
+            put_bytes(out, 17, columns.span_types.get(span_type));
         }
     }
 

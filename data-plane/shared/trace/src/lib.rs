@@ -20,6 +20,7 @@ pub mod dict;
 pub mod encode;
 pub mod filter;
 pub mod label;
+pub mod lossless;
 pub mod projection;
 pub mod reorder;
 pub mod retries;

@@ -44,6 +44,7 @@ pub enum Column {
 /// A set of columns, or all of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Projection {
+    /// All columns, and the fields that no [`Column`] names: span types and entity references.
     All,
     Only(BTreeSet<Column>),
 }

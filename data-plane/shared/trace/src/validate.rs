@@ -33,7 +33,7 @@ pub(crate) enum FieldRule {
 
 use FieldRule::{Attribute, Bytes, Fixed32, Fixed64, Message, Nested, Row, Unknown, Varint};
 
-pub(crate) static SPAN: [FieldRule; 17] = [
+pub(crate) static SPAN: [FieldRule; 18] = [
     Unknown,
     Bytes,
     Bytes,
@@ -51,8 +51,10 @@ pub(crate) static SPAN: [FieldRule; 17] = [
     Varint,
     Message(&STATUS),
     Fixed32,
+    Bytes,
 ];
-pub(crate) static RESOURCE: [FieldRule; 3] = [Unknown, Attribute(1), Varint];
+pub(crate) static RESOURCE: [FieldRule; 4] =
+    [Unknown, Attribute(1), Varint, Row(&ENTITY_REF, NESTED)];
 pub(crate) static SCOPE: [FieldRule; 5] = [Unknown, Bytes, Bytes, Attribute(2), Varint];
 pub(crate) static VALUE: [FieldRule; 8] = [
     Unknown,
@@ -64,6 +66,7 @@ pub(crate) static VALUE: [FieldRule; 8] = [
     Nested(&LIST),
     Bytes,
 ];
+static ENTITY_REF: [FieldRule; 5] = [Unknown, Bytes, Bytes, Bytes, Bytes];
 static EVENT: [FieldRule; 5] = [Unknown, Fixed64, Bytes, Attribute(3), Varint];
 static LINK: [FieldRule; 7] = [Unknown, Bytes, Bytes, Bytes, Attribute(4), Varint, Fixed32];
 static STATUS: [FieldRule; 4] = [Unknown, Unknown, Bytes, Varint];

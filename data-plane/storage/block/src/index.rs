@@ -3,6 +3,7 @@
 //! `docs/developers/block-format.md` specifies the layout that this module and its submodules implement.
 
 pub(crate) mod column_directory;
+pub(crate) mod extra_fields;
 pub(crate) mod groups;
 pub(crate) mod tables;
 pub(crate) mod traces;
@@ -27,6 +28,8 @@ const TRACES_LEVEL: i32 = 1;
 /// Decompressed size in bytes that any section may have. A larger section may be up to [`MAX_RATIO`] times its compressed size.
 const MIN_DECOMPRESSED_LIMIT: usize = 1 << 20;
 const MAX_RATIO: usize = 64;
+/// Number of sections that the writer always writes. They come first, and are numbered from 1.
+const REQUIRED_SECTIONS: usize = 7;
 
 named! {
     /// The sections of an index. The discriminant identifies the section in the file.
@@ -41,6 +44,8 @@ named! {
         Values = 6 => "values",
         /// Corrections for spans that do not end at `start + duration`. Absent in the oldest blocks. Readers ignore the obsolete section 8.
         Ends = 7 => "ends",
+        /// Span types and entity references. Absent if there are none.
+        ExtraFields = 9 => "extra fields",
     }
 }
 
@@ -64,6 +69,7 @@ pub(crate) struct SectionExtents {
     pub(crate) resource_details: Extent,
     pub(crate) scopes: Extent,
     pub(crate) ends: Extent,
+    pub(crate) extra_fields: Option<Extent>,
 }
 
 /// The offsets in two sections at which a new zstd frame begins.
@@ -76,12 +82,15 @@ pub(crate) struct FrameStarts {
 }
 
 /// Compresses `sections`, given in the order of [`IndexSection::ALL`], and assembles the `index`
-/// object.
+/// object. `extra_fields` is the only optional section.
 pub(crate) fn encode_index(
     header: &IndexHeader,
-    sections: [Vec<u8>; 7],
+    sections: [Vec<u8>; REQUIRED_SECTIONS],
+    extra_fields: Option<Vec<u8>>,
     starts: &FrameStarts,
 ) -> Result<(Bytes, SectionExtents), Error> {
+    let sections = Vec::from_iter(sections.into_iter().chain(extra_fields));
+    let count = u32::try_from(sections.len()).expect("there are few sections");
     let too_large = |_| Error::TooLarge("an index section cannot be compressed");
     let mut zstd = Compressor::default();
     let compress = |(section, raw): (&IndexSection, &Vec<u8>)| match section {
@@ -99,7 +108,7 @@ pub(crate) fn encode_index(
     out.put_raw(&header.data_size.to_le_bytes());
     out.put_raw(&header.tail_size.to_le_bytes());
     out.put_raw(&header.tail_crc.to_le_bytes());
-    out.put_raw(&7_u32.to_le_bytes());
+    out.put_raw(&count.to_le_bytes());
     for ((section, raw), stored) in IndexSection::ALL.iter().zip(&sections).zip(&stored) {
         out.put_raw(&(*section as u32).to_le_bytes());
         out.put_raw(&(stored.len() as u64).to_le_bytes());
@@ -131,6 +140,7 @@ pub(crate) fn encode_index(
         resource_details: resources[last_resource_frame],
         scopes: frames_of(IndexSection::Scopes)[0],
         ends: frames_of(IndexSection::Ends)[0],
+        extra_fields: extents.get(REQUIRED_SECTIONS).map(|frames| frames[0]),
     };
     Ok((out.0.into(), extents))
 }
@@ -298,7 +308,7 @@ mod tests {
             traces: vec![0],
             resources: vec![0, 0],
         };
-        encode_index(&header, sections, &starts).unwrap().0
+        encode_index(&header, sections, None, &starts).unwrap().0
     }
 
     #[test]

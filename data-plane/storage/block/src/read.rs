@@ -27,6 +27,7 @@ use takt_trace::{ResourceTable, ScopeTable, SparseColumn};
 
 use self::plan::BlockTables;
 use crate::index::column_directory::ColumnDirectory;
+use crate::index::extra_fields::ExtraFields;
 use crate::index::groups::{self, RowGroupMeta};
 use crate::index::tables::{decode_end_time_corrections, decode_resources, decode_scopes};
 use crate::index::traces::BlockTraceTable;
@@ -85,6 +86,12 @@ impl NativeBlock {
         } else {
             SparseColumn::default()
         };
+        let extra_fields = if index_file.has_section(IndexSection::ExtraFields) {
+            let bytes = unpack(IndexSection::ExtraFields)?;
+            ExtraFields::decode(&bytes, traces.row_count(), resources.service.len())?
+        } else {
+            ExtraFields::default()
+        };
 
         let catalogue = ColumnDirectory::decode(&unpack(IndexSection::Catalogue)?)?;
         let layout = ColumnLayout::new(&catalogue, index_file.header.version);
@@ -111,6 +118,7 @@ impl NativeBlock {
                 resources,
                 scopes,
                 ends_before,
+                extra_fields,
             }),
             catalogue,
             layout,
@@ -138,6 +146,7 @@ impl NativeBlock {
             + self.tables.resources.attrs.memory()
             + self.tables.scopes.attrs.memory()
             + self.tables.ends_before.memory()
+            + self.tables.extra_fields.memory()
             + bounds
             + usize::try_from(self.meta.takt.index_size).unwrap_or(usize::MAX)
             + self.parquet.memory_size()

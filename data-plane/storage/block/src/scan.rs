@@ -41,7 +41,7 @@ const PART: &str = "scan index";
 
 /// The version that this build writes. A stripe with an unsupported version is opened instead.
 const VERSION: u64 = 4;
-/// The oldest supported version, which lacks only the fine durations.
+/// The oldest supported version, which lacks only the fine durations and the extra fields.
 const MIN_VERSION: u64 = 3;
 
 /// Number of trace IDs that are compressed, and fetched, together.
@@ -81,6 +81,7 @@ pub(crate) struct IndexParts {
     pub(crate) coarse_durations: Extent,
     pub(crate) roots: Extent,
     pub(crate) fine_durations: Option<Extent>,
+    pub(crate) extra_fields: Option<Extent>,
 }
 
 impl ScanIndex {
@@ -293,10 +294,11 @@ impl IndexParts {
         for extent in extents.into_iter().chain(self.fine_durations) {
             put_extent(out, extent);
         }
+        put_extents(out, self.extra_fields.as_slice());
     }
 
     fn read(input: &mut ByteReader<'_>, parts: PartReader, version: u64) -> Result<Self, Error> {
-        Ok(Self {
+        let mut index = Self {
             trace_ids: parts.read_extents(input)?,
             services: parts.read_extent(input)?,
             resource_details: parts.read_extent(input)?,
@@ -305,11 +307,14 @@ impl IndexParts {
             coarse_starts: parts.read_extent(input)?,
             coarse_durations: parts.read_extent(input)?,
             roots: parts.read_extent(input)?,
-            fine_durations: match version {
-                MIN_VERSION => None,
-                _ => Some(parts.read_extent(input)?),
-            },
-        })
+            fine_durations: None,
+            extra_fields: None,
+        };
+        if version > MIN_VERSION {
+            index.fine_durations = Some(parts.read_extent(input)?);
+            index.extra_fields = parts.read_extents(input)?.pop();
+        }
+        Ok(index)
     }
 }
 

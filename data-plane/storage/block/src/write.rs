@@ -20,6 +20,7 @@ use takt_model::{BlockFormat, TimeRange, UnixNano};
 use takt_trace::{Column, SpanColumns, reorder};
 
 use crate::index::column_directory::{AttributeScope, ColumnDirectory, ColumnEncoding};
+use crate::index::extra_fields::ExtraFields;
 use crate::index::groups::{self, PageInfo, RowGroupMeta};
 use crate::index::{self, FrameStarts, IndexHeader, tables, traces, values};
 use crate::layout::{ColumnLayout, LeafColumn, LeafContent};
@@ -168,6 +169,7 @@ fn encode_row_group(
             values::encode(columns, &catalogue, weights),
             tables::encode_end_time_corrections(&columns.ends_before),
         ],
+        ExtraFields::encode(columns),
         &FrameStarts {
             traces: id_chunks,
             resources: resource_parts,

@@ -411,3 +411,59 @@ async fn language_models_get_fewer_words() {
     assert!(v1.json().get("batches").is_some());
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn a_span_keeps_its_type_and_a_resource_its_entities() {
+    let entities = json!([{ "type": "service", "idKeys": ["service.name"] }]);
+    let otlp_span = |id: u8, parent: u8, name: &str, kind: i32| {
+        json!({
+            "traceId": format!("{:032x}", 6),
+            "spanId": format!("{id:016x}"),
+            "parentSpanId": if parent == 0 { String::new() } else { format!("{parent:016x}") },
+            "name": name,
+            "kind": kind,
+            "startTimeUnixNano": "100000000000",
+            "endTimeUnixNano": "101000000000",
+            "type": format!("{name}.type"),
+        })
+    };
+    // The server span shares its ID with the client span, so the lookup gives it a new one.
+    let first = vec![
+        otlp_span(1, 0, "root", 2),
+        otlp_span(2, 1, "call", 3),
+        otlp_span(2, 1, "answer", 2),
+    ];
+    let second = Vec::from_iter((10..16).map(|id| otlp_span(id, 1, "query", 3)));
+
+    let fixture = Fixture::open(Settings::default());
+    let check = async |path: &str, count: usize| {
+        let found = fixture.get(path).await.json();
+        assert_eq!(names(&found).len(), count, "{found}");
+        for group in found["trace"]["resourceSpans"].as_array().unwrap() {
+            assert_eq!(group["resource"]["entityRefs"], entities);
+            for span in group["scopeSpans"][0]["spans"].as_array().unwrap() {
+                let name = span["name"].as_str().unwrap();
+                assert_eq!(span["type"], format!("{name}.type"), "{path}");
+            }
+        }
+    };
+
+    for (spans, count) in [(first, 3), (second, 9)] {
+        let request = json!({ "resourceSpans": [{
+            "resource": { "entityRefs": entities },
+            "scopeSpans": [{ "spans": spans }],
+        }] });
+        let proto = takt_trace::encode::from_otlp_json(request.to_string().as_bytes());
+        fixture.send_request(proto.unwrap().into()).await;
+        check("/api/v2/traces/6", count).await;
+
+        fixture.store_live(TenantId::SINGLE).await;
+        check("/api/v2/traces/6", count).await;
+    }
+
+    fixture.merge_all_blocks().await;
+    check("/api/v2/traces/6", 9).await;
+    check("/api/v2/traces/6?span_pruning=true", 4).await;
+    check("/api/v2/traces/6?q=%7Bname%3D%22query%22%7D", 6).await;
+    fixture.close().await;
+}

@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use opentelemetry_proto::tonic::common::v1::KeyValue;
-use prost::Message as _;
 use takt_model::{RequestCategory, SpanId, TenantId, TraceId};
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::{Projection, SpanColumns, SpanStatusCode, encode};
+use takt_trace::{Projection, SpanColumns, SpanStatusCode, encode, lossless};
 use takt_wire::tempopb::TraceByIdMetrics;
 use tokio::time::Instant;
 
@@ -244,7 +243,7 @@ fn to_lookup_metrics(fragments: &[TraceFragment]) -> TraceByIdMetrics {
 /// Sorts all attributes of an encoded trace by key. The stored order depends on other spans in the same columns, so it
 /// could reveal the attributes of hidden spans.
 fn sort_attributes(proto: &[u8]) -> Result<Vec<u8>, QueryError> {
-    let mut trace = takt_trace_view::decode_trace(proto)?;
+    let mut trace = takt_trace_view::decode_trace_for_editing(proto)?;
     let sort = |attributes: &mut Vec<KeyValue>| attributes.sort_by(|a, b| a.key.cmp(&b.key));
     for group in &mut trace.resource_spans {
         if let Some(resource) = &mut group.resource {
@@ -265,7 +264,7 @@ fn sort_attributes(proto: &[u8]) -> Result<Vec<u8>, QueryError> {
             }
         }
     }
-    Ok(trace.encode_to_vec())
+    Ok(lossless::encode(&trace))
 }
 
 /// Encodes the fragments as one trace with unique spans and IDs. Also returns `limit` (0 means none) if it truncated the trace.

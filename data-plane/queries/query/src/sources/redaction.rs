@@ -170,6 +170,7 @@ fn merge_visible_spans(
 }
 
 /// Strips encoded spans down to their IDs, name, kind, times, status code and the attributes that `redaction` reveals.
+/// The type is removed too, because the decoded `Span` has no field for it.
 fn redact_spans(message: &[u8], redaction: &Redaction) -> Result<Vec<u8>, QueryError> {
     let request = ExportTraceServiceRequest::decode(message);
     let mut request = request.map_err(|error| QueryError::Internal(error.to_string()))?;

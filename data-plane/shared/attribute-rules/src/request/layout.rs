@@ -28,6 +28,7 @@ use FieldKind::{Attribute, Element, Id, Message, Number, Span, Text, Unknown};
 
 const TRACE_ID: FieldKind = Id(16);
 const SPAN_ID: FieldKind = Id(8);
+const ENTITY_TEXT: FieldKind = Text("resource:entityRefs");
 
 const fn envelope(fields: &'static [FieldKind]) -> Layout {
     Layout {
@@ -56,7 +57,8 @@ static SCOPE_SPANS: Layout = envelope(&[
     Span,
     Text("instrumentation:schemaUrl"),
 ]);
-static RESOURCE: Layout = message(&[Unknown, Attribute, Number]);
+static RESOURCE: Layout = message(&[Unknown, Attribute, Number, Message(&ENTITY_REF)]);
+static ENTITY_REF: Layout = message(&[Unknown, ENTITY_TEXT, ENTITY_TEXT, ENTITY_TEXT, ENTITY_TEXT]);
 static SCOPE: Layout = message(&[
     Unknown,
     Text("instrumentation:name"),
@@ -82,6 +84,7 @@ pub(super) static SPAN: Layout = message(&[
     Number,
     Message(&STATUS),
     Number,
+    Text("span:type"),
 ]);
 static EVENT: Layout = message(&[Unknown, Number, Text("event:name"), Attribute, Number]);
 static LINK: Layout = message(&[

@@ -109,6 +109,17 @@ fn every_field_is_masked_and_nothing_else_changes() {
 }
 
 #[test]
+fn span_types_and_entity_references_are_kept_and_masked() {
+    for path in [&[1, 2, 2, 17], &[1, 1, 3, 2], &[1, 1, 3, 3]] {
+        let harmless = nest(path, b"http.server");
+        assert_eq!(rewrite(&harmless), harmless, "{path:?}");
+
+        let masked = rewrite(&nest(path, ADDRESS.as_bytes()));
+        assert_eq!(masked, nest(path, b"[email]"), "{path:?}");
+    }
+}
+
+#[test]
 fn a_request_without_matches_is_not_copied() {
     let request = request_full_of("harmless").encode_to_vec();
     assert_eq!(ready_made().rewrite_request(&request, 0), Ok(None));

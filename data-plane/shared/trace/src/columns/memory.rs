@@ -101,7 +101,9 @@ of_fields!(ResourceTable {
     attrs,
     dropped_attributes,
     schema_url,
-    schema_urls
+    schema_urls,
+    entity_refs,
+    entity_ref_lists
 });
 of_fields!(ScopeTable {
     name,
@@ -153,6 +155,8 @@ of_fields!(SpanColumns {
     dropped_attributes,
     dropped_events,
     dropped_links,
+    span_type,
+    span_types,
     resource,
     scope,
     attrs,

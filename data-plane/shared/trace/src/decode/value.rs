@@ -131,7 +131,7 @@ impl StringDecoder {
     }
 
     /// Converts bytes to a string, repairing invalid UTF-8. Does not truncate.
-    fn decode_untruncated<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, str> {
+    pub(super) fn decode_untruncated<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, str> {
         match std::str::from_utf8(bytes) {
             Ok(text) => Cow::Borrowed(text),
             Err(_) => Cow::Owned(self.repair_utf8(bytes)),

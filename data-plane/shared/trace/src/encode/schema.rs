@@ -51,6 +51,15 @@ const fn repeated_field(
     }
 }
 
+const fn repeated_text(number: u32, name: &'static str) -> FieldSpec {
+    FieldSpec {
+        number,
+        name,
+        field_type: ProtoFieldType::Text,
+        is_repeated: true,
+    }
+}
+
 impl MessageSchema {
     pub(super) fn fields(&self) -> &'static [FieldSpec] {
         self.0
@@ -106,6 +115,14 @@ static RESOURCE_SPANS: MessageSchema = MessageSchema(&[
 static RESOURCE: MessageSchema = MessageSchema(&[
     repeated_field(1, "attributes", &KEY_VALUE),
     singular_field(2, "droppedAttributesCount", ProtoFieldType::Uint32),
+    repeated_field(3, "entityRefs", &ENTITY_REF),
+]);
+
+static ENTITY_REF: MessageSchema = MessageSchema(&[
+    singular_field(1, "schemaUrl", ProtoFieldType::Text),
+    singular_field(2, "type", ProtoFieldType::Text),
+    repeated_text(3, "idKeys"),
+    repeated_text(4, "descriptionKeys"),
 ]);
 
 static SCOPE_SPANS: MessageSchema = MessageSchema(&[
@@ -138,6 +155,7 @@ pub(super) static SPAN: MessageSchema = MessageSchema(&[
     repeated_field(13, "links", &LINK),
     singular_field(14, "droppedLinksCount", ProtoFieldType::Uint32),
     singular_field(15, "status", ProtoFieldType::Message(&STATUS)),
+    singular_field(17, "type", ProtoFieldType::Text),
 ]);
 
 static SPAN_KINDS: [&str; 6] = [

@@ -11,7 +11,7 @@ use takt_test_spans::prelude::*;
 use super::*;
 use crate::decode::{DecodeLimits, Decoder};
 
-/// Builds a request in which nearly every OTLP field is set. The resource has no entity references.
+/// Builds a request in which nearly every OTLP field is set. It has no entity references or span types.
 fn full() -> ExportTraceServiceRequest {
     let list = Any::KvlistValue(KeyValueList {
         values: vec![attribute("inner", Any::BytesValue(vec![1, 2]))],
@@ -199,4 +199,42 @@ proptest::proptest! {
             proptest::prop_assert_eq!(sorted(back), sent.clone());
         }
     }
+}
+
+#[test]
+fn span_types_and_entity_references_survive_decoding_and_joining() {
+    use crate::decode::{DecodeLimits, Decoder};
+    use crate::reorder;
+
+    let group = |entity: &str, id: u8, span_type: &str| {
+        let resource = format!(
+            r#"{{"entityRefs":[{{"schemaUrl":"u","type":"{entity}","idKeys":["a","b"],"descriptionKeys":["c"]}},{{"type":"host"}}]}}"#
+        );
+        let span = format!(
+            r#"{{"traceId":"{id:032x}","spanId":"{id:016x}","status":{{}},"type":"{span_type}"}}"#
+        );
+        format!(r#"{{"resource":{resource},"scopeSpans":[{{"scope":{{}},"spans":[{span}]}}]}}"#)
+    };
+    let request = |groups: &[String]| format!(r#"{{"resourceSpans":[{}]}}"#, groups.join(","));
+    let groups = [
+        group("service", 1, "db.client"),
+        group("pod", 2, "http.server"),
+    ];
+
+    let parts = groups.clone().map(|group| {
+        let proto = from_otlp_json(request(&[group]).as_bytes()).unwrap();
+        let mut columns = SpanColumns::default();
+        let appended = Decoder::default().append(&mut columns, &proto, &DecodeLimits::UNLIMITED);
+        assert_eq!(appended.unwrap().spans, 1);
+        columns
+    });
+    let mut joined = reorder::join(&parts);
+    reorder::dedup_resources_and_scopes(&mut joined);
+    let second = reorder::select_rows(&joined, &[1]);
+
+    let json = |columns: &SpanColumns, rows: &[u32]| {
+        to_otlp_json(&encode_trace_proto(columns, rows)).unwrap()
+    };
+    assert_eq!(json(&joined, &[0, 1]), request(&groups));
+    assert_eq!(json(&second, &[0]), request(&groups[1..]));
 }

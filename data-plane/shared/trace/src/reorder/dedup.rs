@@ -64,6 +64,7 @@ pub fn dedup_resources_and_scopes(columns: &mut SpanColumns) {
     let mut signature = RowSignatures::new(&resources.service, &resources.attrs);
     signature.add_column(0, &resources.dropped_attributes, |n| n.to_le_bytes());
     signature.add_column(1, &resources.schema_url, |code| code.to_le_bytes());
+    signature.add_column(2, &resources.entity_refs, |code| code.to_le_bytes());
     signature.redirect_duplicates(&mut columns.resource);
     let scopes = &columns.scopes;
     let mut signature = RowSignatures::new(&scopes.name, &scopes.attrs);

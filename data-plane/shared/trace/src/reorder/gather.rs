@@ -27,6 +27,7 @@ pub(super) fn gather_rows(from: &SpanColumns, rows: &[u32]) -> SpanColumns {
     to.dropped_attributes = spans.remap_sparse(&from.dropped_attributes);
     to.dropped_events = spans.remap_sparse(&from.dropped_events);
     to.dropped_links = spans.remap_sparse(&from.dropped_links);
+    (to.span_type, to.span_types) = spans.remap_strings(&from.span_type, &from.span_types);
     to.attrs = spans.remap_attrs(&from.attrs);
 
     let used = referenced_rows(&from.resource, rows, from.resources.service.len());
@@ -200,6 +201,8 @@ fn gather_resources(from: &ResourceTable, used: &[u32]) -> ResourceTable {
     let moves = RowMapping::new(used, from.service.len());
     let (service, services) = gather_codes(&from.service, &from.services, used);
     let (schema_url, schema_urls) = moves.remap_strings(&from.schema_url, &from.schema_urls);
+    let (entity_refs, entity_ref_lists) =
+        moves.remap_strings(&from.entity_refs, &from.entity_ref_lists);
     ResourceTable {
         service,
         services,
@@ -207,6 +210,8 @@ fn gather_resources(from: &ResourceTable, used: &[u32]) -> ResourceTable {
         dropped_attributes: moves.remap_sparse(&from.dropped_attributes),
         schema_url,
         schema_urls,
+        entity_refs,
+        entity_ref_lists,
     }
 }
 

@@ -105,6 +105,11 @@ fn append_span_columns(to: &mut SpanColumns, from: &SpanColumns) -> DenseColumnA
     append_sparse(&mut to.dropped_attributes, &from.dropped_attributes, base);
     append_sparse(&mut to.dropped_events, &from.dropped_events, base);
     append_sparse(&mut to.dropped_links, &from.dropped_links, base);
+    append_strings(
+        (&mut to.span_type, &mut to.span_types),
+        (&from.span_type, &from.span_types),
+        base,
+    );
     append_attrs(&mut to.attrs, &from.attrs, base);
     append_events(&mut to.events, &from.events, base);
     append_links(&mut to.links, &from.links, base);
@@ -210,6 +215,11 @@ fn append_resources(to: &mut ResourceTable, from: &ResourceTable) {
     append_strings(
         (&mut to.schema_url, &mut to.schema_urls),
         (&from.schema_url, &from.schema_urls),
+        base,
+    );
+    append_strings(
+        (&mut to.entity_refs, &mut to.entity_ref_lists),
+        (&from.entity_refs, &from.entity_ref_lists),
         base,
     );
 }

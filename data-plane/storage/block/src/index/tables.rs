@@ -261,12 +261,12 @@ fn select<T: Copy>(
     column
 }
 
-fn put_u32(out: &mut ByteWriter, value: u32) {
+pub(super) fn put_u32(out: &mut ByteWriter, value: u32) {
     out.put_varint(u64::from(value));
 }
 
 /// Writes a sparse column: its length, the delta-encoded row numbers, then the values.
-fn put_sparse<T: Copy>(
+pub(super) fn put_sparse<T: Copy>(
     out: &mut ByteWriter,
     sparse: &SparseColumn<T>,
     put: impl Fn(&mut ByteWriter, T),
@@ -310,7 +310,7 @@ fn read_rows(input: &mut ByteReader<'_>, limit: usize) -> Result<Vec<u32>, Error
     Ok(rows)
 }
 
-fn read_sparse_codes(
+pub(super) fn read_sparse_codes(
     input: &mut ByteReader<'_>,
     rows: usize,
     dict: &Dict,

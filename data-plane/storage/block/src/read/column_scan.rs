@@ -335,6 +335,9 @@ impl<'a> ColumnScan<'a> {
         if self.read.has_end_times() {
             out.ends_before = self.tables.end_times(&self.selection)?;
         }
+        if self.read.has_extra_fields() {
+            self.tables.fill_extra_fields(&self.selection, &mut out)?;
+        }
 
         let parents = self.fill(&request.projection, &mut out)?;
         self.fill_parents(parents, &traces, &mut out)?;

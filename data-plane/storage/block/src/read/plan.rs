@@ -11,6 +11,7 @@ use takt_trace::{Column, Projection, ResourceTable, ScopeTable, SparseColumn};
 use super::request::attribute_columns;
 use super::rows::RowSelection;
 use crate::index::column_directory::{AttributeScope, AttributeType};
+use crate::index::extra_fields::ExtraFields;
 use crate::layout::{ColumnSource, FixedColumn, LeafType, attribute_leaf_type, fixed_columns};
 use crate::scan::IDS_PER_CHUNK;
 use crate::scan::column::StoredColumn;
@@ -51,6 +52,7 @@ pub(crate) struct BlockTables {
     pub(crate) scopes: ScopeTable,
     /// `SpanColumns::ends_before`, by row of the block.
     pub(crate) ends_before: SparseColumn<u64>,
+    pub(crate) extra_fields: ExtraFields,
 }
 
 /// A planned read of a row group. The caller fetches its extents and verifies their checksums, then
@@ -313,6 +315,10 @@ impl ScanRead {
         self.request.projection.has(&Column::Rest) && !self.request.is_rest_only_trace_state
     }
 
+    pub(super) fn has_extra_fields(&self) -> bool {
+        self.request.projection == Projection::All && self.has_end_times()
+    }
+
     /// Returns the parts to fetch from the block's `index` object.
     #[must_use]
     pub fn index_extents(&self) -> Vec<Extent> {
@@ -349,6 +355,7 @@ impl ScanRead {
                 .fine_durations
                 .filter(|_| request.has_fine_durations()),
         );
+        extents.extend(parts.extra_fields.filter(|_| self.has_extra_fields()));
 
         let keys = self.resource_keys.iter().chain(&self.rare_keys);
         extents.extend(keys.filter_map(|key| key.values.as_ref()?.extent()));

@@ -8,7 +8,8 @@ use super::plan::{PlannedKey, Tables};
 use super::rows::RowSelection;
 use crate::codec::ByteReader;
 use crate::extent::decompress;
-use crate::index::tables;
+use crate::index::extra_fields::ExtraFields;
+use crate::index::{IndexSection, tables};
 use crate::scan::{IDS_PER_CHUNK, coarse};
 use crate::{Error, Extent, FetchedRanges, ScanRead};
 
@@ -154,6 +155,28 @@ impl TableReader<'_> {
             }
         }
         Ok(selected)
+    }
+
+    /// Adds the types of the selected rows to `out`, and the entity references of its resources.
+    pub(super) fn fill_extra_fields(
+        self,
+        selection: &RowSelection,
+        out: &mut SpanColumns,
+    ) -> Result<(), Error> {
+        match &self.read.source.tables {
+            Tables::Loaded {
+                tables, first_row, ..
+            } => tables.extra_fields.fill(selection, *first_row, out),
+            Tables::Stored(index) => {
+                if let Some(extent) = index.parts.extra_fields {
+                    let bytes = self.part(IndexSection::ExtraFields.name(), extent)?;
+                    let resources = out.resources.service.len();
+                    let fields = ExtraFields::decode(&bytes, self.read.source.rows, resources)?;
+                    fields.fill(selection, 0, out);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns the bit set of the root spans, if the read has that column.

@@ -78,6 +78,7 @@ impl EncodedStripe<'_> {
             coarse_durations: parts.append(&compress_symbols(&powers)),
             coarse_starts: parts.append(&starts.concat()),
             roots: parts.compress(&coarse::encode_roots(&spans.parent_id)),
+            extra_fields: sections.extra_fields,
         };
         index_parts.put(&mut out);
 

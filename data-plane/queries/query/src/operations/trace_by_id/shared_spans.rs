@@ -3,9 +3,9 @@
 use std::collections::{HashMap, HashSet};
 
 use opentelemetry_proto::tonic::trace::v1::Span;
-use prost::{DecodeError, Message as _};
+use prost::DecodeError;
 use takt_model::SpanId;
-use takt_trace::SpanKind;
+use takt_trace::{SpanKind, lossless};
 use takt_wire::tempopb::Trace;
 
 /// Whether a server span shares its ID with a client span.
@@ -18,7 +18,7 @@ pub(super) fn has_zipkin_shared_ids(spans: &HashSet<(SpanId, u8)>) -> bool {
 /// Gives a new ID (the smallest unused number) to each server span that shares its ID with a client span. The server span
 /// becomes the client span's child, and the parent of the shared ID's children.
 pub(super) fn assign_unique_ids(proto: &[u8]) -> Result<Vec<u8>, DecodeError> {
-    let mut trace = Trace::decode(proto)?;
+    let mut trace: Trace = lossless::decode(proto)?;
     let clients: HashSet<Vec<u8>> = spans_mut(&mut trace)
         .filter(|span| has_kind(span, SpanKind::CLIENT))
         .map(|span| span.span_id.clone())
@@ -46,7 +46,7 @@ pub(super) fn assign_unique_ids(proto: &[u8]) -> Result<Vec<u8>, DecodeError> {
             span.parent_span_id.clone_from(server);
         }
     }
-    Ok(trace.encode_to_vec())
+    Ok(lossless::encode(&trace))
 }
 
 fn spans_mut(trace: &mut Trace) -> impl Iterator<Item = &mut Span> {
@@ -63,6 +63,7 @@ fn has_kind(span: &Span, kind: SpanKind) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message as _;
     use takt_test_spans::{SpanExt as _, resource, span};
 
     use super::*;

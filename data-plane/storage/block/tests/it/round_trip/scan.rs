@@ -314,6 +314,50 @@ impl Stripe {
     }
 }
 
+#[test]
+fn span_types_and_entity_references_are_read_with_whole_spans() {
+    let mut spans = shop(25);
+    for row in (0_u32..).take(spans.len()).step_by(2) {
+        let name = format!("type.{}", row % 3);
+        let code = spans.span_types.intern(name.as_bytes());
+        spans.span_type.push(row, code);
+    }
+    let list = spans
+        .resources
+        .entity_ref_lists
+        .intern(b"\x1a\x05\x12\x03pod");
+    spans.resources.entity_refs.push(spans.resource[0], list);
+
+    let extra_fields = |spans: &SpanColumns, row: u32| {
+        let span_type = spans.span_type.get(row);
+        let resources = &spans.resources;
+        let list = resources.entity_refs.get(spans.resource[row as usize]);
+        (
+            span_type.map(|code| spans.span_types.text(code).to_owned()),
+            list.map(|code| resources.entity_ref_lists.get(code).to_vec()),
+        )
+    };
+    let stripe = Stripe::new(&spans, 1);
+    assert_eq!(stripe.written.span_type.len(), spans.span_type.len());
+    assert_eq!(stripe.written.resources.entity_refs.len(), 1);
+
+    let request = ScanRequest {
+        projection: Projection::All,
+        ..exact(&[Column::Resource])
+    };
+    for step in [1, 3] {
+        let rows = Vec::from_iter((0_u32..).take(spans.len()).step_by(step));
+        for found in stripe.scan_both(&request, &Some(rows.clone()).into(), &[]) {
+            for (at, row) in (0..).zip(&rows) {
+                assert_eq!(
+                    extra_fields(&found.columns, at),
+                    extra_fields(&stripe.written, *row)
+                );
+            }
+        }
+    }
+}
+
 fn seeded(cases: u32) -> ProptestConfig {
     ProptestConfig {
         rng_seed: RngSeed::Fixed(1),
