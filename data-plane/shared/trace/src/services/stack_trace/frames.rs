@@ -5,30 +5,49 @@ const MAX_NAME_BYTES: usize = 160;
 const MAX_MINIFIED_BYTES: usize = 2;
 
 /// The namespaces of the JVM, its languages and .NET.
-const RUNTIME_NAMESPACES: &str = "java. javax. jakarta. jdk. sun. com.sun. kotlin. kotlinx. scala. \
-    groovy. org.codehaus.groovy. clojure. android. System. Interop. lambda_method";
+const RUNTIME_NAMESPACES: &str = "\
+    java. javax. jakarta. jdk. sun. com.sun. kotlin. kotlinx. scala. groovy. org.codehaus.groovy. \
+    clojure. android. androidx. com.android. dalvik. org.graalvm. com.oracle.svm. System. Interop. \
+    lambda_method";
 /// The namespaces of common libraries. The frames of the JVM and .NET have no path that would show
-/// them.
-const LIBRARY_NAMESPACES: &str = "akka. cats. ch.qos. com.amazonaws. com.azure. com.datastax. \
-    com.fasterxml. com.github.benmanes. com.google. com.ibm. com.microsoft. com.mongodb. com.mysql. \
-    com.netflix. com.rabbitmq. com.squareup. com.zaxxer. datadog. feign. graphql. \
-    io.github.resilience4j. io.grpc. io.ktor. io.lettuce. io.micrometer. io.micronaut. io.netty. \
-    io.opentelemetry. io.quarkus. io.r2dbc. io.reactivex. io.smallrye. io.undertow. io.vertx. \
-    net.bytebuddy. okhttp3. okio. oracle. org.apache. org.aspectj. org.bson. org.eclipse. \
-    org.elasticsearch. org.flywaydb. org.glassfish. org.h2. org.hibernate. org.jboss. org.jooq. \
-    org.json. org.mariadb. org.mybatis. org.postgresql. org.redisson. org.slf4j. org.sqlite. \
-    org.springframework. play. reactor. redis.clients. retrofit2. software.amazon. zio. \
-    Amazon. AutoMapper. Autofac. Azure. Castle. Confluent. Dapper. FluentValidation. Google. Grpc. \
-    MassTransit. MediatR. Microsoft. MongoDB. MySql. MySqlConnector. Newtonsoft. Npgsql. \
-    OpenTelemetry. Oracle. Polly. RabbitMQ. Refit. RestSharp. Serilog. StackExchange. \
-    Doctrine. GuzzleHttp. Illuminate. Laminas. Monolog. PDO. PDOStatement. Predis. Slim. Symfony.";
+/// them. A library that has moved is listed with both namespaces.
+const LIBRARY_NAMESPACES: &str = "\
+    akka. aws.sdk. aws.smithy. cats. ch.qos. co.elastic. com.alibaba.fastjson com.amazonaws. \
+    com.anthropic. com.auth0. com.azure. com.clickhouse. com.couchbase. com.ctc.wstx. com.datastax. \
+    com.fasterxml. com.github.benmanes. com.google. com.hazelcast. com.ibm. com.linecorp.armeria. \
+    com.microsoft. com.mongodb. com.mysql. com.netflix. com.newrelic. com.nimbusds. com.openai. \
+    com.querydsl. com.rabbitmq. com.squareup. com.stripe. com.thoughtworks.xstream. com.zaxxer. \
+    datadog. dev.failsafe. dev.langchain4j. feign. freemarker. fs2. graphql. io.agroal. io.asyncer. \
+    io.awspring. io.circe. io.confluent. io.dropwizard. io.fabric8. io.github.resilience4j. io.grpc. \
+    io.helidon. io.javalin. io.jsonwebtoken. io.ktor. io.kubernetes. io.lettuce. io.micrometer. \
+    io.micronaut. io.minio. io.nats. io.netty. io.opentelemetry. io.quarkus. io.r2dbc. io.reactivex. \
+    io.sentry. io.smallrye. io.temporal. io.undertow. io.valkey. io.vavr. io.vertx. liquibase. \
+    net.bytebuddy. net.jodah. okhttp3. okio. oracle. org.apache. org.aspectj. org.asynchttpclient. \
+    org.bouncycastle. org.bson. org.eclipse. org.ehcache. org.elasticsearch. org.flywaydb. \
+    org.glassfish. org.h2. org.hibernate. org.http4s. org.infinispan. org.jboss. org.jdbi. \
+    org.jetbrains.exposed. org.jooq. org.json. org.mariadb. org.mybatis. org.neo4j. org.opensearch. \
+    org.postgresql. org.quartz. org.redisson. org.slf4j. org.snakeyaml. org.springframework. \
+    org.sqlite. org.thymeleaf. org.wildfly. org.xnio. org.yaml. play. reactor. redis.clients. \
+    retrofit2. software.amazon. tools.jackson. zio. \
+    Akka. Amazon. AutoMapper. Autofac. Azure. Castle. Confluent. CsvHelper. Dapper. Dapr. Duende. \
+    Elastic. FastEndpoints. FluentValidation. Flurl. Google. Grpc. Hangfire. HotChocolate. \
+    IdentityServer4. Mapster. Marten. MassTransit. MediatR. Microsoft. MongoDB. MySql. \
+    MySqlConnector. NATS. NHibernate. NLog. NServiceBus. Newtonsoft. Npgsql. OpenAI. OpenTelemetry. \
+    Oracle. Orleans. Polly. Pomelo. Quartz. RabbitMQ. Rebus. Refit. RestSharp. Sentry. Serilog. \
+    StackExchange. Stripe. Wolverine. Yarp. \
+    Aws. Doctrine. GuzzleHttp. Illuminate. Laminas. Monolog. PDO. PDOStatement. Predis. Slim. \
+    Symfony. Twig. Zend.";
+/// Parts of the namespaces to which builds move their private copies of libraries.
+const RELOCATION_MARKERS: &str = ".shaded. .repackaged.";
 /// Parts of the names of proxies and other classes that are generated at run time.
 const GENERATED_MARKERS: &str = "$$Lambda $$Enhancer $$FastClass CGLIB$ $Proxy $HibernateProxy \
     $ByteBuddy $$_Weld _ClientProxy. _Subclass. .access$ InvokeStub_";
 /// The top-level packages of Go's standard library.
-const GO_PACKAGES: &str = "bufio bytes compress container context crypto database encoding errors \
-    fmt html io iter log maps math mime net os reflect regexp runtime slices sort strconv strings \
-    sync syscall testing text time";
+const GO_PACKAGES: &str = "\
+    archive bufio bytes cmp compress container context crypto database debug embed encoding errors \
+    expvar flag fmt go hash html image index internal io iter log maps math mime net os path plugin \
+    reflect regexp runtime slices sort strconv strings sync syscall testing text time unicode unique \
+    uuid weak";
 /// Parts of the paths into which package managers install libraries.
 const LIBRARY_PATHS: &str =
     "/site-packages/ /dist-packages/ /node_modules/ /gems/ /vendor/ /pkg/mod/ /.cargo/";
@@ -161,7 +180,9 @@ fn without_final_digits(text: &str) -> &str {
 fn namespace_owner(function: &str) -> Owner {
     if words(RUNTIME_NAMESPACES).any(|it| function.starts_with(it)) {
         Owner::Runtime
-    } else if words(LIBRARY_NAMESPACES).any(|it| function.starts_with(it)) {
+    } else if words(LIBRARY_NAMESPACES).any(|it| function.starts_with(it))
+        || words(RELOCATION_MARKERS).any(|it| function.contains(it))
+    {
         Owner::Library
     } else if words(GENERATED_MARKERS).any(|it| function.contains(it)) {
         Owner::Runtime

@@ -43,6 +43,29 @@ Caused by: org.postgresql.util.PSQLException: ERROR: deadlock detected
 }
 
 #[test]
+fn a_library_that_has_moved_is_still_a_library() {
+    for package in [
+        "com.fasterxml.jackson",
+        "tools.jackson",
+        "shop.shaded.jackson",
+        "net.jodah.failsafe",
+        "dev.failsafe",
+        "co.elastic.clients",
+        "org.opensearch",
+        "io.valkey",
+    ] {
+        let text = format!(
+            "shop.Failed\n\tat {package}.Reader.read(A.java:5)\n\tat shop.Orders.load(A.java:5)"
+        );
+        assert_eq!(
+            find_root_cause(&text).frames,
+            ["shop.Orders.load"],
+            "{package}"
+        );
+    }
+}
+
+#[test]
 fn a_cause_without_frames_of_the_application_has_those_of_its_wrapper() {
     let cause = "Caused by: java.net.ConnectException\n\tat io.netty.Socket.connect(Socket.java:1)";
     let wrapped = format!("shop.Failed\n\tat shop.Bank.charge(Bank.java:1)\n{cause}");
