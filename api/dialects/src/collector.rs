@@ -8,6 +8,7 @@ mod import;
 pub(crate) mod read;
 pub(crate) mod write;
 
+use takt_model::semconv;
 use takt_stored::policy_rule::Rule;
 use takt_stored::{DiversityRule, Fingerprint};
 
@@ -38,21 +39,18 @@ Rule::RateLimiting(_) | Rule::Composite(_) => "when traffic exceeds the budget, 
 
 /// Returns the equivalent of Grafana's `diversity` policy, which has no settings.
 fn default_diversity_rule() -> DiversityRule {
-    let attributes = [
-        "service.name",
-        "k8s.cluster.name",
-        "k8s.namespace.name",
-        "db.system.name",
-        "db.collection.name",
-        "http.route",
-        "http.response.status_code",
-        "rpc.method",
-        "rpc.grpc.status_code",
+    let attributes: [&[&str]; 6] = [
+        &["service.name", "k8s.cluster.name", "k8s.namespace.name"],
+        &semconv::DB_SYSTEM,
+        &["db.collection.name", "http.route"],
+        &semconv::HTTP_STATUS,
+        &semconv::RPC_METHOD,
+        &semconv::RPC_STATUS,
     ];
     DiversityRule {
         window_ns: 15 * 60 * SECOND,
         per_window: 1,
         fingerprint: Fingerprint::Attributes.into(),
-        attributes: attributes.map(str::to_owned).into(),
+        attributes: attributes.concat().into_iter().map(str::to_owned).collect(),
     }
 }

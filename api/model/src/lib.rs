@@ -14,6 +14,7 @@ pub mod re2;
 mod redaction;
 pub mod rules;
 mod secret;
+pub mod semconv;
 mod spans;
 mod time;
 mod units;

@@ -1,3 +1,4 @@
+import { HTTP_STATUS } from "./semconv";
 import { type Attribute, formatOtlpValue, type Span } from "./span";
 
 const textOf = (attributes: Attribute[] | undefined, key: string) =>
@@ -6,7 +7,7 @@ const textOf = (attributes: Attribute[] | undefined, key: string) =>
 /** Returns the type and the first line of a failed span's error. Empty if the span has neither. */
 export function describeFailure({ attributes, events, status }: Span): string {
   const exception = events?.findLast(({ name }) => name === "exception")?.attributes;
-  const code = textOf(attributes, "http.response.status_code") || textOf(attributes, "http.status_code");
+  const code = HTTP_STATUS.map((key) => textOf(attributes, key)).find(Boolean);
 
   const type = textOf(exception, "exception.type") || textOf(attributes, "error.type");
   const message = textOf(exception, "exception.message") || status?.message || "";

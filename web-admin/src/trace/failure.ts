@@ -1,11 +1,28 @@
 import { spanId, type Trace } from "./columns";
+import { HTTP_STATUS, RPC_STATUS } from "./semconv";
 
 const KIND = { internal: 1, client: 3, consumer: 5 };
 
 const isClientError = (field: string) => `(${field} >= 400 && ${field} < 500 && ${field} != 408 && ${field} != 429)`;
 
-/** The filter for failed calls with a 4xx response, such as "not found". Timeouts and rate limits are real failures. */
-export const CLIENT_ERROR_FILTER = `{ status = error && (${["span.http.response.status_code", "span.http.status_code"].map(isClientError).join(" || ")}) }`;
+/** The RPC statuses that the service model counts as declined: gRPC's numbers, names in any style, and JSON-RPC's codes. */
+const DECLINED_CODES = [1, 3, 5, 6, 9, 11];
+const DECLINED_TEXTS =
+  "cancell?ed|invalid_?argument|bad_?request|not_?found|already_?exists|failed_?precondition|out_?of_?range|-32(700|60[02])";
+
+function isDeclined(field: string): string {
+  if (!field.includes("grpc")) return `${field} =~ "(?i)${DECLINED_TEXTS}"`;
+  const asNumber = DECLINED_CODES.map((code) => `${field} = ${code}`);
+  return [...asNumber, `${field} =~ "${DECLINED_CODES.join("|")}"`].join(" || ");
+}
+
+const CLIENT_ERRORS = [
+  ...HTTP_STATUS.map((key) => isClientError(`span.${key}`)),
+  ...RPC_STATUS.map((key) => isDeclined(`span.${key}`)),
+];
+
+/** The filter for failed calls with a response such as "not found". Timeouts and rate limits are real failures. */
+export const CLIENT_ERROR_FILTER = `{ status = error && (${CLIENT_ERRORS.join(" || ")}) }`;
 
 export const hasFailedCall = ({ failed, kind }: Trace) => failed.some((is, row) => is && kind[row] === KIND.client);
 
@@ -14,7 +31,7 @@ const RELEVANCE = { incidental: 0, handled: 1, propagated: 2 };
 
 /**
  * Returns the row of the span in which a trace's failure began, or 0 if no span failed. That is the deepest span whose
- * failure reached the root. Next come failures that a caller handled, and last 4xx responses and asynchronous consumers.
+ * failure reached the root. Next come failures that a caller handled, and last declined calls and asynchronous consumers.
  */
 export function failureOrigin(trace: Trace, clientErrors: ReadonlySet<string> | undefined): number {
   const { parent, kind, failed } = trace;

@@ -6,22 +6,19 @@ use std::sync::Arc;
 
 use takt_engine::cmp_texts;
 use takt_model::TraceId;
+use takt_model::semconv::{self, ENVIRONMENT};
 use takt_query::scan::{ServiceMapNodeId, ServiceSelection};
 use takt_trace::services::{
-    self, CallOutcome, ENVIRONMENT, ErrorDescription, Node, NodeKind, ServiceCall, ServiceModel,
+    self, CallOutcome, ErrorDescription, Node, NodeKind, ServiceCall, ServiceModel,
     UNKNOWN_SERVICE, replace_ids,
 };
 use takt_trace::{AttrTable, Column, Projection, SpanColumns, SpanKind, ValueRef};
-use takt_trace_view::statement::{STATEMENT_KEYS, SYSTEM_KEYS, statement_pattern};
+use takt_trace_view::statement::statement_pattern;
 use takt_traceql::Static;
 
 use crate::sample::TraceSummary;
 use crate::services::report::name_pattern;
 use crate::timeline::TimelineRequest;
-
-const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
-const NODE_KEYS: [&str; 3] = ["k8s.node.name", "host.name", "host.id"];
-const ZONE_KEYS: [&str; 1] = ["cloud.availability_zone"];
 
 /// A service, database, queue or external host. Unlike a [`ServiceMapNodeId`], it owns its texts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -158,7 +155,7 @@ impl MeasurementGroup {
 
 impl TraceSummary for MeasurementGroup {
     fn columns() -> Projection {
-        let statements = STATEMENT_KEYS.map(|key| Column::Attr(key.to_owned()));
+        let statements = semconv::DB_STATEMENT.map(|key| Column::Attr(key.to_owned()));
         let model = services::columns().union(services::error_columns());
         model.union(Projection::only(statements))
     }
@@ -235,12 +232,12 @@ struct Measured<'a> {
 impl<'a> GroupBuilder<'a> {
     fn measure(&self, row: u32, kind: WorkKind, nanos: Option<u64>) -> Measured<'a> {
         let spans = self.spans;
-        let statement = text(&spans.attrs, row, &STATEMENT_KEYS);
+        let statement = text(&spans.attrs, row, &semconv::DB_STATEMENT);
         let operation = match &kind {
             WorkKind::Call(callee)
                 if callee.kind == NodeKind::Database && !statement.is_empty() =>
             {
-                statement_pattern(statement, text(&spans.attrs, row, &SYSTEM_KEYS))
+                statement_pattern(statement, text(&spans.attrs, row, &semconv::DB_SYSTEM))
             }
             _ => replace_ids(spans.names.text(spans.name[row as usize])).into_owned(),
         };
@@ -350,9 +347,9 @@ impl<'a> GroupBuilder<'a> {
             Instance {
                 environment: node_of(row).environment.clone(),
                 version: node_of(row).version.clone(),
-                pod: attribute(&POD_KEYS),
-                node: attribute(&NODE_KEYS),
-                zone: attribute(&ZONE_KEYS),
+                pod: attribute(&semconv::POD),
+                node: attribute(&semconv::NODE),
+                zone: attribute(&semconv::ZONE),
             }
         };
         let resource = model.resource(measured.row);

@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 
 use serde::Serialize;
-use takt_model::{TenantId, TimeRange};
+use takt_model::{TenantId, TimeRange, semconv};
 use takt_query::scan::{ReportContent, ServiceSelection};
 use takt_query::{QueryError, QueryResponse, RequestContext};
 use takt_trace::services::NodeKind;
-use takt_trace_view::statement::SYSTEM_KEYS;
 
 use crate::measurements::{
     Measurement, MeasurementGroup, SearchedService, WorkKind, search_for, weighted_quantile,
@@ -79,8 +78,8 @@ pub async fn statement_report(
             name,
             endpoints: Vec::new(),
         });
-    let [current, earlier] = SYSTEM_KEYS;
-    let is_statement = format!("(span.{current} != nil || span.{earlier} != nil)");
+    let has_system = semconv::DB_SYSTEM.map(|key| format!("span.{key} != nil"));
+    let is_statement = format!("({})", has_system.join(" || "));
     let set = TraceSetQuery {
         query: search_for(request, service.as_slice(), Some(&is_statement)),
         range,

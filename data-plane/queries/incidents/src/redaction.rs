@@ -13,7 +13,7 @@ use takt_analysis::{
     SymptomKind,
 };
 use takt_attribute_rules::ValueSubject::{self, Attribute, Field, Text};
-use takt_model::{TenantId, TraceId};
+use takt_model::{TenantId, TraceId, semconv};
 use takt_query_log::Erasure;
 use takt_trace::services::{
     DATABASE_NAME_KEYS, EXTERNAL_NAME_KEYS, IP_ADDRESS_KEYS, QUEUE_NAME_KEYS, host_without_port,
@@ -27,28 +27,16 @@ use crate::store::{RecordError, RecordWriter};
 const MAX_ATTEMPTS: usize = 4;
 
 /// The parts of a span from which each detail of a cause can come.
-const POD: [ValueSubject<'_>; 3] = [
-    Attribute("k8s.pod.name"),
-    Attribute("service.instance.id"),
-    Attribute("host.name"),
-];
-const STATEMENT: [ValueSubject<'_>; 2] = [Attribute("db.query.text"), Attribute("db.statement")];
 const EXCEPTION: [ValueSubject<'_>; 4] = [
-    Attribute("exception.message"),
-    Attribute("exception.type"),
-    Attribute("error.type"),
+    Attribute(semconv::EXCEPTION_MESSAGE),
+    Attribute(semconv::EXCEPTION_TYPE),
+    Attribute(semconv::ERROR_TYPE),
     Field("span:statusMessage"),
 ];
 const SERVICE: [ValueSubject<'_>; 1] = [Attribute("service.name")];
 const ENDPOINT: [ValueSubject<'_>; 1] = [Field("span:name")];
-const NAMESPACE: [ValueSubject<'_>; 1] = [Attribute("service.namespace")];
+const NAMESPACE: [ValueSubject<'_>; 1] = [Attribute(semconv::SERVICE_NAMESPACE)];
 const WATCHED: [ValueSubject<'_>; 3] = [SERVICE[0], NAMESPACE[0], ENDPOINT[0]];
-const LOCATION: [ValueSubject<'_>; 4] = [
-    Attribute("k8s.node.name"),
-    Attribute("host.name"),
-    Attribute("host.id"),
-    Attribute("cloud.availability_zone"),
-];
 
 impl Incidents {
     /// Removes redacted data from a tenant's stored records, and from the memory of all frontends.
@@ -240,7 +228,7 @@ fn is_in_name(
             is_in_keys(EXTERNAL_NAME_KEYS, host)
                 || (host.parse::<IpAddr>().is_ok() && is_in_keys(IP_ADDRESS_KEYS, host))
         }
-        CauseKind::Node | CauseKind::Zone => affects(&LOCATION, name),
+        CauseKind::Node | CauseKind::Zone => is_in_keys(&[&semconv::NODE, &semconv::ZONE], name),
     }
 }
 
@@ -262,10 +250,10 @@ fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> b
     let mut sentences = cause.evidence.iter().chain([&cause.summary]);
     let mut conditions = details.conditions.iter();
 
-    in_detail(&[Attribute("service.version")], &details.version)
-        || in_detail(&POD, &details.pod)
+    in_detail(&[Attribute(semconv::SERVICE_VERSION)], &details.version)
+        || in_detail(&semconv::POD.map(Attribute), &details.pod)
         || in_detail(&ENDPOINT, &details.endpoint)
-        || in_detail(&STATEMENT, &details.statement)
+        || in_detail(&semconv::DB_STATEMENT.map(Attribute), &details.statement)
         || in_detail(&EXCEPTION, &details.exception)
         || sentences.any(|it| affects(in_sentences, it))
         || conditions.any(|it| {

@@ -7,6 +7,7 @@ mod erasure;
 mod rules;
 
 use takt_attribute_rules::{MASKED_VALUE, ValueSubject};
+use takt_model::semconv;
 use takt_traceql::{Field, FieldKind, Intrinsic, QueryLiteral, find_literals, parse, parse_tag};
 
 pub use erasure::Erasure;
@@ -258,10 +259,8 @@ fn mask_parameter(name: &str, value: &mut String, mask: &impl ValueMask) -> bool
         "value" => subjects.push(ValueSubject::AnyAttribute),
         "name" | "root.name" => subjects.push(SPAN_NAME),
         "service" | "root.service.name" => subjects.push(SERVICE_NAME),
-        "namespace" => subjects.push(ValueSubject::Attribute("service.namespace")),
-        "environment" => subjects.extend(
-            ["deployment.environment.name", "deployment.environment"].map(ValueSubject::Attribute),
-        ),
+        "namespace" => subjects.push(ValueSubject::Attribute(semconv::SERVICE_NAMESPACE)),
+        "environment" => subjects.extend(semconv::ENVIRONMENT.map(ValueSubject::Attribute)),
         _ => {}
     }
     let has_masked_query = value.contains('{') && mask_query(value, mask);

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
 use serde::Serialize;
-use takt_trace::services::{NAMESPACE, ServiceName};
+use takt_model::semconv::SERVICE_NAMESPACE;
+use takt_trace::services::ServiceName;
 use takt_wire::tempopb::Trace;
 
 use crate::critical_path::critical_path;
@@ -181,7 +182,7 @@ fn timed_spans(trace: &Trace) -> impl Iterator<Item = (&Span, &str, TimedSpan<'_
         let resource = group.resource.as_ref().map_or(&[][..], |it| &it.attributes);
         let service = ServiceName {
             name: service_name(resource),
-            namespace: string_attribute(resource, NAMESPACE).unwrap_or_default(),
+            namespace: string_attribute(resource, SERVICE_NAMESPACE).unwrap_or_default(),
         };
         group.scope_spans.iter().flat_map(move |group| {
             let scope = group.scope.as_ref().map_or("", |it| &it.name);

@@ -9,7 +9,8 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use takt_model::SpanId;
-use takt_trace::services::{NAMESPACE, ServiceName};
+use takt_model::semconv::SERVICE_NAMESPACE;
+use takt_trace::services::ServiceName;
 use takt_trace::{SpanColumns, SpanStatusCode, ValueRef};
 
 pub(crate) use self::corrections::ClockSkew;
@@ -60,7 +61,7 @@ impl<'a> TimedSpan<'a> {
             namespace: match columns
                 .resources
                 .attrs
-                .get(columns.resource[index], NAMESPACE)
+                .get(columns.resource[index], SERVICE_NAMESPACE)
             {
                 Some(ValueRef::String(namespace)) => namespace,
                 _ => "",

@@ -4,9 +4,6 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 use takt_trace::services::uuid_length;
 
-pub const STATEMENT_KEYS: [&str; 2] = ["db.query.text", "db.statement"];
-pub const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
-
 /// Databases whose statements have unquoted keys and values. Only the first word, the command, identifies such a call.
 const KEY_VALUE_STORES: [&str; 3] = ["redis", "valkey", "memcached"];
 /// Prefixes of the systems in which double quotes always enclose an identifier, and a backslash is an ordinary character.

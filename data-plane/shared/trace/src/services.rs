@@ -22,8 +22,8 @@ mod tree;
 mod urls;
 
 pub use self::attributes::{
-    DATABASE_NAME_KEYS, ENVIRONMENT, EXTERNAL_NAME_KEYS, IP_ADDRESS_KEYS, NAMESPACE,
-    QUEUE_NAME_KEYS, columns, error_columns,
+    DATABASE_NAME_KEYS, EXTERNAL_NAME_KEYS, IP_ADDRESS_KEYS, QUEUE_NAME_KEYS, columns,
+    error_columns,
 };
 pub(crate) use self::calls::CallFailureEffect;
 pub use self::calls::{CallOutcome, ServiceCall};
@@ -34,6 +34,7 @@ pub use self::node::{Node, NodeKind, NodeTable, ServiceName, UNKNOWN_SERVICE};
 pub use self::own_time::HandledRequest;
 pub use self::requests::SpanWorkKind;
 pub use self::urls::{host_without_port, url_parts, without_credentials};
+pub use takt_model::semconv::ENVIRONMENT;
 
 use std::borrow::Cow;
 

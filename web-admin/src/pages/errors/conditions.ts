@@ -1,6 +1,7 @@
 // Translates an error group into TraceQL conditions.
 
 import { equalsCondition, escapeRegex } from "../../trace/filters";
+import { HTTP_STATUS } from "../../trace/semconv";
 import type { ErrorGroupStats } from "./report";
 
 /** The server truncates a message at 200 bytes, so a pattern of this length may be incomplete. */
@@ -17,9 +18,10 @@ export function messageRegex(pattern: string): string {
   return String.raw`\s*${wordsRegex(pattern)}${rest}`;
 }
 
+const HAS_SERVER_ERROR = HTTP_STATUS.map((key) => `span.${key} >= 500 || span.${key} =~ "5.."`).join(" || ");
+
 /** Proxies such as Envoy and nginx can leave the status unset, and report a failure only in attributes. */
-const FAILED_PROXY =
-  '(status = error || (status = unset && (span.error = "true" || span.error = true || span.http.status_code >= 500 || span.http.status_code =~ "5.." || span.http.response.status_code >= 500)))';
+const FAILED_PROXY = `(status = error || (status = unset && (span.error = "true" || span.error = true || ${HAS_SERVER_ERROR})))`;
 
 const inStackTrace = (regex: string) => `event.exception.stacktrace =~ ${JSON.stringify(`(?s).*${regex}.*`)}`;
 

@@ -1,8 +1,9 @@
+import { ENVIRONMENT } from "../../trace/semconv";
 import { mapSpanFilters } from "../../traceql/query";
 import { ALL_ENVIRONMENTS, type TracesSearch } from "./range";
 
 /** The attribute's current name, which takes precedence, and its deprecated name. */
-export const ENVIRONMENT_FIELDS = ["resource.deployment.environment.name", "resource.deployment.environment"] as const;
+export const ENVIRONMENT_FIELDS = ENVIRONMENT.map((key) => `resource.${key}`);
 
 /** Returns the environment that a page is limited to, if any. */
 export const chosenEnvironment = ({ environment }: TracesSearch) =>

@@ -1,4 +1,5 @@
 import { parseJson } from "../json";
+import { INPUT_TOKENS, OUTPUT_TOKENS } from "../semconv";
 import { type Attribute, type Span, toPlainValue, truncatedKeys } from "../span";
 
 /** A piece of a message. `label` says what it is, unless it is ordinary text. */
@@ -17,6 +18,7 @@ export type LlmCall = {
 
 const MARKERS = [
   "gen_ai.operation.name",
+  "gen_ai.provider.name",
   "gen_ai.system",
   "gen_ai.request.model",
   "gen_ai.input.messages",
@@ -179,20 +181,6 @@ const TARGET_KEYS = [
   "tool.name",
   "ai.toolCall.name",
 ];
-const INPUT_TOKEN_KEYS = [
-  "gen_ai.usage.input_tokens",
-  "gen_ai.usage.prompt_tokens",
-  "llm.token_count.prompt",
-  "ai.usage.inputTokens",
-  "ai.usage.promptTokens",
-];
-const OUTPUT_TOKEN_KEYS = [
-  "gen_ai.usage.output_tokens",
-  "gen_ai.usage.completion_tokens",
-  "llm.token_count.completion",
-  "ai.usage.outputTokens",
-  "ai.usage.completionTokens",
-];
 
 /** Reads the call that a span describes. Returns nothing if the span has no messages. */
 export function parseLlmCall(span: Span): LlmCall | undefined {
@@ -226,8 +214,8 @@ export function parseLlmCall(span: Span): LlmCall | undefined {
   if (input.length + output.length === 0) return undefined;
   return {
     target: toNonEmptyString(first(TARGET_KEYS)),
-    inputTokens: toCount(first(INPUT_TOKEN_KEYS)),
-    outputTokens: toCount(first(OUTPUT_TOKEN_KEYS)),
+    inputTokens: toCount(first(INPUT_TOKENS)),
+    outputTokens: toCount(first(OUTPUT_TOKENS)),
     input,
     output,
   };

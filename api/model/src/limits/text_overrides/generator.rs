@@ -172,7 +172,7 @@ pub(super) const FIELDS: &[TextOverrideDefinition] = &[
         LIST,
         check_attribute_names,
         "Attributes that identify the peer service of a call.",
-    ).with_default("peer.service,db.name,db.system,db.system.name"),
+    ).with_default("server.service.name,client.service.name,service.peer.name,peer.service,db.name,db.system,db.system.name"),
     define_user_override(
         "metrics_generator.processor.service_graphs.filter_policies",
         JSON,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashTable;
-use takt_model::TraceId;
+use takt_model::{TraceId, semconv};
 use takt_trace::SpanStatusCode;
 use takt_trace::dict::hash;
 use takt_trace::services::without_credentials;
@@ -24,7 +24,6 @@ use crate::histogram::Observation;
 use crate::labels;
 use crate::series::{Metric, SeriesTable};
 
-const DATABASE: [&str; 4] = ["db.namespace", "db.name", "db.system", "db.system.name"];
 /// Maximum number of spans of one call (same trace and client span ID) that may wait for the call's other side. The
 /// limit keeps the linear search among them short.
 const MAX_HALVES_PER_CALL: usize = 256;
@@ -41,11 +40,16 @@ pub(super) struct ServiceGraphProcessor {
     service: AttributeKeyIndex,
     /// The attribute that marks a server span with the same ID as its client span, as in Zipkin.
     shared: AttributeKeyIndex,
-    peer: Vec<AttributeKeyIndex>,
+    /// The attributes that name the peer of a client span.
+    callee: Vec<AttributeKeyIndex>,
+    /// The attributes that name the peer of a server span.
+    caller: Vec<AttributeKeyIndex>,
     database: Vec<AttributeKeyIndex>,
-    /// The attributes that give a database its name in the graph: `peer.service`, `server.address`, and the network
-    /// peer's address and port. Without them, the attributes in `database` give the name.
-    host: [AttributeKeyIndex; 4],
+    /// The attributes with the service name of a database, which is its preferred name in the graph.
+    database_service: Vec<AttributeKeyIndex>,
+    /// The attributes that otherwise give a database its name: `server.address`, and the network peer's address and
+    /// port. Without them, the attributes in `database` give the name.
+    host: [AttributeKeyIndex; 3],
     /// How long the client span or server span of a call waits for its counterpart, in milliseconds.
     wait: u64,
 }
@@ -169,6 +173,13 @@ impl ServiceGraphProcessor {
             }
             dimensions.push((name, keys.intern(attribute)));
         }
+        // One of the two service names is that of the span's own service.
+        let peer_keys_except = |own_name: &'static str| {
+            own.list("peer_attributes")
+                .filter(move |key| *key != own_name)
+        };
+        // Tempo prefers the earlier spelling of the system.
+        let database_system = semconv::DB_SYSTEM.into_iter().rev();
         Ok(Self {
             metrics,
             labels: labels.into_iter().collect(),
@@ -177,13 +188,15 @@ impl ServiceGraphProcessor {
             multiplier: own.span_weight_calculator(keys),
             service: keys.intern("service.name"),
             shared: keys.intern("zipkin.shared"),
-            peer: keys.intern_all(own.list("peer_attributes")),
-            database: keys.intern_all(DATABASE),
+            callee: keys.intern_all(peer_keys_except(semconv::CLIENT_SERVICE_NAME)),
+            caller: keys.intern_all(peer_keys_except(semconv::SERVER_SERVICE_NAME)),
+            database: keys.intern_all(semconv::DB_NAME.into_iter().chain(database_system)),
+            database_service: keys.intern_all(semconv::CALLED_SERVICE),
+            // Tempo reads no earlier spellings here, and the series must keep the labels that it gives them.
             host: [
-                "peer.service",
-                "server.address",
-                "network.peer.address",
-                "network.peer.port",
+                semconv::SERVER_ADDRESS[0],
+                semconv::SOCKET_ADDRESS[0],
+                semconv::SOCKET_PORT[0],
             ]
             .map(|it| keys.intern(it)),
             wait: super::duration_millis(wait),
@@ -277,6 +290,11 @@ impl ServiceGraphProcessor {
             labels::push(&mut dimensions, name, span.attribute_text(*key));
         }
         let trace: [u8; 16] = pad_id(head.trace_id);
+        let peer = if is_server {
+            &self.caller
+        } else {
+            &self.callee
+        };
         Some(HalfEdge {
             trace_high: u64::from_be_bytes(pad_id(&trace[..8])),
             trace_low: u64::from_be_bytes(pad_id(&trace[8..])),
@@ -292,7 +310,7 @@ impl ServiceGraphProcessor {
             has_failed: head.status == SpanStatusCode::ERROR.0,
             is_filtered: !self.filter.accepts(span),
             service: service.to_owned(),
-            peer: without_credentials(span.first_non_empty(&self.peer)).to_owned(),
+            peer: without_credentials(span.first_non_empty(peer)).to_owned(),
             dimensions,
             start: head.start,
             end: head.end,
@@ -306,10 +324,11 @@ impl ServiceGraphProcessor {
     fn database_name(&self, span: &SpanWithAttributes<'_, '_>, half: &HalfEdge) -> Option<String> {
         let name = Some(span.first_non_empty(&self.database))
             .filter(|it| !it.is_empty() && !half.is_server)?;
-        let host = self
+        let service = without_credentials(span.first_non_empty(&self.database_service));
+        let [host, address, port] = self
             .host
             .map(|key| without_credentials(span.attribute_text(key)));
-        Some(match host {
+        Some(match [service, host, address, port] {
             ["", "", "", _] => without_credentials(name).to_owned(),
             ["", "", address, ""] => address.to_owned(),
             ["", "", address, port] => {

@@ -5,6 +5,7 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use serde::Serialize;
 use takt_engine::Value;
 use takt_engine::metrics::ROOT_ATTRIBUTE_PREFIX;
+use takt_model::semconv;
 use takt_query::scan::to_any_value;
 use takt_traceql::Static;
 
@@ -12,17 +13,15 @@ use takt_traceql::Static;
 /// truncated string matches its prefix.
 const MAX_VALUE_BYTES: usize = 1024;
 
-/// The fields and attributes that say whether and how a span has failed.
-const OUTCOME_FIELDS: [&str; 9] = [
-    "status",
-    "statusMessage",
-    "event.exception.message",
-    "event.exception.type",
-    "span.error.type",
-    "span.http.response.status_code",
-    "span.http.status_code",
-    "span.rpc.grpc.status_code",
-    "span.rpc.response.status_code",
+/// The keys of the span and event attributes that say whether and how a span has failed.
+const OUTCOME_KEYS: [(&str, &[&str]); 4] = [
+    (
+        "event.",
+        &[semconv::EXCEPTION_MESSAGE, semconv::EXCEPTION_TYPE],
+    ),
+    ("span.", &[semconv::ERROR_TYPE]),
+    ("span.", &semconv::HTTP_STATUS),
+    ("span.", &semconv::RPC_STATUS),
 ];
 
 /// A value of an attribute, or the presence or absence of the attribute.
@@ -57,7 +56,11 @@ impl SpanProperty {
         let field = self.attribute.strip_prefix(ROOT_ATTRIBUTE_PREFIX);
         match field.unwrap_or(&self.attribute) {
             "event:name" => self.value.as_ref().is_none_or(|it| it == "exception"),
-            field => OUTCOME_FIELDS.contains(&field),
+            "status" | "statusMessage" => true,
+            field => OUTCOME_KEYS.iter().any(|(scope, keys)| {
+                let key = field.strip_prefix(*scope);
+                key.is_some_and(|key| keys.contains(&key))
+            }),
         }
     }
 

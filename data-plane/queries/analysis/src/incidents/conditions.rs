@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use takt_model::TraceId;
+use takt_model::semconv::MESSAGING_AND_RPC_PREFIXES;
 use takt_trace::{AttrTable, Column, Projection, SpanColumns, SpanKind, ValueRef};
 
 use super::report::Condition;
@@ -35,7 +36,7 @@ const IGNORED_WORDS: [&str; 7] = [
     "route",
     "status",
 ];
-const IGNORED_PREFIXES: [&str; 15] = [
+const IGNORED_PREFIXES: [&str; 13] = [
     "cloud.availability_zone",
     "code.",
     "container.",
@@ -43,10 +44,8 @@ const IGNORED_PREFIXES: [&str; 15] = [
     "http.target",
     "http.url",
     "k8s.",
-    "messaging.",
     "otel.",
     "process.",
-    "rpc.",
     "server.",
     "service.",
     "telemetry.",
@@ -118,7 +117,8 @@ fn conditions_of<'a>(
 }
 
 fn is_ignored(key: &str) -> bool {
-    IGNORED_PREFIXES.iter().any(|it| key.starts_with(it))
+    let mut prefixes = IGNORED_PREFIXES.iter().chain(&MESSAGING_AND_RPC_PREFIXES);
+    prefixes.any(|it| key.starts_with(it))
         || key.split(['.', '_']).any(|it| IGNORED_WORDS.contains(&it))
 }
 

@@ -2,6 +2,7 @@
 
 mod causes;
 mod proxies;
+mod spellings;
 
 use bytes::Bytes;
 use opentelemetry_proto::tonic::trace::v1::TracesData;

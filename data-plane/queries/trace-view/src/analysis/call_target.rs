@@ -3,17 +3,12 @@
 use std::borrow::Cow;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
+use takt_model::semconv;
 use takt_trace::services::{ServiceName, replace_ids, url_parts, without_credentials};
 
 use crate::span_tree::TimedSpan;
-use crate::statement::{STATEMENT_KEYS, SYSTEM_KEYS, statement_words};
+use crate::statement::statement_words;
 use crate::value::string_attribute;
-
-/// Attributes that can name the called host, in order of preference. The later ones are from older OpenTelemetry
-/// conventions.
-const HOST_KEYS: [&str; 3] = ["server.address", "net.peer.name", "peer.service"];
-const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
-const PATH_KEYS: [&str; 3] = ["url.template", "url.path", "http.target"];
 
 /// The receiver of a call, and the resource or statement that the call requests.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,15 +28,17 @@ impl<'a> CallTarget<'a> {
             keys.iter()
                 .find_map(|key| string_attribute(&call.attributes, key))
         };
-        let (authority, path) = attribute(&URL_KEYS).and_then(url_parts).unzip();
-        let host = attribute(&HOST_KEYS).map(without_credentials).or(authority);
+        let (authority, path) = attribute(&semconv::URL).and_then(url_parts).unzip();
+        let host =
+            attribute(&semconv::SERVER_ADDRESS).or_else(|| attribute(&semconv::CALLED_SERVICE));
+        let host = host.map(without_credentials).or(authority);
         // A server span is named after its route. One with parameters covers all of its URLs.
         let template = callee
             .map(|it| it.name)
             .filter(|name| ["/{", "/:", "/<"].iter().any(|it| name.contains(it)));
-        let route = template.or_else(|| attribute(&PATH_KEYS)).or(path);
-        let [statement, system] =
-            [&STATEMENT_KEYS, &SYSTEM_KEYS].map(|keys| attribute(keys).unwrap_or_default());
+        let route = template.or_else(|| attribute(&semconv::URL_PATH)).or(path);
+        let statement = attribute(&semconv::DB_STATEMENT).unwrap_or_default();
+        let system = attribute(&semconv::DB_SYSTEM).unwrap_or_default();
         Self {
             peer: callee.map(TimedSpan::service_name).or_else(|| {
                 host.map(|name| ServiceName {
@@ -65,6 +62,7 @@ mod tests {
     fn credentials_are_not_part_of_the_peer() {
         for (key, value) in [
             ("url.full", "https://deploy:made/up@pay.example/v1"),
+            ("server.service.name", "deploy:made/up@pay.example"),
             ("server.address", "deploy:made/up@pay.example"),
         ] {
             let call = Span::default().with_attribute(key, value);

@@ -3,9 +3,8 @@
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use serde::Serialize;
-use takt_trace::services::tokens::{
-    INPUT_KEYS, OUTPUT_KEYS, SpanTokenUsage, deduplicate_token_counts,
-};
+use takt_model::semconv::{INPUT_TOKENS, OUTPUT_TOKENS};
+use takt_trace::services::tokens::{SpanTokenUsage, deduplicate_token_counts};
 
 use crate::span_tree::SpanTree;
 
@@ -29,7 +28,7 @@ pub(super) fn total_tokens(
             tree.parent(index).and_then(|it| nearest_report[it]),
         );
         let tokens =
-            [&INPUT_KEYS[..], &OUTPUT_KEYS].map(|keys| first_token_count(spans[index], keys));
+            [&INPUT_TOKENS[..], &OUTPUT_TOKENS].map(|keys| first_token_count(spans[index], keys));
         nearest_report[index] = parent;
         if tokens != [0; 2] {
             nearest_report[index] = Some(reports.len());
@@ -53,7 +52,7 @@ pub(super) fn total_tokens(
 
 /// Returns whether a span reports output tokens.
 pub(super) fn has_output_tokens(span: &Span) -> bool {
-    first_token_count(span, &OUTPUT_KEYS) > 0
+    first_token_count(span, &OUTPUT_TOKENS) > 0
 }
 
 fn first_token_count(span: &Span, keys: &[&str]) -> u64 {

@@ -10,6 +10,7 @@ use takt_test_spans::prelude::*;
 
 use super::*;
 use crate::decode::{DecodeLimits, Decoder};
+use crate::reorder;
 
 /// Builds a request in which nearly every OTLP field is set. It has no entity references or span types.
 fn full() -> ExportTraceServiceRequest {
@@ -203,9 +204,6 @@ proptest::proptest! {
 
 #[test]
 fn span_types_and_entity_references_survive_decoding_and_joining() {
-    use crate::decode::{DecodeLimits, Decoder};
-    use crate::reorder;
-
     let group = |entity: &str, id: u8, span_type: &str| {
         let resource = format!(
             r#"{{"entityRefs":[{{"schemaUrl":"u","type":"{entity}","idKeys":["a","b"],"descriptionKeys":["c"]}},{{"type":"host"}}]}}"#

@@ -1,53 +1,31 @@
-//! The attributes that the service model reads, in OpenTelemetry's current and earlier semantic conventions.
+//! The columns of the attributes that the service model reads.
 //!
-//! An attribute can have several keys. The model uses the first listed key that a span has.
+//! An attribute can have several keys, which [`semconv`] lists. The model uses the first one that a span has.
 
-use super::tokens::{INPUT_KEYS, MODEL_KEYS, OUTPUT_KEYS};
+use takt_model::semconv::{self, RpcStatus};
+
 use crate::{AttrTable, Column, KeyColumn, Projection, SpanColumns, SparseColumn, ValueRef};
 
-pub const NAMESPACE: &str = "service.namespace";
-/// The keys of a resource's environment, in order of preference.
-pub const ENVIRONMENT: &[&str] = &["deployment.environment.name", "deployment.environment"];
-pub(super) const VERSION: &[&str] = &["service.version"];
 pub(super) const EXCEPTION_KEYS: [&str; 3] = [
-    "exception.type",
-    "exception.message",
-    "exception.stacktrace",
-];
-
-const PEER_NAME: [&str; 2] = ["service.peer.name", "peer.service"];
-const HOST: [&str; 3] = ["server.address", "net.peer.name", "peer.hostname"];
-const AUTHORITY: [&str; 1] = ["http.host"];
-const SOCKET_ADDRESS: [&str; 5] = [
-    "network.peer.address",
-    "net.sock.peer.addr",
-    "net.peer.ip",
-    "peer.ipv4",
-    "upstream_address",
-];
-const RPC_SERVICE: [&str; 1] = ["rpc.service"];
-const DATABASE_NAME: [&str; 3] = ["db.namespace", "db.name", "db.redis.database_index"];
-const DESTINATION: [&str; 5] = [
-    "messaging.destination.template",
-    "messaging.destination.name",
-    "messaging.source.name",
-    "messaging.destination",
-    "message_bus.destination",
-];
-const ROUTING_KEY: [&str; 3] = [
-    "rabbitmq.destination.routing_key",
-    "messaging.rabbitmq.destination.routing_key",
-    "messaging.rabbitmq.routing_key",
+    semconv::EXCEPTION_TYPE,
+    semconv::EXCEPTION_MESSAGE,
+    semconv::EXCEPTION_STACKTRACE,
 ];
 
 /// The keys from which a database gets its name.
-pub const DATABASE_NAME_KEYS: &[&[&str]] = &[&DATABASE_NAME];
+pub const DATABASE_NAME_KEYS: &[&[&str]] = &[&semconv::DB_NAME, &semconv::REDIS_DATABASE];
 /// The keys from which a queue gets its name.
-pub const QUEUE_NAME_KEYS: &[&[&str]] = &[&DESTINATION, &ROUTING_KEY];
+pub const QUEUE_NAME_KEYS: &[&[&str]] = &[&semconv::DESTINATION, &semconv::ROUTING_KEY];
 /// The keys from which an external node gets its name, apart from those of URLs and IP addresses.
-pub const EXTERNAL_NAME_KEYS: &[&[&str]] = &[&PEER_NAME, &RPC_SERVICE, &HOST, &AUTHORITY];
+pub const EXTERNAL_NAME_KEYS: &[&[&str]] = &[
+    &semconv::CALLED_SERVICE,
+    &semconv::RPC_SERVICE,
+    &semconv::RPC_METHOD,
+    &semconv::SERVER_ADDRESS,
+    &semconv::HTTP_HOST,
+];
 /// The further keys from which an external node can get an IP address as its name.
-pub const IP_ADDRESS_KEYS: &[&[&str]] = &[&SOCKET_ADDRESS];
+pub const IP_ADDRESS_KEYS: &[&[&str]] = &[&semconv::SOCKET_ADDRESS];
 
 /// Defines [`SpanAttributes`] and the list of its keys from one table.
 macro_rules! span_attributes {
@@ -69,37 +47,52 @@ macro_rules! span_attributes {
 }
 
 span_attributes! {
-    peer_name: PEER_NAME,
-    host: HOST,
-    port: ["server.port", "net.peer.port", "peer.port"],
-    url: ["url.full", "http.url"],
-    authority: AUTHORITY,
-    socket_address: SOCKET_ADDRESS,
-    socket_port: ["network.peer.port", "net.sock.peer.port"],
-    rpc_service: RPC_SERVICE,
-    rpc_method: ["rpc.method"],
-    http_status: ["http.response.status_code", "http.status_code"],
-    grpc_status: ["rpc.grpc.status_code", "rpc.response.status_code", "grpc.status_code"],
-    error_type: ["error.type"],
-    is_error: ["error"],
-    proxy_flags: ["response_flags"],
-    sidecar_of: ["istio.canonical_service"],
-    database_system: ["db.system.name", "db.system"],
-    database_name: DATABASE_NAME,
-    database_operation: ["db.operation.name", "db.operation"],
-    queue_system: ["messaging.system"],
-    celery_action: ["celery.action"],
-    destination: DESTINATION,
-    is_temporary: ["messaging.destination.temporary", "messaging.source.temporary"],
-    is_anonymous: ["messaging.destination.anonymous", "messaging.source.anonymous"],
-    legacy_is_temporary: ["messaging.temp_destination"],
-    routing_key: ROUTING_KEY,
-    operation_type: ["messaging.operation.type"],
-    operation_name: ["messaging.operation", "messaging.operation.name"],
-    message_count: ["messaging.batch.message_count"],
-    input_tokens: INPUT_KEYS,
-    output_tokens: OUTPUT_KEYS,
-    model: MODEL_KEYS,
+    peer_name: semconv::CALLED_SERVICE,
+    host: semconv::SERVER_ADDRESS,
+    port: semconv::SERVER_PORT,
+    url: semconv::URL,
+    authority: semconv::HTTP_HOST,
+    socket_address: semconv::SOCKET_ADDRESS,
+    socket_port: semconv::SOCKET_PORT,
+    rpc_system: semconv::RPC_SYSTEM,
+    rpc_service: semconv::RPC_SERVICE,
+    rpc_method: semconv::RPC_METHOD,
+    rpc_status_code: semconv::RPC_STATUS,
+    http_status: semconv::HTTP_STATUS,
+    error_type: [semconv::ERROR_TYPE],
+    is_error: semconv::IS_ERROR,
+    proxy_flags: semconv::ENVOY_RESPONSE_FLAGS,
+    sidecar_of: semconv::ISTIO_SERVICE,
+    database_system: semconv::DB_SYSTEM,
+    database_name: semconv::DB_NAME,
+    redis_database: semconv::REDIS_DATABASE,
+    database_operation: semconv::DB_OPERATION,
+    queue_system: semconv::MESSAGING_SYSTEM,
+    celery_action: semconv::CELERY_ACTION,
+    destination: semconv::DESTINATION,
+    is_temporary: semconv::IS_TEMPORARY_DESTINATION,
+    is_anonymous: semconv::IS_ANONYMOUS_DESTINATION,
+    legacy_is_temporary: semconv::LEGACY_IS_TEMPORARY_DESTINATION,
+    routing_key: semconv::ROUTING_KEY,
+    operation_type: semconv::MESSAGING_OPERATION_TYPE,
+    operation_name: semconv::MESSAGING_OPERATION,
+    message_count: semconv::MESSAGE_COUNT,
+    input_tokens: semconv::INPUT_TOKENS,
+    output_tokens: semconv::OUTPUT_TOKENS,
+    model: semconv::LLM_MODEL,
+}
+
+impl SpanAttributes<'_> {
+    /// Returns the status of the remote call at `row`, if the span reports one.
+    pub(super) fn rpc_status(&self, row: u32) -> Option<RpcStatus> {
+        let system = || self.rpc_system.text(row);
+        self.rpc_status_code.0.iter().find_map(|key| {
+            match key.text(row).filter(|text| !text.is_empty()) {
+                Some(text) => Some(RpcStatus::from_text(text, system())),
+                None => Some(RpcStatus::from_number(key.integer(row)?, system())),
+            }
+        })
+    }
 }
 
 /// Returns the columns that the service model needs.
@@ -176,6 +169,15 @@ impl<'a> IndexedKey<'a> {
     fn text(&self, row: u32) -> Option<&'a str> {
         Some(self.column.strings.text(self.string.get(row)?))
     }
+
+    /// Returns the whole number at `row`. Also accepts strings and floats, which Zipkin and some exporters send.
+    #[inline]
+    fn integer(&self, row: u32) -> Option<i64> {
+        self.int.get(row).or_else(|| match self.text(row) {
+            Some(text) => text.parse().ok(),
+            None => self.column.float.get(row)?.to_string().parse().ok(),
+        })
+    }
 }
 
 /// One attribute that libraries report under different keys: the column of each key, in order of preference.
@@ -203,18 +205,10 @@ impl<'a> Attribute<'a> {
         keys.find_map(|key| key.text(row).filter(|text| !text.is_empty()))
     }
 
-    /// Returns the attribute's value at `row`, from the first key that has a non-negative whole number there. Also
-    /// accepts strings and floats, which Zipkin and some exporters send.
+    /// Returns the attribute's value at `row`, from the first key that has a non-negative whole number there.
     pub(super) fn number(&self, row: u32) -> Option<u64> {
-        self.0.iter().find_map(|key| {
-            if let Some(number) = key.int.get(row) {
-                return u64::try_from(number).ok();
-            }
-            match key.text(row) {
-                Some(text) => text.parse().ok(),
-                None => key.column.float.get(row)?.to_string().parse().ok(),
-            }
-        })
+        let mut keys = self.0.iter();
+        keys.find_map(|key| u64::try_from(key.integer(row)?).ok())
     }
 
     pub(super) fn is_true(&self, row: u32) -> bool {

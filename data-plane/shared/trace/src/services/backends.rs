@@ -1,23 +1,13 @@
 //! Identifies the database, queue or external server that a span calls. These backends send no spans, so only the
 //! attributes of the calling span describe them.
 
+use takt_model::semconv::system_name;
+
 use super::attributes::SpanAttributes;
 use super::names::{has_random_id, truncate_name};
 use super::urls::{url_parts, without_credentials};
 use super::{Node, NodeKind};
 
-/// Pairs of a system's earlier or informal name and its current one.
-const SYSTEM_NAMES: [(&str, &str); 9] = [
-    ("AmazonSQS", "aws_sqs"),
-    ("aws.sqs", "aws_sqs"),
-    ("aws_sns", "aws.sns"),
-    ("cosmosdb", "azure.cosmosdb"),
-    ("db2", "ibm.db2"),
-    ("dynamodb", "aws.dynamodb"),
-    ("mssql", "microsoft.sql_server"),
-    ("oracle", "oracle.db"),
-    ("postgres", "postgresql"),
-];
 /// The default ports of well-known systems. Libraries may omit a default port, so it is left out of server names, and
 /// one server gets one name.
 const DEFAULT_PORTS: [(&str, u64); 14] = [
@@ -153,19 +143,16 @@ fn split_port(address: &str) -> (&str, Option<u64>) {
     }
 }
 
-fn current_system_name(system: &str) -> &str {
-    let renamed = SYSTEM_NAMES.iter().find(|(earlier, _)| *earlier == system);
-    renamed.map_or(system, |(_, current)| current)
-}
-
 impl<'a> SpanAttributes<'a> {
     pub(super) fn database(&self, row: u32) -> Option<UninstrumentedBackend<'a>> {
         let system = self.database_system.text(row)?;
+        let name = self.database_name.text(row);
+        let name = name.or_else(|| self.redis_database.text(row));
         // Redis has numbered databases, and most libraries omit the default number.
-        let name = self.database_name.text(row).filter(|name| *name != "0");
+        let name = name.filter(|name| *name != "0");
         Some(UninstrumentedBackend {
             kind: NodeKind::Database,
-            system: Some(current_system_name(system)),
+            system: Some(system_name(system)),
             name,
             server: self.address(row),
         })
@@ -175,7 +162,7 @@ impl<'a> SpanAttributes<'a> {
     /// a queue.
     pub(super) fn peer(&self, row: u32) -> Option<UninstrumentedBackend<'a>> {
         let server = self.address(row);
-        let rpc_service = || self.rpc_service.text(row).filter(|_| server.is_none());
+        let rpc_service = || server.is_none().then(|| self.rpc_service_name(row))?;
         let name = self.peer_name.text(row).or_else(rpc_service);
         (name.is_some() || server.is_some()).then_some(UninstrumentedBackend {
             kind: NodeKind::External,
@@ -183,6 +170,12 @@ impl<'a> SpanAttributes<'a> {
             name,
             server,
         })
+    }
+
+    fn rpc_service_name(&self, row: u32) -> Option<&'a str> {
+        let from_method = || Some(self.rpc_method.text(row)?.rsplit_once('/')?.0);
+        let name = self.rpc_service.text(row).or_else(from_method);
+        name.filter(|name| !name.is_empty())
     }
 
     fn address(&self, row: u32) -> Option<Address<'a>> {
@@ -217,7 +210,7 @@ impl<'a> SpanAttributes<'a> {
             });
         system.or(name).map(|_| UninstrumentedBackend {
             kind: NodeKind::Queue,
-            system: system.map(current_system_name),
+            system: system.map(system_name),
             name: if is_temporary { Some(TEMPORARY) } else { name },
             server: None,
         })
@@ -262,9 +255,8 @@ impl<'a> SpanAttributes<'a> {
     pub(super) fn message_operation(&self, row: u32) -> Option<MessageOperation> {
         // The spans of AWS's SDKs name only the method of its API.
         let method = || {
-            self.queue_system
-                .text(row)
-                .and_then(|_| self.rpc_method.text(row))
+            self.queue_system.text(row)?;
+            self.rpc_method.text(row)?.rsplit('/').next()
         };
         let named = self
             .operation_type

@@ -1,6 +1,7 @@
 //! Finds the calls that made requests fail, and the spans in which failures began.
 
 use hashbrown::{HashMap, HashSet};
+use takt_model::semconv::RpcStatus;
 
 use super::attributes::SpanAttributes;
 use super::rejections::HTTP_DENIALS;
@@ -9,18 +10,18 @@ use super::tree::CallTree;
 use super::{CallFailureEffect, CallOutcome, ServiceCall, url_parts};
 use crate::SpanKind;
 
-/// gRPC's codes for a request that was wrong, or that its caller cancelled.
-const GRPC_DECLINED: [(u64, &str); 6] = [
-    (1, "CANCELLED"),
-    (3, "INVALID_ARGUMENT"),
-    (5, "NOT_FOUND"),
-    (6, "ALREADY_EXISTS"),
-    (9, "FAILED_PRECONDITION"),
-    (11, "OUT_OF_RANGE"),
+/// The statuses of a remote call whose request was wrong, or that its caller cancelled.
+const RPC_DECLINED: [RpcStatus; 6] = [
+    RpcStatus::Cancelled,
+    RpcStatus::InvalidArgument,
+    RpcStatus::NotFound,
+    RpcStatus::AlreadyExists,
+    RpcStatus::FailedPrecondition,
+    RpcStatus::OutOfRange,
 ];
 /// The HTTP statuses that a proxy returns if the callee does not answer.
 const HTTP_UNANSWERED: [u64; 3] = [502, 503, 504];
-const GRPC_UNANSWERED: [(u64, &str); 2] = [(4, "DEADLINE_EXCEEDED"), (14, "UNAVAILABLE")];
+const RPC_UNANSWERED: [RpcStatus; 2] = [RpcStatus::DeadlineExceeded, RpcStatus::Unavailable];
 /// Substrings of the error types that libraries report for a cancelled call.
 const CANCELLATIONS: [&str; 2] = ["Cancel", "Abort"];
 /// A call counts as cancelled by another call's failure only if it ends at most this many nanoseconds after that
@@ -53,32 +54,25 @@ impl SpanAttributes<'_> {
         flags.split(',').any(|it| it == CLIENT_DISCONNECTED)
     }
 
-    /// Returns whether the span's HTTP or gRPC status means that the request was wrong or cancelled, as 404 does, so
+    /// Returns whether the span's HTTP or RPC status means that the request was wrong or cancelled, as 404 does, so
     /// that the callee is not at fault.
     pub(super) fn has_caller_error_status(&self, row: u32) -> bool {
         let is_client_error =
             |status| (400..500).contains(&status) && HTTP_DENIALS.iter().all(|it| it.0 != status);
         self.http_status.number(row).is_some_and(is_client_error)
-            || self.has_grpc_code(row, &GRPC_DECLINED) == Some(true)
+            || self
+                .rpc_status(row)
+                .is_some_and(|it| RPC_DECLINED.contains(&it))
     }
 
-    /// Returns whether the span's HTTP or gRPC status shows that the callee responded. Statuses such as 503, which a
+    /// Returns whether the span's HTTP or RPC status shows that the callee responded. Statuses such as 503, which a
     /// proxy or the client can produce, do not.
     pub(super) fn has_response(&self, row: u32) -> bool {
         let status = self.http_status.number(row);
         status.is_some_and(|it| it > 0 && !HTTP_UNANSWERED.contains(&it))
-            || self.has_grpc_code(row, &GRPC_UNANSWERED) == Some(false)
-    }
-
-    /// Returns whether the span's gRPC status is one of `codes`, by number or by name. Returns `None` if the span has
-    /// no gRPC status.
-    fn has_grpc_code(&self, row: u32, codes: &[(u64, &str)]) -> Option<bool> {
-        let (number, name) = (self.grpc_status.number(row), self.grpc_status.text(row));
-        (number.is_some() || name.is_some()).then(|| {
-            codes
-                .iter()
-                .any(|it| Some(it.0) == number || Some(it.1) == name)
-        })
+            || self
+                .rpc_status(row)
+                .is_some_and(|it| !RPC_UNANSWERED.contains(&it))
     }
 }
 

@@ -2,8 +2,9 @@
 
 use hashbrown::HashMap;
 use serde::Serialize;
+use takt_model::semconv::{ENVIRONMENT, SERVICE_NAMESPACE, SERVICE_VERSION};
 
-use super::attributes::{Attribute, ENVIRONMENT, NAMESPACE, VERSION};
+use super::attributes::Attribute;
 use super::names::truncate_name;
 use crate::SpanColumns;
 
@@ -121,8 +122,9 @@ impl NodeTable {
 /// attributes such as the pod name share a node.
 pub(super) fn resource_nodes(spans: &SpanColumns, nodes: &mut NodeTable) -> Vec<u32> {
     let resources = &spans.resources;
-    let [namespace, environment, version] =
-        [&[NAMESPACE], ENVIRONMENT, VERSION].map(|keys| Attribute::new(&resources.attrs, keys));
+    let namespace = Attribute::new(&resources.attrs, &[SERVICE_NAMESPACE]);
+    let environment = Attribute::new(&resources.attrs, &ENVIRONMENT);
+    let version = Attribute::new(&resources.attrs, &[SERVICE_VERSION]);
 
     // Most resources repeat a node, and looking one up in `nodes` allocates its texts.
     let mut known = HashMap::new();

@@ -3,6 +3,7 @@
 use std::iter::successors;
 
 use hashbrown::HashSet;
+use takt_model::semconv::RpcStatus;
 
 use super::attributes::SpanAttributes;
 use super::requests::RequestClassification;
@@ -19,10 +20,10 @@ pub(super) const HTTP_DENIALS: [(u64, &str); 5] = [
     (408, "HTTP 408"),
     (429, "HTTP 429"),
 ];
-const GRPC_DENIALS: [(u64, &str); 3] = [
-    (7, "PERMISSION_DENIED"),
-    (8, "RESOURCE_EXHAUSTED"),
-    (16, "UNAUTHENTICATED"),
+const RPC_DENIALS: [RpcStatus; 3] = [
+    RpcStatus::PermissionDenied,
+    RpcStatus::ResourceExhausted,
+    RpcStatus::Unauthenticated,
 ];
 /// The number of spans that a sidecar can record above a request.
 const MAX_SIDECAR_SPANS: usize = 2;
@@ -72,11 +73,8 @@ pub(super) fn mark_rejections(
 fn denial_status(attributes: &SpanAttributes<'_>, row: u32) -> Option<&'static str> {
     let status = attributes.http_status.number(row);
     let http = HTTP_DENIALS.into_iter().find(|it| Some(it.0) == status);
-    let denial = http.or_else(|| {
-        let number = attributes.grpc_status.number(row);
-        let name = attributes.grpc_status.text(row);
-        let mut codes = GRPC_DENIALS.into_iter();
-        codes.find(|it| Some(it.0) == number || Some(it.1) == name)
-    });
-    denial.map(|(_, name)| name)
+    http.map(|(_, name)| name).or_else(|| {
+        let status = attributes.rpc_status(row)?;
+        RPC_DENIALS.contains(&status).then_some(status.name())
+    })
 }

@@ -10,31 +10,6 @@ use std::ops::Range;
 use super::attributes::SpanAttributes;
 use super::tree::CallTree;
 
-/// The attribute keys for an LLM call's input token count, from OpenTelemetry, OpenInference and the Vercel AI SDK, in
-/// order of preference.
-pub const INPUT_KEYS: [&str; 6] = [
-    "gen_ai.usage.input_tokens",
-    "gen_ai.usage.prompt_tokens",
-    "llm.token_count.prompt",
-    "ai.usage.inputTokens",
-    "ai.usage.promptTokens",
-    "ai.usage.tokens",
-];
-pub const OUTPUT_KEYS: [&str; 5] = [
-    "gen_ai.usage.output_tokens",
-    "gen_ai.usage.completion_tokens",
-    "llm.token_count.completion",
-    "ai.usage.outputTokens",
-    "ai.usage.completionTokens",
-];
-pub(super) const MODEL_KEYS: [&str; 5] = [
-    "gen_ai.request.model",
-    "gen_ai.response.model",
-    "llm.model_name",
-    "embedding.model_name",
-    "ai.model.id",
-];
-
 /// Maximum number of earlier spans that are checked for being the same LLM call as a given span. The limit keeps the
 /// work linear.
 const MAX_CANDIDATES: usize = 64;

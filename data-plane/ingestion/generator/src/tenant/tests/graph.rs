@@ -73,6 +73,29 @@ fn halves_meet_in_any_order_and_across_a_restart() {
 }
 
 #[test]
+fn every_spelling_of_the_peer_names_the_same_node() {
+    for key in takt_model::semconv::CALLED_SERVICE {
+        let mut world = World::new(&["processors=service-graphs-request"]);
+        let call = json!({ key: "bank", "client.service.name": "front" });
+        let query = json!({ key: "ledger", "db.system.name": "pg", "server.address": "db" });
+        let request = json!({ "server.service.name": "front", "client.service.name": "kiosk" });
+        world.send(
+            json!("front"),
+            [
+                half(Client, 1, call),
+                half(Client, 2, query),
+                half(Server, 0, request),
+            ],
+        );
+        world.wait(10);
+
+        for label in ["server=\"bank\"", "server=\"ledger\"", "client=\"kiosk\""] {
+            assert_eq!(world.sum(label), 1.0, "{key}: {label}");
+        }
+    }
+}
+
+#[test]
 fn credentials_do_not_name_a_node() {
     let mut world = World::new(&["processors=service-graphs-request"]);
     let peer = json!({ "peer.service": "https://deploy:made/up@pay.example" });
