@@ -17,6 +17,7 @@
 mod costs;
 mod recent;
 mod report;
+mod times;
 mod usage;
 
 use std::collections::BTreeMap;
@@ -43,6 +44,7 @@ pub use recent::RECENT_SPANS_FILE;
 pub use usage::Dimension;
 
 use costs::CostAttribution;
+use times::UsageTimes;
 use usage::{Usage, UsageKey};
 
 /// How long the meter remembers the last record that a sampler copied from a log. Within this time, a copy of an
@@ -126,6 +128,12 @@ struct MeterState {
     reported: Usage,
     /// Usage that is waiting for the next report.
     next: Usage,
+    /// When the usage in `reported` occurred.
+    #[serde(default)]
+    reported_times: UsageTimes,
+    /// When the usage in `next` occurred.
+    #[serde(default)]
+    next_times: UsageTimes,
 }
 
 impl MeterState {
@@ -236,8 +244,15 @@ impl Meter {
     /// Moves the unreported usage of `other` to this meter. Even after its final report, `other` can have such usage,
     /// because the ledger does not accept usage of tenants that it does not know yet.
     pub fn absorb_unreported_usage(&self, other: &Self, now: UnixNano) {
-        let left = std::mem::take(&mut other.0.counts.lock().next);
-        self.0.counts.lock().next.requeue_all(left, now);
+        let mut from = other.0.counts.lock();
+        let left = std::mem::take(&mut from.next);
+        let mut times = std::mem::take(&mut from.next_times);
+        drop(from);
+
+        let mut counts = self.0.counts.lock();
+        for (tenant, days) in left.into_tenants() {
+            counts.requeue(&tenant, days, times.remove(&tenant), now);
+        }
     }
 
     /// Saves the offset at which counting starts in a new log. Otherwise, after a crash, the meter would start at the
@@ -357,7 +372,6 @@ impl Meter {
         }
         counts.counted_at = record.received.0;
         if !counts
-            .next
             .add(&record.tenant, is_known, record.received, used)
         {
             self.0.metrics.unkept.inc();
@@ -400,7 +414,7 @@ impl Meter {
     fn add_usage(&self, tenant: &TenantId, view: &View, at: UnixNano, used: (UsageKey, u64)) {
         let is_known = view.tenants.contains_key(tenant);
         let mut counts = self.0.counts.lock();
-        if !counts.next.add(tenant, is_known, at, [used]) {
+        if !counts.add(tenant, is_known, at, [used]) {
             self.0.metrics.unkept.inc();
         }
     }

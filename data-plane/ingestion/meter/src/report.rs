@@ -81,7 +81,8 @@ impl Meter {
         let counts = self.0.counts.lock();
         view.tenants.iter().any(|(id, tenant)| {
             tenant.state != TenantState::Deleted
-                && (counts.reported.contains_tenant(id) || counts.next.contains_tenant(id))
+                && (counts.reported.contains_tenant(id.as_str())
+                    || counts.next.contains_tenant(id.as_str()))
         })
     }
 
@@ -103,7 +104,7 @@ impl Meter {
         loop {
             let (tenants, mut request) = {
                 let counts = self.0.counts.lock();
-                let (tenants, ranges) = counts.reported.next_report_batch();
+                let (tenants, ranges) = counts.next_report_batch(clock.now());
                 let request = PostUsageRequest {
                     command_id: String::new(),
                     source: counts.source.to_string(),
@@ -118,6 +119,13 @@ impl Meter {
             let request_epoch = request.epoch;
             let mut client = UsageServiceClient::new(replicas.current());
             let mut response = client.post_usage(request.clone()).await;
+            if response.as_ref().is_err_and(is_level_error) {
+                // While release 0.3.0 runs in the cluster, the ledger does not accept this field.
+                for range in &mut request.ranges {
+                    range.last_used_at = None;
+                }
+                response = client.post_usage(request.clone()).await;
+            }
             if response
                 .as_ref()
                 .is_err_and(|status| status.code() == Code::InvalidArgument)
@@ -125,6 +133,7 @@ impl Meter {
                 // Usage counted while the clock was ahead would block all reports until that day. Change only its time.
                 for range in &mut request.ranges {
                     range.used_at = range.used_at.min(clock.now().0);
+                    range.last_used_at = range.last_used_at.map(|at| at.min(clock.now().0));
                 }
                 response = client.post_usage(request).await;
             }
@@ -143,7 +152,8 @@ impl Meter {
                 // The ledger did not accept this tenant's usage, so move it to a later report, which assigns new
                 // ranges.
                 if response.unposted.iter().any(|part| part.tenant == tenant) {
-                    counts.next.requeue(&tenant, days, clock.now());
+                    let time = counts.reported_times.remove(&tenant);
+                    counts.requeue(&tenant, days, time, clock.now());
                 }
             }
         }
@@ -158,7 +168,7 @@ impl Meter {
     fn start_report(&self, number: usize, clock: &dyn Clock) {
         let mut counts = self.0.counts.lock();
         if counts.reported.is_empty() {
-            counts.reported = counts.next.take_due_for_report(number);
+            counts.fill_report(number);
             counts.epoch = self.next_report_epoch(counts.epoch, clock);
         }
     }
@@ -192,6 +202,12 @@ impl Meter {
         }
         saved.is_ok()
     }
+}
+
+/// Returns whether a report was rejected because some process does not support one of its fields.
+fn is_level_error(status: &Status) -> bool {
+    let why = status.get_details_error_info();
+    why.is_some_and(|why| ["MEMBER_LEVEL", "CONTROL_LEVEL"].contains(&why.reason.as_str()))
 }
 
 /// Returns the newest report epoch that the ledger knows for this meter, from the metadata of a rejection. An older
@@ -232,6 +248,46 @@ mod tests {
                 .insert("takt-current-epoch", self.0.into());
             Err(closed)
         }
+    }
+
+    /// A fake ledger in a cluster that still has an outdated node.
+    struct UpgradingLedger;
+
+    #[tonic::async_trait]
+    impl UsageService for UpgradingLedger {
+        async fn post_usage(
+            &self,
+            request: Request<PostUsageRequest>,
+        ) -> Result<Response<PostUsageResponse>, Status> {
+            let mut ranges = request.get_ref().ranges.iter();
+            if ranges.any(|range| range.last_used_at.is_some()) {
+                let outdated = ApiError::new(ErrorCode::Conflict, "MEMBER_LEVEL", "");
+                return Err(outdated.to_grpc_status());
+            }
+            Ok(Response::new(PostUsageResponse::default()))
+        }
+    }
+
+    #[tokio::test]
+    async fn usage_is_reported_during_an_upgrade() {
+        let dir = tempfile::tempdir().unwrap();
+        let meter = Meter::open(
+            &dir.path().join("usage.json"),
+            takt_journal::LogId(uuid::Uuid::nil()),
+            takt_journal::Offset(0),
+            &mut prometheus_client::registry::Registry::default(),
+        );
+        let clock = ManualClock::new(UnixNano::from_secs(1));
+        meter.add(
+            &TenantId::for_single_tenant_mode(),
+            &View::default(),
+            clock.now(),
+            (Dimension::QueriedBytes, 1),
+        );
+
+        let replicas = ReplicaSelector::new(vec![UsageServiceServer::new(UpgradingLedger)]);
+        meter.report_remaining(&replicas, &clock).await.unwrap();
+        assert_eq!(meter.0.metrics.reports.get(), 1);
     }
 
     #[tokio::test]

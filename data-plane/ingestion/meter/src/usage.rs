@@ -12,7 +12,7 @@ use takt_wire::takt::control::v1::UsageRange;
 use crate::costs::OVERFLOW;
 
 /// Seconds in a day. Days and billing months both use UTC, so no day spans two months.
-const DAY: u64 = 86_400;
+pub(crate) const DAY: u64 = 86_400;
 /// Limit on the number of tenants with recorded usage. At the limit, the meter discards the usage of any further tenant
 /// that the control plane does not know, because that tenant's name is probably made up.
 const MAX_UNKNOWN_TENANTS: usize = 100_000;
@@ -112,7 +112,7 @@ impl TryFrom<String> for UsageKey {
 #[serde(transparent)]
 pub(crate) struct Usage(BTreeMap<String, UsageByDay>);
 
-type UsageByDay = BTreeMap<u64, DayUsage>;
+pub(crate) type UsageByDay = BTreeMap<u64, DayUsage>;
 type DayUsage = BTreeMap<UsageKey, u64>;
 
 impl Usage {
@@ -158,8 +158,8 @@ impl Usage {
         true
     }
 
-    pub(crate) fn contains_tenant(&self, tenant: &TenantId) -> bool {
-        self.0.contains_key(tenant.as_str())
+    pub(crate) fn contains_tenant(&self, tenant: &str) -> bool {
+        self.0.contains_key(tenant)
     }
 
     /// Removes and returns the usage to send in the report with the number `report`. A tenant with many usage counters
@@ -203,10 +203,8 @@ impl Usage {
         }
     }
 
-    pub(crate) fn requeue_all(&mut self, other: Self, now: UnixNano) {
-        for (tenant, days) in other.0 {
-            self.requeue(&tenant, days, now);
-        }
+    pub(crate) fn into_tenants(self) -> impl Iterator<Item = (String, UsageByDay)> {
+        self.0.into_iter()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -281,6 +279,7 @@ fn to_usage_ranges(tenant: &str, days: &UsageByDay) -> Vec<UsageRange> {
                 to: *end,
                 quantity: *quantity,
                 used_at: UnixNano::from_secs(day * DAY).0,
+                last_used_at: None,
                 labels: counted.labels.clone(),
             });
         }
@@ -361,6 +360,7 @@ mod tests {
                 to: range.to,
                 quantity: range.quantity,
                 used_at: UnixNano(range.used_at),
+                last_used_at: None,
                 labels: range.labels,
             });
             let command = ledger::Command::PostUsage {

@@ -158,13 +158,12 @@ impl Alerts {
     }
 
     /// Gives the alerts in `found` the labels of their active alerts, if these differ only where
-    /// the rule uses `$value`. Otherwise each new value would restart `for`, or page again.
+    /// the rule prints `$value`. Otherwise each new value would restart `for`, or page again.
     fn keep_labels_with_values(&self, rule: &AlertRule, found: &mut BTreeMap<Labels, Alert>) {
-        let none = BTreeMap::new();
         let names: Vec<&str> = rule
             .labels
             .iter()
-            .filter(|(_, text)| text.expand(0.0, &none) != text.expand(f64::INFINITY, &none))
+            .filter(|(_, text)| text.prints_value())
             .map(|(name, _)| name.as_str())
             .collect();
         if names.is_empty() {

@@ -316,6 +316,21 @@ fn each_record_keeps_its_alert_whatever_the_causes_of_the_others() {
 }
 
 #[test]
+fn a_label_that_compares_the_value_follows_it() {
+    let severity = "{{ if gt $value 10.0 }}page{{ else }}ticket{{ end }}";
+    let rule = rule(&format!(r#","labels":{{"severity":"{severity}"}}"#));
+    let mut alerts = Alerts::default();
+    for (number, value, expected) in [(0, 1.0, "ticket"), (1, 20.0, "page")] {
+        let found = [series("a", value)];
+        alerts.evaluate(&rule, minute(number), &found).unwrap();
+
+        let labels = alerts.active().map(|(labels, _)| labels.as_map());
+        let severities = Vec::from_iter(labels.map(|labels| labels["severity"].as_str()));
+        assert_eq!(severities, [expected]);
+    }
+}
+
+#[test]
 fn a_value_in_a_label_neither_restarts_for_nor_pages_again() {
     let rule = rule(r#","for":"2m","labels":{"first":"{{ $value | humanize }}"}"#);
     let mut alerts = Alerts::default();
