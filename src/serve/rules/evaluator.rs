@@ -3,6 +3,7 @@
 //! A query changes no state. If a frontend fails, the ruler therefore runs the query itself.
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use takt_follower::Role;
 use takt_model::{Revision, TenantId, TimeRange};
 use takt_peers::{LocalOrPeer, Peer, Peers};
-use takt_query::QueryError;
+use takt_query::{QueryError, RequestContext};
 use takt_rules::{InstantSample, QueryEvaluator, RuleQueryError, Settings};
 use tokio::time::Instant;
 use tonic::Status;
@@ -108,6 +109,21 @@ impl RuleQueryEvaluator {
 impl QueryEvaluator for RuleQueryEvaluator {
     fn process_for(&self, tenant: &TenantId) -> Option<Arc<str>> {
         self.peer_for(tenant).map(|peer| peer.address)
+    }
+
+    fn is_sampled(&self, tenant: &TenantId) -> bool {
+        let view = self.frontend.executor.view();
+        view.sampling.may_have_weighted_spans(tenant)
+    }
+
+    async fn sampling_delay(&self, tenant: &TenantId) -> Result<Duration, RuleQueryError> {
+        let context = RequestContext::new(&self.frontend.executor);
+        let context = context.with_journal_wait(self.timeout / 2);
+        let delay = takt_query::sampling_delay(&context, slice::from_ref(tenant)).await;
+        delay.map_err(|error| match error {
+            QueryError::MissingData(reason) => RuleQueryError::Partial(reason),
+            error => RuleQueryError::Failed(Box::new(error)),
+        })
     }
 
     /// A query waits up to half of its remaining time for a lagging live store, because a rule

@@ -39,7 +39,7 @@ use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
 use takt_model::TenantId;
 use takt_peers::ShardSizes;
-use takt_recent::{SamplerLag, SamplerProgress, SamplerReader};
+use takt_recent::{SamplerLag, SamplerProgress, SamplerReader, UncopiedRecords};
 use takt_sampling::{ResumeOffsets, SamplingWindow, SpanCopyOffsets, TrafficStatsByTenant};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
@@ -125,6 +125,7 @@ pub struct Sampler {
     expired_decisions: AtomicU64,
     started_at: Instant,
     lag: watch::Sender<SamplerLag>,
+    uncopied: watch::Sender<UncopiedRecords>,
     /// The offset in the journal of arrivals up to which the meter has saved the tenants' usage.
     metered: AtomicU64,
     allowances: Arc<Mutex<PolicyTimeBudgets>>,
@@ -174,6 +175,7 @@ impl Sampler {
                 held: from.0,
             }),
             lag: watch::Sender::new(SamplerLag::new(backlog.lag())),
+            uncopied: watch::Sender::new(backlog.uncopied_records()),
             backlog: Mutex::new(backlog),
             admission: Arc::new(admission),
             round_memory: Semaphore::new(MAX_ROUNDS_BYTES),
@@ -202,6 +204,7 @@ impl Sampler {
             read: self.read.subscribe(),
             copied: self.copied.subscribe(),
             lag: self.lag.subscribe(),
+            uncopied: self.uncopied.subscribe(),
         };
         let log = Arc::clone(&self.deps.arrivals.log);
         SamplerHandle {
@@ -297,11 +300,12 @@ impl Sampler {
         Ok(())
     }
 
-    /// Changes the backlog, and publishes the resulting lag to queries.
+    /// Changes the backlog, and publishes its lag and its oldest records to queries.
     fn update_backlog(&self, change: impl FnOnce(&mut Backlog)) {
         let mut backlog = self.backlog.lock();
         change(&mut backlog);
         self.lag.send_modify(|lag| lag.update(backlog.lag()));
+        self.uncopied.send_replace(backlog.uncopied_records());
     }
 
     fn new_span_copier(&self, pass: SpanCopyPass) -> SpanCopier {

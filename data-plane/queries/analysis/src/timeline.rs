@@ -108,13 +108,13 @@ impl Steps {
             .min(self.count())
     }
 
-    /// Returns the steps of a request at the current time.
+    /// Returns the steps of a request at the time `now`.
     pub(crate) fn of_request(
-        context: &RequestContext,
         request: &TimelineRequest,
         history_minutes: u32,
+        now: UnixNano,
     ) -> Result<Self, InvalidRequest> {
-        Self::new(request.window, history_minutes, context.executor().now())
+        Self::new(request.window, history_minutes, now)
             .ok_or_else(|| InvalidRequest::message("the time range is too far in the future"))
     }
 }
@@ -407,7 +407,12 @@ pub(crate) async fn analyze_timeline<T: Send + 'static>(
     history_minutes: u32,
     analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
 ) -> Result<QueryResponse<T>, QueryError> {
-    let steps = Steps::of_request(context, request, history_minutes)?;
+    // Undecided traces would look like a loss of traffic. If a sampler is stalled, the counts say so.
+    let now = context.executor().now();
+    let delay = takt_query::sampling_delay(context, tenants).await;
+    let sampled_until = now.minus(delay.unwrap_or_default());
+
+    let steps = Steps::of_request(request, history_minutes, sampled_until)?;
     let query = ServiceReportQuery {
         selection: &ServiceSelection {
             environment: request.selection.environment.clone(),

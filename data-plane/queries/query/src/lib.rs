@@ -40,6 +40,7 @@ pub use executor::{DroppedSpanStores, Executor, ExecutorDeps};
 pub use operations::find::{FindRequest, FindResponse, find_value};
 pub use operations::querier_service::QuerierService;
 pub use operations::recent_service::RecentSpansService;
+pub use operations::sampling_delay::sampling_delay;
 pub use operations::scan;
 pub use operations::search::{SearchRun, plan_search, search};
 pub use operations::series::{

@@ -9,6 +9,7 @@ pub(crate) mod dropped;
 pub(crate) mod find;
 pub(crate) mod querier_service;
 pub(crate) mod recent_service;
+pub(crate) mod sampling_delay;
 pub mod scan;
 pub(crate) mod search;
 pub(crate) mod series;

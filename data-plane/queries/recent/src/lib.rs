@@ -18,7 +18,9 @@ use takt_peers::{JournalEpoch, Peers};
 use takt_trace::Segment;
 
 pub use rejections::{MAX_TRACES_PER_REQUEST, RejectedSpanLog, RejectionCounts};
-pub use sampler::{JournalEndReader, MAX_SAMPLER_LAG, SamplerLag, SamplerProgress, SamplerReader};
+pub use sampler::{
+    JournalEndReader, MAX_SAMPLER_LAG, SamplerLag, SamplerProgress, SamplerReader, UncopiedRecords,
+};
 
 /// Tells a query where to find the spans that are not yet in blocks. The default methods suit a single process.
 #[async_trait]
@@ -89,6 +91,15 @@ impl LaneReader {
             _ => self.kept.as_ref(),
         }
     }
+
+    /// Returns the [delay](SamplerReader::sampling_delay) with which the lane samples a tenant's spans.
+    pub async fn sampling_delay(&self, tenant: &TenantId) -> Duration {
+        let standby = self.kept.as_ref().and_then(|it| it.standby_sampler());
+        match self.sampler.as_ref().or(standby) {
+            Some(sampler) => sampler.sampling_delay(tenant).await,
+            None => Duration::ZERO,
+        }
+    }
 }
 
 /// Read-only access to a live store, which keeps spans in memory until they are written to a block.
@@ -107,6 +118,11 @@ pub trait LiveStoreReader: fmt::Debug + Send + Sync {
 
     /// Returns whether a trace has exceeded the tenant's `max_bytes_per_trace`.
     fn is_trace_oversized(&self, tenant: &TenantId, trace: TraceId) -> bool;
+
+    /// Returns the sampler that fills this store while it stands in for an unavailable one.
+    fn standby_sampler(&self) -> Option<&SamplerReader> {
+        None
+    }
 }
 
 /// A kind of usage by queries that is counted for billing.

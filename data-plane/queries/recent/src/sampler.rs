@@ -15,6 +15,8 @@ use tokio::time::{Instant, timeout};
 
 /// Maximum lag of a sampler before results are marked as partial. Sampling always adds some delay.
 pub const MAX_SAMPLER_LAG: Duration = Duration::from_secs(15);
+/// How long [`SamplerReader::sampling_delay`] waits for a sampler to read its newest records.
+const READ_WAIT: Duration = Duration::from_secs(1);
 
 /// Reports where a sampler's input journal ends, and how far the sampler is behind that end.
 #[async_trait]
@@ -34,6 +36,21 @@ pub struct SamplerProgress {
     /// The offsets in the sampler's input journal up to which it has copied spans to its output.
     pub copied: watch::Receiver<SpanCopyOffsets>,
     pub lag: watch::Receiver<SamplerLag>,
+    /// Includes a record before `read` does.
+    pub uncopied: watch::Receiver<UncopiedRecords>,
+}
+
+/// The ages of the oldest records that a sampler has read, but has not copied.
+#[derive(Debug, Clone, Copy)]
+pub struct UncopiedRecords {
+    /// The age of the oldest record whose usual wait has not ended, or whose copies are not written.
+    pub due_age: Option<Duration>,
+    /// The age of the oldest record that is uncopied, or may have spans of a trace that has waited
+    /// for its root span.
+    pub held_age: Option<Duration>,
+    /// The offset up to which the spans of such traces are copied.
+    pub held_offset: u64,
+    pub measured_at: Instant,
 }
 
 /// How much later than normal a sampler writes its copies. The lag grows until the next update.
@@ -131,12 +148,37 @@ impl SamplerReader {
     /// Waits until the sampler has read the spans that were acknowledged before this call, or has stopped. Returns
     /// false if `max_wait` passes first.
     pub async fn catch_up(&self, max_wait: Duration) -> bool {
-        let at_end = async {
-            let end = self.log.end().await;
-            let mut read = self.progress.read.clone();
-            let _or_stopped = read.wait_for(|read| *read >= end).await.is_ok();
+        timeout(max_wait, self.wait_until_read()).await.is_ok()
+    }
+
+    /// Waits until the sampler has read the spans that were acknowledged before this call. Returns
+    /// false if it stops first.
+    async fn wait_until_read(&self) -> bool {
+        let end = self.log.end().await;
+        let mut read = self.progress.read.clone();
+        read.wait_for(|read| *read >= end).await.is_ok()
+    }
+
+    /// Returns the age of the oldest spans of `tenant` that the sampler may still copy. It is zero
+    /// if all spans that were acknowledged before this call are copied.
+    ///
+    /// Traces that wait for their root span count only if the tenant has some.
+    pub async fn sampling_delay(&self, tenant: &TenantId) -> Duration {
+        let has_read_all = timeout(READ_WAIT, self.wait_until_read()).await == Ok(true);
+        // The window comes second, so that it knows of every span that these copies have skipped.
+        let uncopied = *self.progress.uncopied.borrow();
+        let held_offset = uncopied.held_offset;
+        let age = if self.window.lock().has_skipped_spans(tenant, held_offset) {
+            uncopied.held_age
+        } else {
+            uncopied.due_age
         };
-        timeout(max_wait, at_end).await.is_ok()
+
+        match age {
+            Some(age) => age + uncopied.measured_at.elapsed(),
+            None if has_read_all => Duration::ZERO,
+            None => self.lag(),
+        }
     }
 
     /// Returns whether a trace still waits for its sampling decision. Also returns the trace's last decision, if the

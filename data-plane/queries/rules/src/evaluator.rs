@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use takt_model::{TenantId, TimeRange};
 
@@ -14,6 +15,19 @@ pub trait QueryEvaluator: Send + Sync + 'static {
     fn process_for(&self, _tenant: &TenantId) -> Option<Arc<str>> {
         None
     }
+
+    /// Whether spans of `tenant` may be waiting for a sampling decision.
+    fn is_sampled(&self, tenant: &TenantId) -> bool;
+
+    /// Returns how long sampling delays the spans of `tenant`. A later query finds every kept span
+    /// that arrived at least this long before the call.
+    ///
+    /// # Errors
+    /// Fails if a sampler is stalled or unreachable.
+    fn sampling_delay(
+        &self,
+        tenant: &TenantId,
+    ) -> impl Future<Output = Result<Duration, RuleQueryError>> + Send;
 
     /// Evaluates `query` on the spans in `window`, including both ends.
     ///

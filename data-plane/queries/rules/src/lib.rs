@@ -28,6 +28,7 @@ mod query_permits;
 mod record;
 mod reload;
 mod ruler;
+mod sampling_wait;
 mod schedule;
 mod settings;
 mod snapshot;

@@ -25,6 +25,7 @@ use crate::failing_rules;
 use crate::group::RuleGroupState;
 use crate::metrics::Metrics;
 use crate::reload::{is_same_rule, reload_groups};
+use crate::sampling_wait::SamplingStatus;
 use crate::schedule::GroupSchedule;
 use crate::settings::Settings;
 use crate::state_store::{RuleGroupKey, RuleStateStore};
@@ -36,6 +37,8 @@ const FAILURE_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum clock difference between this ruler and the one that it takes over from. If a group's last evaluation lies
 /// further in the future, the group's saved state is discarded.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60);
+/// Maximum age of the evaluations that a sampled tenant's group makes up after a stall or a takeover.
+const MAX_CATCH_UP: Duration = Duration::from_mins(15);
 
 /// The dependencies of a ruler.
 #[derive(Debug)]
@@ -84,6 +87,9 @@ struct ScheduledRuleGroup {
     /// The latest scheduled time for which the group's alerts were resent without an evaluation. It limits such resends
     /// to one per interval.
     resent: UnixNano,
+    /// How far the group is behind its schedule because it has waited for sampling. This time makes
+    /// it skip no evaluations.
+    sampling_delay: Duration,
 }
 
 impl ScheduledRuleGroup {
@@ -95,7 +101,40 @@ impl ScheduledRuleGroup {
             timing,
             due,
             resent: UnixNano(0),
+            sampling_delay: Duration::ZERO,
         }
+    }
+
+    /// Schedules a group of a sampled tenant from its latest evaluation on. The previous ruler may
+    /// have postponed several later ones.
+    fn resume_after(&mut self, group: &RuleGroupState, now: UnixNano) {
+        let applied = group.rules().filter_map(|(_, rule)| rule.applied_until);
+        if let Some(latest) = applied.max() {
+            let from = latest.clamp(now.minus(MAX_CATCH_UP), now);
+            self.due = self.timing.round_down(from);
+            self.sampling_delay = now.since(self.due);
+        }
+    }
+
+    /// Schedules the next evaluation, or the same one again unless `sampling` was done. Returns the
+    /// number of skipped evaluations.
+    fn advance(&mut self, sampling: SamplingStatus, now: UnixNano) -> u64 {
+        if sampling == SamplingStatus::Done {
+            let undelayed = now.minus(self.sampling_delay);
+            let (due, missed) = self.timing.next_skipping_missed(self.due, undelayed);
+            self.due = due;
+            self.sampling_delay = self.sampling_delay.min(now.since(due));
+            return missed;
+        }
+
+        let oldest = self.timing.round_down(now.minus(MAX_CATCH_UP));
+        let mut missed = 0;
+        if sampling == SamplingStatus::Stalled && self.due < oldest {
+            missed = 1 + self.timing.next_skipping_missed(self.due, oldest).1;
+            self.due = oldest;
+        }
+        self.sampling_delay = now.since(self.due);
+        missed
     }
 }
 
@@ -133,24 +172,33 @@ impl<E: QueryEvaluator> Ruler<E> {
             let wait = term.time_until_next_wakeup(now);
             tokio::select! {
                 biased;
-                Some(key) = running.next() => term.finish_evaluation(&key),
+                Some((key, sampling)) = running.next() => term.finish_evaluation(&key, sampling),
                 () = sleep(wait) => {}
             }
         }
     }
 
+    /// Evaluates a group, unless its spans are still being sampled.
     async fn evaluate(
         &self,
         key: RuleGroupKey,
         timing: GroupSchedule,
         at: UnixNano,
-    ) -> RuleGroupKey {
-        let evaluation = AssertUnwindSafe(self.context.evaluate_group(&key, timing, at));
-        if evaluation.catch_unwind().await.is_err() {
+    ) -> (RuleGroupKey, SamplingStatus) {
+        let evaluation = async {
+            let sampling = self.context.wait_for_sampling(&key, at).await;
+            if sampling == SamplingStatus::Done {
+                self.context.evaluate_group(&key, timing, at).await;
+            }
+            sampling
+        };
+        let outcome = AssertUnwindSafe(evaluation).catch_unwind().await;
+        let sampling = outcome.unwrap_or_else(|_| {
             tracing::error!(tenant = %key.0, group = key.1, "a rule group evaluation panicked; the group keeps its previous state");
             self.context.resend_due_alerts(&key, timing);
-        }
-        key
+            SamplingStatus::Done
+        });
+        (key, sampling)
     }
 }
 
@@ -168,7 +216,8 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         let mut slots = BTreeMap::new();
         let discarded = board.activate_local_ruler(now, |key, shown, age| {
             let timing = GroupSchedule::new(shown.group.spec(), &evaluation_context.settings);
-            if age > evaluation_context.resend_policy(timing).valid_for {
+            let is_outdated = age > evaluation_context.resend_policy(timing).valid_for;
+            if is_outdated {
                 outdated.push(key.clone());
             }
 
@@ -182,7 +231,10 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
                 let timing = desired.get(key).map_or(timing, |it| {
                     GroupSchedule::new(&it.spec, &evaluation_context.settings)
                 });
-                let slot = ScheduledRuleGroup::new(timing, timing.round_down(now));
+                let mut slot = ScheduledRuleGroup::new(timing, timing.round_down(now));
+                if !is_outdated && evaluation_context.deps.evaluator.is_sampled(&key.0) {
+                    slot.resume_after(&shown.group, now);
+                }
                 slots.insert(key.clone(), slot);
             }
             is_kept
@@ -362,11 +414,11 @@ impl<'a, E: QueryEvaluator> ActiveRuler<'a, E> {
         waits.fold(VIEW_POLL_INTERVAL, Duration::min)
     }
 
-    fn finish_evaluation(&mut self, key: &RuleGroupKey) {
+    fn finish_evaluation(&mut self, key: &RuleGroupKey, sampling: SamplingStatus) {
         let now = self.context.now();
         if let Some(slot) = self.slots.get_mut(key) {
-            let (due, missed) = slot.timing.next_skipping_missed(slot.due, now);
-            (slot.due, slot.is_running) = (due, false);
+            slot.is_running = false;
+            let missed = slot.advance(sampling, now);
             self.context.deps.metrics.missed.inc_by(missed);
             if slot.is_changed {
                 self.apply_changes(&key.0, now);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use takt_journal::{LogBatch, Offset};
 use takt_model::UnixNano;
+use takt_recent::UncopiedRecords;
 use takt_sampling::{Settings, SpanCopyOffsets};
 use tokio::time::Instant;
 
@@ -107,6 +108,15 @@ impl Backlog {
             .unwrap_or_default()
             .saturating_sub(max_wait.max(wait));
         Some(self.completed_until.elapsed().max(due_lag).max(held_lag))
+    }
+
+    pub(super) fn uncopied_records(&self) -> UncopiedRecords {
+        UncopiedRecords {
+            due_age: self.age_of_first_record(Offset(self.copied.due)),
+            held_age: self.age_of_first_record(Offset(self.copied.held)),
+            held_offset: self.copied.held,
+            measured_at: Instant::now(),
+        }
     }
 
     fn age_of_first_record(&self, from: Offset) -> Option<Duration> {

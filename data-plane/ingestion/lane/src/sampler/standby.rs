@@ -115,4 +115,8 @@ impl LiveStoreReader for SampledSpans {
     fn is_trace_oversized(&self, tenant: &TenantId, trace: TraceId) -> bool {
         self.live.is_trace_oversized(tenant, trace)
     }
+
+    fn standby_sampler(&self) -> Option<&SamplerReader> {
+        Some(&self.sampler)
+    }
 }

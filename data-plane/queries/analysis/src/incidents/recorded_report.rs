@@ -26,7 +26,7 @@ impl IncidentReport {
         records: &IncidentRecords,
         detected: QueryResponse<&[Incident]>,
     ) -> Result<QueryResponse<Self>, QueryError> {
-        let steps = Steps::of_request(context, request, HISTORY_MINUTES)?;
+        let steps = Steps::of_request(request, HISTORY_MINUTES, context.executor().now())?;
         let (status, message) = status_and_message(&detected);
         let mut report = Self {
             start: steps.start_of(steps.history),

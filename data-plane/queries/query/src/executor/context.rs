@@ -43,6 +43,8 @@ pub struct RequestContext {
     fails_on_missing_data: bool,
     /// Whether a standby may serve the recent spans of an unavailable process.
     reads_standbys: bool,
+    /// Whether a snapshot of the recent spans reports how long sampling delays them.
+    measures_sampling_delay: bool,
     /// Whether the tenant pays for the bytes and the CPU time.
     is_billed: bool,
 }
@@ -89,6 +91,7 @@ impl RequestContext {
             cell_scope: CellScope::All,
             fails_on_missing_data: false,
             reads_standbys: true,
+            measures_sampling_delay: false,
             is_billed: true,
         }
     }
@@ -148,6 +151,11 @@ impl RequestContext {
     #[must_use]
     pub fn with_standbys(mut self, reads_standbys: bool) -> Self {
         self.reads_standbys = reads_standbys;
+        self
+    }
+
+    pub(crate) fn with_sampling_delay_measurement(mut self, measures: bool) -> Self {
+        self.measures_sampling_delay = measures;
         self
     }
 
@@ -243,6 +251,10 @@ impl RequestContext {
 
     pub(crate) fn reads_standbys(&self) -> bool {
         self.reads_standbys
+    }
+
+    pub(crate) fn measures_sampling_delay(&self) -> bool {
+        self.measures_sampling_delay
     }
 
     pub(crate) fn journal_wait(&self) -> Duration {

@@ -113,6 +113,7 @@ impl RecentSpansService {
         let trace_id = request.trace_id.as_slice().try_into().ok().map(TraceId);
         let context = RequestContext::new(&self.executor)
             .with_standbys(request.include_standby_samplers)
+            .with_sampling_delay_measurement(request.measure_sampling_delay)
             .with_journal_wait(Duration::from_nanos(request.wait_nanoseconds));
         let context = context
             .for_dropped_traces()

@@ -104,6 +104,9 @@ pub(crate) struct LaneProgress {
     is_caught_up: bool,
     /// Age of the last record read, if the lane is not caught up. Zero if unknown.
     lag: Duration,
+    /// Age of the oldest spans of the query's tenants that the lane's sampler may still copy. Zero
+    /// unless the query measures it and the lane is caught up.
+    pub(crate) sampling_delay: Duration,
 }
 
 impl LaneProgress {
@@ -236,6 +239,7 @@ pub(crate) async fn local_snapshot(
                 epoch: Some(JournalEpoch { log, term: 0 }),
                 is_caught_up: false,
                 lag: UNREAD_JOURNAL_LAG,
+                sampling_delay: Duration::ZERO,
             }),
     );
     snapshot_lanes(context, lanes, progress, tenants, trace_id).await
@@ -300,7 +304,7 @@ async fn snapshot_lanes(
 }
 
 /// Returns whether any of `tenants` uses sampling, or has used it.
-fn is_any_sampled(context: &RequestContext, tenants: &[TenantId]) -> bool {
+pub(crate) fn is_any_sampled(context: &RequestContext, tenants: &[TenantId]) -> bool {
     let view = context.executor().view();
     tenants
         .iter()
@@ -320,10 +324,18 @@ async fn lane_progress(
         (None, Some(live)) => (live.catch_up(context.journal_wait()).await, live.lag()),
         (None, None) => (true, Duration::ZERO),
     };
+
+    let mut sampling_delay = Duration::ZERO;
+    if is_caught_up && context.measures_sampling_delay() {
+        for tenant in tenants {
+            sampling_delay = sampling_delay.max(lane.sampling_delay(tenant).await);
+        }
+    }
     LaneProgress {
         epoch: lane.epoch.clone(),
         is_caught_up,
         lag,
+        sampling_delay,
     }
 }
 

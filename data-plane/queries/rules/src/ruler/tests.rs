@@ -13,6 +13,7 @@ mod alertmanagers;
 mod edits;
 mod failures;
 mod fairness;
+mod sampling;
 mod takeover;
 mod webhooks;
 mod world;

@@ -26,9 +26,9 @@ pub(super) struct SamplingDecisionCache {
     pub(super) unpersisted: DecisionsByTenant,
     pub(super) pending_restores: BTreeMap<TenantId, BTreeMap<TraceId, SamplingDecision>>,
     pub(super) rejected_restores: u64,
-    /// The highest [`SamplingDecision::held_until`] of any decision stored so far. No decided trace has skipped spans
-    /// at or after this log offset.
-    pub(super) held_until: u64,
+    /// The highest [`SamplingDecision::held_until`] of each tenant's decisions so far, unless it is 0. No decided trace
+    /// of the tenant has skipped spans at or after this log offset.
+    pub(super) held_until: BTreeMap<TenantId, u64>,
     /// Traces that were kept before their waiting time ended, and that adaptive rules had not counted yet when the
     /// sampler restarted.
     unfinished: BTreeMap<TenantId, BTreeSet<TraceId>>,
@@ -138,7 +138,10 @@ impl SamplingDecisionCache {
         let mut reviving = self.pending_restores.remove(tenant).unwrap_or_default();
         for &(trace, decision) in decisions {
             known.insert(trace, decision);
-            self.held_until = self.held_until.max(decision.held_until);
+            if decision.held_until > 0 {
+                let held_until = self.held_until.entry(tenant.clone()).or_default();
+                *held_until = decision.held_until.max(*held_until);
+            }
             match decision.timing {
                 DecisionTiming::Restoring => reviving.insert(trace, decision),
                 DecisionTiming::Due | DecisionTiming::Early | DecisionTiming::Restored => {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use takt_model::{TenantId, TraceId};
 
-use super::waiting::WaitingTraceBatch;
+use super::waiting::{WaitingTraceBatch, WaitingTraces};
 use super::{OneSecondOfRecords, SamplingRound, SamplingWindow};
 use crate::features::{RootSpanWait, TraceFeatures};
 
@@ -30,7 +30,18 @@ impl SamplingWindow {
     /// while the trace waits for a late root span, and copies them in that pass after the decision.
     #[must_use]
     pub fn skipped_spans_end_offset(&self) -> u64 {
-        self.cache.held_until
+        self.cache.held_until.values().max().copied().unwrap_or(0)
+    }
+
+    /// Returns whether a tenant may have skipped spans at or after the log offset `from`, because a
+    /// trace waits or has waited for its root span.
+    #[must_use]
+    pub fn has_skipped_spans(&self, tenant: &TenantId, from: u64) -> bool {
+        let is_holding =
+            |waiting: &WaitingTraces| waiting.batches.iter().any(|it| it.held_from.is_some());
+        let held_until = self.cache.held_until.get(tenant);
+        held_until.is_some_and(|end| *end > from)
+            || self.tenants.get(tenant).is_some_and(is_holding)
     }
 
     /// Stops extending the wait for a root span for traces that began before the offset `before`. The records of these

@@ -97,6 +97,7 @@ fn open_request(
         trace_id: trace_id.map(|id| id.0.to_vec()).unwrap_or_default(),
         standby_for: String::new(),
         include_standby_samplers: context.reads_standbys(),
+        measure_sampling_delay: context.measures_sampling_delay(),
     }
 }
 
@@ -184,6 +185,7 @@ fn decode_lane(lane: &proto::Lane) -> Option<LaneProgress> {
         epoch: Some(JournalEpoch { log, term }),
         is_caught_up: !lane.behind,
         lag: Duration::from_nanos(lane.lag_nanoseconds),
+        sampling_delay: Duration::from_nanos(lane.sampling_delay_nanoseconds),
     })
 }
 

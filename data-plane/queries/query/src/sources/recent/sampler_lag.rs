@@ -52,11 +52,12 @@ mod tests {
     use takt_peers::JournalEpoch;
     use takt_recent::{
         JournalEndReader, LiveStoreReader, SamplerLag, SamplerProgress, SamplerReader,
+        UncopiedRecords,
     };
     use takt_sampling::{SamplingWindow, Settings, SpanCopyOffsets, TrafficStatsByTenant};
     use takt_trace::Segment;
     use tokio::sync::watch;
-    use tokio::time::advance;
+    use tokio::time::{Instant, advance};
 
     use super::*;
 
@@ -112,10 +113,17 @@ mod tests {
             due: copied,
             held: copied,
         };
+        let uncopied = UncopiedRecords {
+            due_age: None,
+            held_age: None,
+            held_offset: copied.held,
+            measured_at: Instant::now(),
+        };
         let progress = SamplerProgress {
             read: watch::channel(Offset(read)).1,
             copied: watch::channel(copied).1,
             lag,
+            uncopied: watch::channel(uncopied).1,
         };
         let sampler = SamplerReader::new(Arc::new(Stub), Arc::new(Mutex::new(window)), progress);
         let log = JournalName {

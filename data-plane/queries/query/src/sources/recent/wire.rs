@@ -1,5 +1,7 @@
 //! Converts spans, trace summaries, label policies and the progress of lanes to and from `takt.query.v1` messages.
 
+use std::time::Duration;
+
 use takt_model::{BlockId, TraceId};
 use takt_policy::access_filter::VisibilityRule;
 use takt_policy::selector::Selector;
@@ -108,6 +110,7 @@ pub(super) fn decode_summary(summary: proto::Summary) -> TraceSummary {
 }
 
 pub(crate) fn encode_lane(lane: &LaneProgress) -> proto::Lane {
+    let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     proto::Lane {
         term: lane.epoch.as_ref().map_or(0, |it| it.term),
         log: lane
@@ -115,7 +118,8 @@ pub(crate) fn encode_lane(lane: &LaneProgress) -> proto::Lane {
             .map(ToString::to_string)
             .unwrap_or_default(),
         behind: !lane.is_caught_up,
-        lag_nanoseconds: u64::try_from(lane.lag.as_nanos()).unwrap_or(u64::MAX),
+        lag_nanoseconds: nanos(lane.lag),
+        sampling_delay_nanoseconds: nanos(lane.sampling_delay),
     }
 }
 

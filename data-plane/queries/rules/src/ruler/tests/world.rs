@@ -33,6 +33,9 @@ pub(super) struct Knobs {
     pub(super) at_once: usize,
     /// The tenants whose queries run in other processes, with the address of each.
     pub(super) processes: BTreeMap<String, Arc<str>>,
+    /// The delay of sampling, if the tenants are sampled.
+    pub(super) sampling_delay: Option<Duration>,
+    pub(super) is_sampler_stalled: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -46,6 +49,20 @@ pub(super) fn since(moment: UnixNano) -> u64 {
 impl QueryEvaluator for Told {
     fn process_for(&self, tenant: &TenantId) -> Option<Arc<str>> {
         self.0.lock().processes.get(tenant.as_str()).cloned()
+    }
+
+    fn is_sampled(&self, _tenant: &TenantId) -> bool {
+        self.0.lock().sampling_delay.is_some()
+    }
+
+    fn sampling_delay(
+        &self,
+        _tenant: &TenantId,
+    ) -> impl Future<Output = Result<Duration, RuleQueryError>> + Send {
+        let knobs = self.0.lock();
+        let delay = knobs.sampling_delay.filter(|_| !knobs.is_sampler_stalled);
+        let stalled = || RuleQueryError::Partial("the sampler is behind".to_owned());
+        std::future::ready(delay.ok_or_else(stalled))
     }
 
     async fn query_instant(
