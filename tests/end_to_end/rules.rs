@@ -160,7 +160,7 @@ namespace: ended
 groups:
   - name: jobs
     interval: 1s
-    query_window: 5m
+    query_window: 1h
     labels: { counted: end }
     rules:
       - alert: Errors
@@ -171,7 +171,7 @@ namespace: started
 groups:
   - name: jobs
     interval: 1s
-    query_window: 5m
+    query_window: 1h
     labels: { counted: start }
     rules:
       - alert: Errors
@@ -190,7 +190,7 @@ async fn a_job_that_is_longer_than_the_window_fires_a_rule_unless_it_counts_star
         let job = span(trace, 1).named(name).failed("timeout");
         job.between(began.0, end.0)
     };
-    let jobs = [job(1, "short", 1), job(2, "long", 360)];
+    let jobs = [job(1, "short", 1), job(2, "long", 2 * 3600)];
     server.send(encode([service("app", jobs)])).await.unwrap();
     server.settle().await.unwrap();
     set_rules(&server, &dir, JOB_RULES);

@@ -20,10 +20,6 @@ use takt_wire::tempopb::PartialStatus;
 
 use super::incidents;
 
-/// Windows up to this length count spans at their end by default. Longer ones miss few spans, and
-/// profit from rollups, which know only start times.
-const MAX_END_TIME_WINDOW: Duration = Duration::from_secs(15 * 60);
-
 /// The parts of a query frontend that rule queries use.
 #[derive(Debug, Clone)]
 pub(in crate::serve) struct RuleQueryRunner {
@@ -117,7 +113,7 @@ impl RuleQuery {
 /// averages over the window.
 fn instant_request(query: &str, window: TimeRange) -> MetricsRequest {
     MetricsRequest {
-        query: with_default_span_time(query, window),
+        query: with_default_span_time(query),
         step: window.end.0 - window.start.0 + 1,
         window,
         instant: true,
@@ -126,12 +122,11 @@ fn instant_request(query: &str, window: TimeRange) -> MetricsRequest {
     }
 }
 
-/// Makes a short window count spans when they end, unless `text` chooses a time itself. A span
-/// arrives after its end, so a window of start times never sees one that is longer than the window.
-fn with_default_span_time(text: &str, window: TimeRange) -> String {
-    let is_short = window.start >= window.end.minus(MAX_END_TIME_WINDOW);
+/// Makes a query count spans when they end, unless `text` chooses a time itself. A span arrives
+/// after its end, so a window of start times never sees one that is longer than the window.
+fn with_default_span_time(text: &str) -> String {
     match takt_traceql::parse(text) {
-        Ok(mut query) if is_short && query.hint(SPAN_TIME_HINT).is_none() => {
+        Ok(mut query) if query.hint(SPAN_TIME_HINT).is_none() => {
             query.hints.push(Hint {
                 name: SPAN_TIME_HINT.to_owned(),
                 value: Static::String("end".to_owned()),

@@ -345,6 +345,22 @@ impl QueryPlan {
         }
     }
 
+    /// Whether this is a metrics query that can count a block or stripe from a rollup with cells of
+    /// `minutes`, if that has the query's attributes.
+    pub(crate) fn can_use_rollups(&self, minutes: u32, meta: &BlockMeta) -> bool {
+        let Self::Metrics(metrics) = self else {
+            return false;
+        };
+        if let Some(counter) = &metrics.services {
+            let starts = meta.takt.starts;
+            return starts.is_some_and(|starts| counter.can_use_rollups(minutes, starts));
+        }
+        metrics.span_times(meta).is_some_and(|times| {
+            let mut plans = metrics.plans.iter();
+            plans.all(|plan| plan.can_use_rollups(minutes, times))
+        })
+    }
+
     /// Returns the span counter of a service report, or `None` for any other query.
     pub(crate) fn service_counter(&self) -> Option<&ServiceSpanCounter> {
         match self {

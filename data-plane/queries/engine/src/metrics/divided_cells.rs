@@ -27,7 +27,8 @@ impl MetricsPlan {
         let length = u64::from(minutes) * MINUTE;
         let has_one_edge_per_cell = step >= length && (end - start).is_multiple_of(step);
         // A scan of one cell would see only some spans of a trace, and underestimate the variance.
-        if !has_one_edge_per_cell || self.options.extrapolate {
+        // Nor can a scan by end time select the spans of a cell.
+        if !has_one_edge_per_cell || self.options.extrapolate || self.options.by_end_time {
             return None;
         }
 

@@ -3,7 +3,7 @@
 use takt_model::TimeRange;
 use takt_trace::Column;
 use takt_trace::rollup::steps_keep_cells_whole;
-use takt_trace::span_groups::SERVICE;
+use takt_trace::span_groups::{MINUTE, SERVICE};
 use takt_traceql::{Field, FieldKind, Intrinsic, MetricsFunction, Scope, SpansetExpr, Stage};
 
 use super::{MetricsPlan, SteppedTimeRange, referenced_fields};
@@ -41,12 +41,20 @@ impl MetricsPlan {
         fits.then(|| resource_attributes(fields))?
     }
 
-    /// Whether [`accumulate_rollup`](super::accumulate_rollup) can replace a scan of the spans that start within `starts`, given
+    /// Whether [`accumulate_rollup`](super::accumulate_rollup) can replace a scan of the spans that start within `times`, given
     /// a rollup with cells of `minutes` and with the [plan's attributes](Self::rollup_attributes).
+    ///
+    /// If the plan counts spans at their end, they must also end within `times`. A rollup knows only
+    /// their starts, so all of `times` must then lie in one step.
     #[must_use]
-    pub fn can_use_rollups(&self, minutes: u32, starts: TimeRange) -> bool {
-        self.steps_for_rollups(starts)
-            .is_some_and(|it| steps_keep_cells_whole(it.start, it.step, it.end, minutes, starts))
+    pub fn can_use_rollups(&self, minutes: u32, times: TimeRange) -> bool {
+        self.steps_for_rollups(times).is_some_and(|steps| {
+            if self.options.by_end_time {
+                !has_edge_within(steps, times)
+            } else {
+                steps_keep_cells_whole(steps.start, steps.step, steps.end, minutes, times)
+            }
+        })
     }
 
     /// Returns the plan's steps in a form in which each excludes its start, like a cell. Returns
@@ -60,13 +68,24 @@ impl MetricsPlan {
             (true, None) if starts.start.0 > 0 => (start, step),
             (true, None) => return None,
         };
-        // A confidence bound needs the exact variance of every step, and rollups count spans by
-        // their start.
-        let fits = self.options.bound.is_none()
-            && !self.options.by_end_time
-            && self.sample_fraction().is_none();
+        // A confidence bound needs the exact variance of every step.
+        let fits = self.options.bound.is_none() && self.sample_fraction().is_none();
         fits.then_some(SteppedTimeRange { start, end, step })
     }
+}
+
+/// Whether a step begins or ends within `times`, or before the end of their last minute. A rollup
+/// counts its last spans at the end of that minute.
+fn has_edge_within(steps: SteppedTimeRange, times: TimeRange) -> bool {
+    let within = times.start.0..times.end.0.div_ceil(MINUTE).saturating_mul(MINUTE);
+    let skipped = within
+        .start
+        .saturating_sub(steps.start)
+        .div_ceil(steps.step);
+    let next_edge = skipped
+        .saturating_mul(steps.step)
+        .saturating_add(steps.start);
+    within.contains(&steps.end) || (next_edge < steps.end && within.contains(&next_edge))
 }
 
 /// Returns the keys of `fields` without the service name, or `None` unless all are attributes of a span's own resource.

@@ -13,7 +13,12 @@ pub(super) struct SpanTimes<'a> {
 impl<'a> SpanTimes<'a> {
     pub(super) fn new(scan: &MetricsScan<'a>) -> Self {
         let columns = scan.evaluator.columns;
-        let by_end_time = scan.plan.options.by_end_time;
+        // The rows of a rollup have rounded durations, and its spans end in the step in which they start.
+        let is_rollup = scan
+            .weights
+            .as_ref()
+            .is_some_and(|it| !it.counts.is_empty());
+        let by_end_time = scan.plan.options.by_end_time && !is_rollup;
         Self {
             starts: &columns.start,
             durations: by_end_time.then_some(columns.duration.as_slice()),

@@ -103,3 +103,30 @@ async fn blocks_whose_spans_ended_before_the_range_are_not_read() {
     assert!(!process.reads().iter().any(|read| read.is_of_block()));
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn a_long_range_uses_rollups_unless_a_span_may_cross_its_edge() {
+    const HOUR: u64 = 3600;
+    let fixture = Fixture::open(Settings::default());
+    // Short spans that start in the ten minutes after `NOW`, and a job that ends two hours later.
+    let short = (1..=600).map(|number| span(&format!("a{number}"), 1).at(NOW + number, 10));
+    let mut spans = Vec::from_iter(short);
+    spans.push(span("2", 1).at(NOW + 1, 2 * HOUR * 1000));
+    fixture.store_spans(TenantId::SINGLE, &spans).await;
+    roll_up(&fixture).await;
+
+    for (start, end, expected, uses_rollup) in [
+        (NOW - HOUR - 10, NOW + 3 * HOUR - 10, 601.0, true),
+        (NOW - HOUR - 10, NOW + HOUR - 10, 600.0, false),
+        (NOW + HOUR - 10, NOW + 3 * HOUR - 10, 1.0, false),
+    ] {
+        for query in [COUNT, "{ } | histogram_over_time(duration)"] {
+            let process = fixture.start_process(Settings::default());
+            let api = pages_of(&process.executor);
+            assert_eq!(total(&api, query, start, end).await, expected, "{query}");
+            let has_scanned = process.reads().iter().any(|read| read.is_of_block());
+            assert_eq!(has_scanned, !uses_rollup, "{query} from {start} to {end}");
+        }
+    }
+    fixture.close().await;
+}

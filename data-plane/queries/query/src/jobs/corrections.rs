@@ -178,10 +178,7 @@ fn can_correct(
         if plan.service_counter().is_some() {
             return input.sources.rolled_up.contains(&meta.key()) || !plan.may_match_in(meta);
         }
-        meta.takt.starts.is_some_and(|starts| {
-            let mut plans = plan.metrics_plans().iter();
-            plans.all(|it| it.can_use_rollups(1, starts))
-        })
+        plan.can_use_rollups(1, meta)
     };
 
     current.len() == trace.stripes.len()

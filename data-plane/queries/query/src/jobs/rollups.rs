@@ -8,6 +8,7 @@
 //!   than its steps.
 //! - The spans of the [cells that a step divides](super::divided_cells), or the stripes with such
 //!   spans if that is cheaper.
+//! - If it counts spans at their end, the stripes whose spans may cross the edge of a step.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -235,14 +236,7 @@ pub(super) fn usable_tiers(rollups: &RollupSet, plan: &QueryPlan) -> Vec<RollupT
 
 /// Returns the smallest rollup of a block or stripe that can answer the query.
 fn choose_rollup(rollups: &RollupSet, meta: &BlockMeta, plan: &QueryPlan) -> Option<RollupTier> {
-    let starts = meta.takt.starts?;
-    let is_fine_enough = |tier: &RollupTier| match plan.service_counter() {
-        Some(counter) => counter.can_use_rollups(tier.minutes, starts),
-        None => {
-            let mut plans = plan.metrics_plans().iter();
-            plans.all(|it| it.can_use_rollups(tier.minutes, starts))
-        }
-    };
+    let is_fine_enough = |tier: &RollupTier| plan.can_use_rollups(tier.minutes, meta);
     let usable = usable_tiers(rollups, plan).into_iter();
     usable.filter(is_fine_enough).min_by_key(stored_size)
 }
