@@ -13,9 +13,9 @@ use takt_incidents::Incidents;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_query::request::MetricsRequest;
 use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
-use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
+use takt_rules::{IncidentQuery, InstantSample, Labels, RuleQueryError};
 use takt_trace::label::readable_label;
-use takt_traceql::{Hint, SPAN_TIME_HINT, Static};
+use takt_traceql::{Hint, MetricsExpr, MetricsFunction, QueryBody, SPAN_TIME_HINT, Static};
 use takt_wire::tempopb::PartialStatus;
 
 use super::incidents;
@@ -105,8 +105,33 @@ impl RuleQuery {
             value: series.value,
             annotations: BTreeMap::new(),
         });
+        if is_comparison(&self.expr) {
+            return Ok(sum_by_labels(samples));
+        }
         Ok(samples.collect())
     }
+}
+
+/// Whether a query calls `compare()`, which cannot be part of a larger expression.
+fn is_comparison(text: &str) -> bool {
+    takt_traceql::parse(text).is_ok_and(|query| match &query.body {
+        QueryBody::Metrics(MetricsExpr::Query(query)) => {
+            matches!(query.function, MetricsFunction::Compare(_))
+        }
+        _ => false,
+    })
+}
+
+/// Adds up the counts of the series that give the same labels. `compare()` has no groups that the
+/// query could merge, and no threshold that would have to apply first.
+fn sum_by_labels(samples: impl Iterator<Item = InstantSample>) -> Vec<InstantSample> {
+    let mut sums = BTreeMap::<Labels, InstantSample>::new();
+    for sample in samples {
+        sums.entry(Labels::from_attributes(&sample.labels))
+            .and_modify(|sum| sum.value += sample.value)
+            .or_insert(sample);
+    }
+    sums.into_values().collect()
 }
 
 /// Builds an instant metrics query that evaluates `query` over the whole `window` as a single step. Rates are thus

@@ -80,3 +80,67 @@ async fn values_that_give_the_same_label_are_one_series_before_the_threshold_app
     });
     notified.await.unwrap();
 }
+
+const SHARED_LABEL_RULES: &str = "
+groups:
+  - name: shop
+    interval: 1s
+    query_window: 5m
+    rules:
+      - alert: Grouped
+        expr: '{ } | count_over_time() by (span.db.name, span.db_name) > 1'
+        annotations: { count: '{{ $value }}' }
+      - alert: Compared
+        expr: '{ } | compare({ status = error })'
+        annotations: { count: '{{ $value }}' }
+";
+
+#[tokio::test]
+async fn attributes_that_give_the_same_label_name_are_one_series_also_in_a_comparison() {
+    let dir = directory();
+    let receivers = RulerReceivers::start().await;
+    let server = start(&dir, &receivers.config("")).await;
+
+    let rows = [
+        json!({ "db.name": "7" }),
+        json!({ "db.name": 7 }),
+        json!({ "db_name": "7" }),
+        json!({ "db.name": "a", "db_name": "b" }),
+        json!({ "db_name": "a;b" }),
+    ];
+    let end = SystemClock.now().minus(Duration::from_secs(30));
+    let spans = (1_u64..).zip(rows).map(|(trace, attributes)| {
+        let span = span(trace, 1).between(end.0 - 1, end.0);
+        span.with_attributes(json_attributes(attributes))
+    });
+    server.send(encode([service("app", spans)])).await.unwrap();
+    server.settle().await.unwrap();
+    set_rules(&server, &dir, SHARED_LABEL_RULES);
+
+    let expected = BTreeSet::from([
+        ["Grouped", "7", "3"],
+        ["Grouped", "a;b", "2"],
+        ["Compared", "7", "3"],
+        ["Compared", "a", "1"],
+        ["Compared", "b", "1"],
+        ["Compared", "a;b", "1"],
+        // The total of both attributes.
+        ["Compared", "nil", "6"],
+    ]);
+    let notified = eventually(TIMEOUT, || async {
+        let alerts = receivers.alertmanager.wait_for_alerts(1).await;
+        let found: BTreeSet<_> = alerts
+            .iter()
+            .filter_map(|alert| {
+                Some([
+                    alert["labels"]["alertname"].as_str()?,
+                    alert["labels"]["span_db_name"].as_str()?,
+                    alert["annotations"]["count"].as_str()?,
+                ])
+            })
+            .collect();
+        ensure!(found == expected, "{found:?}");
+        Ok(())
+    });
+    notified.await.unwrap();
+}
