@@ -3,6 +3,7 @@
 mod alertmanager;
 mod incidents;
 mod labels;
+mod sampling;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

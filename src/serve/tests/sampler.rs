@@ -242,6 +242,49 @@ async fn a_sampler_lags_during_an_outage_until_its_spans_are_copied() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_sampling_delay_is_the_age_of_the_oldest_uncopied_span() {
+    let cluster = Cluster::start(Duration::ZERO).await;
+    let process = cluster.start_sampler(None).await;
+    let reader = &process.sampler.reader;
+    let tenant = TenantId::for_single_tenant_mode();
+    assert_eq!(reader.sampling_delay(&tenant).await, Duration::ZERO);
+
+    cluster.send(&process, [span(1, 1)]).await;
+    sleep(5 * SECOND).await;
+    cluster.send(&process, [span(2, 1)]).await;
+    let delay = reader.sampling_delay(&tenant).await;
+    assert!((5 * SECOND..7 * SECOND).contains(&delay), "{delay:?}");
+
+    time_until(async || reader.sampling_delay(&tenant).await.is_zero()).await;
+    assert!(reader.has_copied_all_spans().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trace_that_waits_for_its_root_delays_only_its_own_tenant() {
+    let cluster = Cluster::start(Duration::ZERO).await;
+    let process = cluster.start_sampler(None).await;
+    let reader = &process.sampler.reader;
+    let tenant = TenantId::for_single_tenant_mode();
+    let child = |trace: u64| span(trace, 2).child_of(1).named("slow");
+
+    // The sampler learns from the first trace to hold the second.
+    cluster.send(&process, [child(1)]).await;
+    sleep(40 * SECOND).await;
+    cluster.send(&process, [span(1, 1)]).await;
+    sleep(5 * SECOND).await;
+    cluster.send(&process, [child(2)]).await;
+    sleep(25 * SECOND).await;
+
+    assert!(reader.sampling_delay(&tenant).await >= 25 * SECOND);
+    let other = TenantId::new("other").unwrap();
+    assert_eq!(reader.sampling_delay(&other).await, Duration::ZERO);
+
+    cluster.send(&process, [span(2, 1)]).await;
+    time_until(async || reader.sampling_delay(&tenant).await.is_zero()).await;
+    assert!(reader.has_copied_all_spans().await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_writer_whose_clock_is_behind_does_not_make_the_sampler_lag() {
     let cluster = Cluster::start(Duration::from_millis(30)).await;
     let process = cluster.start_sampler(None).await;
