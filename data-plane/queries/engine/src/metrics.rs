@@ -70,6 +70,7 @@ pub use sum::CompensatedSum;
 
 use std::collections::BTreeSet;
 
+use takt_model::TimeRange;
 use takt_trace::rollup::DurationPrecision;
 use takt_trace::{Column, Projection};
 use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, SPAN_TIME_HINT, Static};
@@ -83,6 +84,8 @@ pub struct MetricsPlan {
     query: MetricsQuery,
     /// The compiled pipeline, which selects the spans.
     filter: SearchPlan,
+    /// The start times of the spans that a plan by end time leaves to a rollup.
+    excluded_starts: Option<TimeRange>,
     interval: SteppedTimeRange,
     options: MetricsOptions,
     is_ranking: bool,
@@ -209,6 +212,7 @@ impl MetricsPlan {
         Ok(Self {
             query: query.clone(),
             filter,
+            excluded_starts: None,
             interval,
             options,
             is_ranking: false,

@@ -213,7 +213,7 @@ impl CompiledMetrics {
     /// Returns this query restricted to the steps that cover a block or stripe, or `None` unless
     /// all of its spans count within the query's time range.
     pub(crate) fn narrow_to(&self, meta: &BlockMeta) -> Option<Self> {
-        if self.services.is_some() {
+        if self.services.is_some() || self.excluded_starts().is_some() {
             return None;
         }
         let times = self.span_times(meta)?;
@@ -241,6 +241,18 @@ impl CompiledMetrics {
             exemplar_pages: self.exemplar_pages,
             services: None,
         })
+    }
+
+    /// Returns this query [without the spans](MetricsPlan::without_starts) that start within `starts`.
+    pub(crate) fn without_starts(&self, starts: TimeRange) -> Option<Self> {
+        let mut rest = self.with_interval(self.interval, self.options)?;
+        let plans = rest.plans.into_iter();
+        rest.plans = plans.map(|plan| plan.without_starts(starts)).collect();
+        Some(rest)
+    }
+
+    pub(crate) fn excluded_starts(&self) -> Option<TimeRange> {
+        self.plans.first()?.excluded_starts()
     }
 
     /// Whether the query can evaluate each span without the other spans of its trace.

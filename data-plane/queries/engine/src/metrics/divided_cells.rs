@@ -1,6 +1,6 @@
 //! Finds the cells of a rollup that the edge of a step divides, and the scans that replace them.
 
-use takt_model::TimeRange;
+use takt_model::{TimeRange, UnixNano};
 use takt_trace::rollup::round_up_minute;
 use takt_trace::span_groups::MINUTE;
 
@@ -20,14 +20,13 @@ pub struct DividedCells {
 impl MetricsPlan {
     /// Returns the cells of `minutes` that can have spans on both sides of the edge of a step, for
     /// spans that start within `starts`. Returns `None` if the plan cannot combine the other cells
-    /// with a scan.
+    /// with a scan, or counts spans at their end.
     #[must_use]
     pub fn divided_cells(&self, minutes: u32, starts: TimeRange) -> Option<DividedCells> {
         let SteppedTimeRange { start, end, step } = self.steps_for_rollups(starts)?;
         let length = u64::from(minutes) * MINUTE;
         let has_one_edge_per_cell = step >= length && (end - start).is_multiple_of(step);
         // A scan of one cell would see only some spans of a trace, and underestimate the variance.
-        // Nor can a scan by end time select the spans of a cell.
         if !has_one_edge_per_cell || self.options.extrapolate || self.options.by_end_time {
             return None;
         }
@@ -61,6 +60,40 @@ impl MetricsPlan {
             cells.add_intervals(cell_start.max(start), edge, cell_end.min(end), length);
         }
         Some(cells)
+    }
+
+    /// Returns the start times of the cells of `minutes` whose spans all end in the plan's only step,
+    /// given that the spans which start until `last_start` end before the step does. Returns `None`
+    /// unless the plan counts spans at their end, and can combine such cells with a scan.
+    #[must_use]
+    pub fn starts_of_inner_cells(&self, minutes: u32, last_start: UnixNano) -> Option<TimeRange> {
+        // As with divided cells, a scan of some spans of a trace would underestimate the variance.
+        if !self.options.by_end_time || self.options.extrapolate || self.interval.steps() > 1 {
+            return None;
+        }
+        let step = self.steps_for_rollups(TimeRange::ALL)?;
+        let length = u64::from(minutes) * MINUTE;
+        let after = step.start.checked_next_multiple_of(length)?;
+        let until = last_start.0.min(step.end) / length * length;
+        (after < until).then(|| TimeRange {
+            start: UnixNano(after + 1),
+            end: UnixNano(until),
+        })
+    }
+
+    /// Leaves out the spans of the [inner cells](Self::starts_of_inner_cells) with these `starts`.
+    #[must_use]
+    pub fn without_starts(self, starts: TimeRange) -> Self {
+        Self {
+            excluded_starts: Some(starts),
+            ..self
+        }
+    }
+
+    /// Returns the start times of the spans that the plan [leaves out](Self::without_starts).
+    #[must_use]
+    pub fn excluded_starts(&self) -> Option<TimeRange> {
+        self.excluded_starts
     }
 }
 

@@ -1,5 +1,7 @@
 //! The time at which a metrics query counts a span: its start, or its end.
 
+use takt_model::{TimeRange, UnixNano};
+
 use super::accumulate::MetricsScan;
 
 /// Reads the time that assigns each span to a step.
@@ -8,20 +10,17 @@ pub(super) struct SpanTimes<'a> {
     starts: &'a [u64],
     /// Set if spans count at their end.
     durations: Option<&'a [u64]>,
+    excluded_starts: Option<TimeRange>,
 }
 
 impl<'a> SpanTimes<'a> {
     pub(super) fn new(scan: &MetricsScan<'a>) -> Self {
         let columns = scan.evaluator.columns;
-        // The rows of a rollup have rounded durations, and its spans end in the step in which they start.
-        let is_rollup = scan
-            .weights
-            .as_ref()
-            .is_some_and(|it| !it.counts.is_empty());
-        let by_end_time = scan.plan.options.by_end_time && !is_rollup;
+        let by_end_time = scan.plan.options.by_end_time;
         Self {
             starts: &columns.start,
             durations: by_end_time.then_some(columns.duration.as_slice()),
+            excluded_starts: scan.plan.excluded_starts,
         }
     }
 
@@ -30,9 +29,12 @@ impl<'a> SpanTimes<'a> {
         self.durations.is_none().then_some(self.starts)
     }
 
+    /// Returns the time of a row. An excluded span gets a time after every step.
     pub(super) fn get(self, row: u32) -> u64 {
         let start = self.starts[row as usize];
+        let is_excluded = |starts: TimeRange| starts.contains(UnixNano(start));
         match self.durations {
+            Some(_) if self.excluded_starts.is_some_and(is_excluded) => u64::MAX,
             Some(durations) => start.saturating_add(durations[row as usize]),
             None => start,
         }

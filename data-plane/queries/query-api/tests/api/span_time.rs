@@ -3,9 +3,10 @@
 use axum::Router;
 use takt_model::TenantId;
 use takt_query::{QuerierService, Settings};
+use takt_trace::span_groups::mix_bits;
 use tonic::service::Routes;
 
-use crate::fixture::{Fixture, Span, ask_of, pages_of, span};
+use crate::fixture::{Fixture, Span, ask_of, pages_of, span, stripes_of};
 use crate::results::{instant_query, range_query};
 use crate::services::roll_up;
 
@@ -105,28 +106,58 @@ async fn blocks_whose_spans_ended_before_the_range_are_not_read() {
 }
 
 #[tokio::test]
-async fn a_long_range_uses_rollups_unless_a_span_may_cross_its_edge() {
-    const HOUR: u64 = 3600;
+async fn a_range_with_all_spans_of_a_block_reads_only_its_rollup() {
     let fixture = Fixture::open(Settings::default());
-    // Short spans that start in the ten minutes after `NOW`, and a job that ends two hours later.
     let short = (1..=600).map(|number| span(&format!("a{number}"), 1).at(NOW + number, 10));
     let mut spans = Vec::from_iter(short);
-    spans.push(span("2", 1).at(NOW + 1, 2 * HOUR * 1000));
+    spans.push(span("2", 1).at(NOW + 1, 7_200_000));
     fixture.store_spans(TenantId::SINGLE, &spans).await;
     roll_up(&fixture).await;
 
-    for (start, end, expected, uses_rollup) in [
-        (NOW - HOUR - 10, NOW + 3 * HOUR - 10, 601.0, true),
-        (NOW - HOUR - 10, NOW + HOUR - 10, 600.0, false),
-        (NOW + HOUR - 10, NOW + 3 * HOUR - 10, 1.0, false),
-    ] {
-        for query in [COUNT, "{ } | histogram_over_time(duration)"] {
-            let process = fixture.start_process(Settings::default());
-            let api = pages_of(&process.executor);
-            assert_eq!(total(&api, query, start, end).await, expected, "{query}");
-            let has_scanned = process.reads().iter().any(|read| read.is_of_block());
-            assert_eq!(has_scanned, !uses_rollup, "{query} from {start} to {end}");
+    let process = fixture.start_process(Settings::default());
+    let api = pages_of(&process.executor);
+    for query in [COUNT, "{ } | histogram_over_time(duration)"] {
+        assert_eq!(total(&api, query, NOW - 10, NOW + 10_790).await, 601.0);
+    }
+    assert!(!process.reads().iter().any(|read| read.is_of_block()));
+
+    assert_eq!(total(&api, COUNT, NOW - 10, NOW + 3590).await, 600.0);
+    assert_eq!(total(&api, COUNT, NOW + 3590, NOW + 10_790).await, 1.0);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_range_within_a_block_scans_only_the_stripes_whose_spans_may_cross_its_edges() {
+    // Each of 24 stripes covers half a minute, and has too many operations for a rollup of its own.
+    // Its spans take up to 50 seconds.
+    let fixture = Fixture::open(Settings::default());
+    let mut ends = Vec::new();
+    for stripe in 0..24_u64 {
+        let mut spans = Vec::new();
+        for n in 0..500 {
+            let id = format!("{:x}", mix_bits(1 + stripe * 500 + n));
+            let (second, millis) = (3601 + stripe * 30 + n % 30, 1 + 100 * n);
+            let named = span(&id, 1).named(&format!("operation-{}", n % 40));
+            spans.push(named.at(second, millis));
+            ends.push(1000 * second + millis);
         }
+        fixture.store_spans(TenantId::SINGLE, &spans).await;
+    }
+    let maintenance = fixture.maintenance(TenantId::SINGLE, stripes_of(500));
+    maintenance.merge_all_blocks().await;
+
+    // One process runs all queries, because its cache must tell the results of their jobs apart.
+    let process = fixture.start_process(Settings::default());
+    let query = format!("{COUNT} with (span_time=end)");
+    for (start, end) in [(3650, 4250), (3710, 4250), (3650, 4190)] {
+        let path = instant_query(&query, &format!("start={start}&end={end}"));
+        let body = process.get(&path).await.json();
+        let range = 1000 * start..=1000 * end;
+        let expected = ends.iter().filter(|it| range.contains(*it)).count();
+        let count = body["series"][0]["value"].as_f64();
+        assert_eq!(count, Some(expected as f64), "{start} to {end}");
+        let jobs = body["metrics"]["completedJobs"].as_u64().unwrap();
+        assert!(jobs <= 12, "{jobs} jobs from {start} to {end}");
     }
     fixture.close().await;
 }

@@ -70,9 +70,10 @@ async fn run_with_retries(
     let queriers = &context.executor().state().queriers;
     let mut left = context.settings().max_retries.max(1);
     // Run locally if the job reads dropped traces (queriers read only kept ones), or if its rollup is already in memory.
-    // A job with a label policy also runs here, because the protocol of queriers does not carry one.
+    // A job with a label policy or excluded start times also runs here, because the protocol of queriers carries neither.
     let is_here = context.kept_or_dropped() == KeptOrDropped::Dropped
         || job.rollup.is_some()
+        || matches!(&*job.plan, QueryPlan::Metrics(it) if it.excluded_starts().is_some())
         || context.span_mask(&job.meta.tenant).is_some();
     let mut at = queriers.least_loaded_querier(None).filter(|_| !is_here);
     if at.is_none()

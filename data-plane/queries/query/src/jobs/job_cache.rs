@@ -124,6 +124,12 @@ impl<'a> JobCacheEntry<'a> {
                     let length = rollup.omitted_length;
                     key = format!("without {length} {:?} {key}", rollup.omitted_minutes);
                 }
+                if let Some(starts) = job.rollup.as_ref().and_then(|it| it.only_starts) {
+                    key = format!("only {}..={} {key}", starts.start.0, starts.end.0);
+                }
+                if let Some(starts) = metrics.excluded_starts() {
+                    key = format!("except {}..={} {key}", starts.start.0, starts.end.0);
+                }
                 (key, skipped_steps)
             }
         };

@@ -8,7 +8,8 @@
 //!   than its steps.
 //! - The spans of the [cells that a step divides](super::divided_cells), or the stripes with such
 //!   spans if that is cheaper.
-//! - If it counts spans at their end, the stripes whose spans may cross the edge of a step.
+//! - If it counts spans at their end, the spans that [may cross](super::divided_cells) the edge of its
+//!   only step, or else the stripes with such spans.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use takt_block::rollup::{
 };
 use takt_block::{BlockKey, BlockMeta, Extent, StripeKey};
 use takt_engine::metrics::{accumulate_rollup, filter_rollup_rows};
-use takt_model::TimeRange;
+use takt_model::{TimeRange, UnixNano};
 use takt_store_reader::{PartitionReader, StoreReader};
 use takt_trace::rollup::{Rollup, round_up_minute};
 use takt_trace::span_groups::MINUTE;
@@ -51,6 +52,8 @@ pub(crate) struct EncodedRollup {
     pub(super) omitted_minutes: Vec<u32>,
     /// The length of those cells in minutes.
     pub(super) omitted_length: u32,
+    /// If set, scans count the cells outside these start times instead.
+    pub(super) only_starts: Option<TimeRange>,
     /// The stripes from which the job [subtracts](super::skipped_traces) marked rows or skipped
     /// traces, with those traces in sorted order.
     pub(crate) skipped: Vec<(Arc<BlockMeta>, Arc<Vec<TraceFingerprint>>)>,
@@ -64,16 +67,21 @@ impl EncodedRollup {
             detail,
             omitted_minutes: Vec::new(),
             omitted_length: 1,
+            only_starts: None,
             skipped: Vec::new(),
         }
     }
 
     /// Whether a span that starts at `start` is in an omitted cell.
     pub(super) fn omits(&self, start: u64) -> bool {
-        u32::try_from(start.div_ceil(MINUTE)).is_ok_and(|minute| {
+        let is_divided = u32::try_from(start.div_ceil(MINUTE)).is_ok_and(|minute| {
             let cell = round_up_minute(minute, self.omitted_length);
             self.omitted_minutes.binary_search(&cell).is_ok()
-        })
+        });
+        is_divided
+            || self
+                .only_starts
+                .is_some_and(|it| !it.contains(UnixNano(start)))
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -134,8 +142,9 @@ impl EncodedRollup {
             None => chunk_within(&self.counts, extent),
         };
         let mut rollup = reader.read_series(is_wanted, chunk, self.detail.as_deref())?;
-        let is_counted = |minute: u32| self.omitted_minutes.binary_search(&minute).is_err();
-        rollup.cells.retain(|(key, _)| is_counted(key.minute));
+        rollup
+            .cells
+            .retain(|(key, _)| !self.omits(key.minute_end()));
         Ok(end_with_block(rollup, meta))
     }
 }
