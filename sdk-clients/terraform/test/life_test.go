@@ -57,7 +57,7 @@ func apply(w *world) {
 	w.expect(actions{}, "plan")
 	w.contains(w.server(),
 		`"displayName":"The shop"`, `"team":"red"`, `TENANT_STATE_SUSPENDED`, `"ingestion.rate_limit_bytes":"5000000"`,
-		`CheckoutFails`, `group-0`, `group-1`, `group-2`, `group-3`, `\"keep_firing_for\":\"1h30m\"`,
+		`CheckoutFails`, `group-0`, `group-1`, `group-2`, `group-3`, `\"keep_firing_for\":\"1h30m\"`, `\"limit\":10000`,
 		`"aboveNs":"2000000000"`, `"values":["/a","/b"]`, `"toMinute":600`, `"maxBytesPerSecond":"20000"`, `"shadow":true`,
 		`"expiresAt":"7258118400000000000"`, `REDACTION_MODE_SPANS`, `STAMP_ACTION_OVERWRITE`, `"inactive":true`, `span.level`,
 		`"upTo":"500000000000"`, `"from":"2100-01-15"`, `PRICE_SCHEME_VOLUME`, `"included":"77"`, `"minimum":"5000000"`)

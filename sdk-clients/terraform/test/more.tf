@@ -19,7 +19,7 @@ resource "takt_rule_group" "defaults" {
   name         = "group-${count.index}"
   query_window = "120s"
   query_offset = "0s"
-  limit        = 10
+  limit        = count.index == 0 ? 0 : 10
   rules = [
     { record = "spans:rate", expr = "{ } | rate()", labels = {} },
     { alert = "Any", expr = "{ } | rate() > 0", for = "0s", keep_firing_for = "90m", labels = { severity = "page" } },

@@ -42,7 +42,7 @@ var ruleGroups = kind[ruleGroup]{
 		"interval":     optional.text("Time between evaluations, such as `1m`. Default: the server's setting."),
 		"query_window": optional.text("How far back a query looks. Default: one interval."),
 		"query_offset": optional.text("How far behind the current time the rules are evaluated. Default: the server's setting."),
-		"limit":        optional.count("Maximum number of series that a rule may produce."),
+		"limit":        optional.count("Maximum number of series that a rule may produce. 0 selects the highest possible limit."),
 		"labels":       optional.textMap("Labels to add to each rule that does not set them itself."),
 		"rules": required.objects("Rules, in evaluation order.", attributes{
 			"alert":           optional.text("Name of the alert. Set either `alert` or `record`."),
