@@ -133,6 +133,7 @@ impl QueryEvaluator for RuleQueryEvaluator {
         tenant: &TenantId,
         expr: &str,
         window: TimeRange,
+        alerting: &[String],
     ) -> Result<Vec<InstantSample>, RuleQueryError> {
         let began = Instant::now();
         let mut query = RuleQuery {
@@ -140,6 +141,7 @@ impl QueryEvaluator for RuleQueryEvaluator {
             expr: expr.to_owned(),
             start: window.start,
             end: window.end,
+            alerting_incidents: alerting.to_vec(),
             journal_wait: self.timeout / 2,
             external_url: self.external_url.to_string(),
         };

@@ -17,13 +17,15 @@ use takt_rules::{
 /// How much of the time before an incident its link shows.
 const SECONDS_BEFORE: u64 = 30 * 60;
 
-/// Returns a report with the incidents that `query` selects.
+/// Returns a report with the incidents that `query` selects. `alerting` has the IDs of those for
+/// which the rule already has alerts.
 pub(super) async fn find(
     context: &RequestContext,
     incidents: &Incidents,
     tenant: &TenantId,
     query: IncidentQuery<'_>,
     window: TimeRange,
+    alerting: &[String],
 ) -> Result<IncidentReport, RuleQueryError> {
     let failed = |error| RuleQueryError::Failed(Box::new(error));
     if query.filter.is_none() {
@@ -43,7 +45,7 @@ pub(super) async fn find(
         selection: ServiceSelection::default(),
         filter: query.filter.map(str::to_owned),
     };
-    let response = incidents.report_for_rule(context, slice::from_ref(tenant), &request);
+    let response = incidents.report_for_rule(context, slice::from_ref(tenant), &request, alerting);
     let response = response.await.map_err(failed)?;
     // An incident must be reported even if the traces that explain it cannot be read.
     if !response.message.is_detection_complete {

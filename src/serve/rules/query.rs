@@ -44,6 +44,9 @@ pub(super) struct RuleQuery {
     pub(super) expr: String,
     pub(super) start: UnixNano,
     pub(super) end: UnixNano,
+    /// The IDs of the incidents for which the rule has alerts. A ruler of release 0.3.0 sends none.
+    #[serde(default)]
+    pub(super) alerting_incidents: Vec<String>,
     /// How long the query waits for a lagging live store.
     pub(super) journal_wait: Duration,
     /// The URL at which users reach Takt, for links to incidents.
@@ -88,7 +91,9 @@ impl RuleQuery {
         if let Some(query) = IncidentQuery::parse(&self.expr) {
             let external_url = Url::parse(&self.external_url);
             let external_url = external_url.map_err(|it| RuleQueryError::Failed(Box::new(it)))?;
-            let report = incidents::find(context, records, &self.tenant, query, window).await?;
+            let alerting = &self.alerting_incidents;
+            let report = incidents::find(context, records, &self.tenant, query, window, alerting);
+            let report = report.await?;
             let page = incidents::page_url(&external_url, &self.tenant, query);
             return Ok(incidents::to_samples(&report, &page));
         }

@@ -4,8 +4,8 @@
 //! from them only what it cannot know. A reader with a label policy never learns that they exist.
 
 use takt_analysis::{
-    AcceptError, Acceptance, IncidentRecords, IncidentReport, MinorChanges, TimelineRequest,
-    find_incidents,
+    AcceptError, Acceptance, Incident, IncidentRecords, IncidentReport, MinorChanges,
+    TimelineRequest, find_incidents,
 };
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::{TenantId, UnixNano};
@@ -32,12 +32,15 @@ impl Incidents {
     ) -> Result<QueryResponse<IncidentReport>, QueryError> {
         let end = request.window.end.min(self.0.executor.now());
         let needed = end.minus(self.0.settings.interval * MAX_AGE_INTERVALS);
-        let report = self.find(context, tenants, request, needed, MinorChanges::Listed);
+        let report = self.find(context, tenants, request, needed, MinorChanges::Listed, &[]);
         Box::pin(report).await
     }
 
     /// Returns a report for an alerting rule, which must consider all spans of its time range.
     /// Call [`examine_until`](Self::examine_until) first, so that the records do.
+    ///
+    /// `alerting` has the IDs of the incidents for which the rule has alerts. They concern the
+    /// rule's filter, so they stay in the report until their records end.
     ///
     /// # Errors
     /// As [`find_incidents`].
@@ -46,9 +49,18 @@ impl Incidents {
         context: &RequestContext,
         tenants: &[TenantId],
         request: &TimelineRequest,
+        alerting: &[String],
     ) -> Result<QueryResponse<IncidentReport>, QueryError> {
         let needed = request.window.end;
-        Box::pin(self.find(context, tenants, request, needed, MinorChanges::Omitted)).await
+        let report = self.find(
+            context,
+            tenants,
+            request,
+            needed,
+            MinorChanges::Omitted,
+            alerting,
+        );
+        Box::pin(report).await
     }
 
     /// Reads the records if a round has begun since the time `needed`, and has seen the spans of
@@ -60,6 +72,7 @@ impl Incidents {
         request: &TimelineRequest,
         needed: UnixNano,
         minor_changes: MinorChanges,
+        alerting: &[String],
     ) -> Result<QueryResponse<IncidentReport>, QueryError> {
         let selects_spans = request.filter.is_some() || request.selection.environment.is_some();
         let is_enabled = self.0.settings.is_enabled;
@@ -69,9 +82,10 @@ impl Incidents {
         if selects_spans {
             let computed = find_incidents(context, tenants, request, minor_changes);
             let mut response = Box::pin(computed).await?;
-            if request.filter.is_none() || !response.message.incidents.is_empty() {
+            let has_incidents = !(response.message.incidents.is_empty() && alerting.is_empty());
+            if request.filter.is_none() || has_incidents {
                 match self.0.store.load(tenant).await {
-                    Ok(records) => add_to_selection(&mut response, &records, request),
+                    Ok(records) => add_to_selection(&mut response, &records, request, alerting),
                     Err(error) => warn_of_missing_records(&mut response, &error),
                 }
             }
@@ -172,15 +186,20 @@ fn recorded_tenant<'a>(context: &RequestContext, tenants: &'a [TenantId]) -> Opt
 }
 
 /// Adds what the records know to a report on some of the spans. The console selects an environment
-/// by default, and must not call it healthy while a long incident is open.
+/// by default, and must not call it healthy while a long incident is open. Nor must a rule with a
+/// filter, if the incident's ID is among those for which it is `alerting`.
 fn add_to_selection(
     response: &mut QueryResponse<IncidentReport>,
     records: &IncidentRecords,
     request: &TimelineRequest,
+    alerting: &[String],
 ) {
     let report = &mut response.message;
     report.identify(records);
-    if request.filter.is_none() && report.add_undetected_records(records, &request.selection) {
+    if request.filter.is_some() {
+        let is_alerting = |it: &Incident| it.id.as_ref().is_some_and(|id| alerting.contains(id));
+        report.add_undetected_records(records, &request.selection, is_alerting);
+    } else if report.add_undetected_records(records, &request.selection, |_| true) {
         let warning = "an incident is listed from its record, and may concern another environment";
         warn(response, warning.to_owned());
     }

@@ -206,7 +206,14 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         at: UnixNano,
     ) -> Result<Vec<RecordedSample>, RuleEvaluationError> {
         let range = timing.query_range(at);
-        let samples = self.query_samples(&key.0, &rule.expr, range).await?;
+        let alerting = self.deps.board.get(key).and_then(|entry| {
+            let (_, status) = entry.group.rules().nth(index)?;
+            Some(status.alerting_incidents())
+        });
+        let alerting = alerting.unwrap_or_default();
+        let samples = self
+            .query_samples(&key.0, &rule.expr, range, &alerting)
+            .await?;
         let tick = EvaluationTimes {
             at,
             window_end: range.end,
@@ -221,13 +228,17 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         tenant: &TenantId,
         expr: &str,
         range: TimeRange,
+        alerting: &[String],
     ) -> Result<Vec<InstantSample>, RuleEvaluationError> {
         let longest = self.deps.view.load().limits(tenant).max_metrics_duration;
         if !longest.is_zero() && range.end.since(range.start) > longest {
             return Err(RuleEvaluationError::WindowTooLong(longest));
         }
         let at_most = self.settings.evaluation_timeout;
-        let answer = self.deps.evaluator.query_instant(tenant, expr, range);
+        let answer = self
+            .deps
+            .evaluator
+            .query_instant(tenant, expr, range, alerting);
         match timeout(at_most, answer).await {
             Ok(answer) => Ok(answer?),
             Err(_) => Err(RuleEvaluationError::TimedOut(at_most)),

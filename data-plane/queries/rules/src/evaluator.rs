@@ -29,7 +29,8 @@ pub trait QueryEvaluator: Send + Sync + 'static {
         tenant: &TenantId,
     ) -> impl Future<Output = Result<Duration, RuleQueryError>> + Send;
 
-    /// Evaluates `query` on the spans in `window`, including both ends.
+    /// Evaluates `query` on the spans in `window`, including both ends. `alerting` has the IDs of
+    /// the recorded incidents for which the rule has alerts.
     ///
     /// # Errors
     /// Fails if the query fails or its result is partial.
@@ -38,6 +39,7 @@ pub trait QueryEvaluator: Send + Sync + 'static {
         tenant: &TenantId,
         query: &str,
         window: TimeRange,
+        alerting: &[String],
     ) -> impl Future<Output = Result<Vec<InstantSample>, RuleQueryError>> + Send;
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use takt_model::rules::{Rule, RuleGroup, RuleKind};
 use takt_model::{UnixNano, format_duration};
 
-use crate::alert::{AlertNotification, AlertSeries, Alerts, ResendPolicy};
+use crate::alert::{Alert, AlertNotification, AlertPhase, AlertSeries, Alerts, ResendPolicy};
 use crate::evaluator::{InstantSample, RuleQueryError};
 use crate::incidents::INCIDENT_ID;
 use crate::labels::Labels;
@@ -245,6 +245,17 @@ impl RuleStatus {
             applied_until: None,
             is_outdated: false,
         }
+    }
+
+    /// Returns the IDs of the recorded incidents for which the rule has unresolved alerts.
+    pub(crate) fn alerting_incidents(&self) -> Vec<String> {
+        let RuleState::Alerts(alerts) = &self.state else {
+            return Vec::new();
+        };
+        let is_active = |alert: &&Alert| !matches!(alert.phase, AlertPhase::Resolved { .. });
+        let active = alerts.0.values().filter(is_active);
+        let ids = active.filter_map(|alert| alert.annotations.get(INCIDENT_ID));
+        ids.cloned().collect()
     }
 }
 

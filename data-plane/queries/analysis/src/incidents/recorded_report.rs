@@ -124,18 +124,20 @@ impl IncidentReport {
     }
 
     /// Lists the open records that detection no longer finds ongoing, or takes for a part of an
-    /// accepted incident. They may concern spans that the report leaves out. Returns whether there
-    /// are any.
+    /// accepted incident. They may concern spans that the report leaves out. Lists only those for
+    /// which `is_wanted` returns true, and returns whether there are any.
     pub fn add_undetected_records(
         &mut self,
         records: &IncidentRecords,
         selection: &ServiceSelection,
+        is_wanted: impl Fn(&Incident) -> bool,
     ) -> bool {
         let undetectable = Vec::from_iter(records.beyond_detection(self.end));
         let open = records.incidents().filter(|it| {
             it.end.is_none() && (undetectable.contains(it) || self.is_hidden_by_acceptance(it))
         });
-        let open = Vec::from_iter(open.filter_map(|it| self.select(it, selection)));
+        let wanted = open.filter(|it| is_wanted(it));
+        let open = Vec::from_iter(wanted.filter_map(|it| self.select(it, selection)));
         let has_any = !open.is_empty();
 
         self.incidents

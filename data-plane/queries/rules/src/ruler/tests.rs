@@ -31,6 +31,20 @@ const HELD: &str =
 const RECORD: &str = r#"[{"name":"g","interval":"10s","rules":[{"record":"r","expr":"x"}]}]"#;
 
 #[tokio::test(start_paused = true)]
+async fn a_query_gets_the_incidents_for_which_its_rule_has_alerts() {
+    let told = present(0..25);
+    let id = (crate::INCIDENT_ID.to_owned(), "7".to_owned());
+    told.0.lock().annotations.extend([id]);
+    let world = World::start(ALERT, told);
+
+    for (second, is_alerting) in [(10, false), (20, true), (30, true), (40, false)] {
+        world.pass_to(second).await;
+        let expected = Vec::from_iter(is_alerting.then_some("7"));
+        assert_eq!(world.told.0.lock().alerting, expected, "{second}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn rules_are_asked_at_whole_multiples_of_their_interval() {
     let rules = r#"[{"name":"a","interval":"10s","rules":[{"alert":"A","expr":"x"},{"record":"r","expr":"y"}]},
                     {"name":"b","interval":"15s","query_offset":"5s","rules":[{"alert":"B","expr":"z"}]}]"#;

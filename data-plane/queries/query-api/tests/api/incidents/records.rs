@@ -4,15 +4,18 @@ mod storage;
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::{Extension, Router};
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
+use takt_analysis::TimelineRequest;
 use takt_incidents::{Frontends, Incidents};
 use takt_kit::{Clock as _, ManualClock};
-use takt_model::{TenantId, TraceId, UnixNano};
+use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
 use takt_policy::access_filter::{AccessFilter, Redaction, VisibilityRule};
 use takt_policy::selector::Selector;
+use takt_query::scan::ServiceSelection;
 use takt_query::{RequestContext, Settings};
 use takt_query_log::Erasure;
 use takt_store::Store;
@@ -138,6 +141,26 @@ impl Frontend {
         response.json()["incidents"].as_array().unwrap().clone()
     }
 
+    /// Returns the IDs of the ongoing incidents that a rule with a filter finds in the last hour.
+    async fn ids_for_filtered_rule(&self, alerting: &[String]) -> Vec<String> {
+        let end = self.context.executor().now();
+        let request = TimelineRequest {
+            window: TimeRange {
+                start: end.minus(Duration::from_hours(1)),
+                end,
+            },
+            selection: ServiceSelection::default(),
+            filter: Some("{ }".to_owned()),
+        };
+        let tenants = [TenantId::for_single_tenant_mode()];
+        let report = self
+            .incidents
+            .report_for_rule(&self.context, &tenants, &request, alerting);
+        let incidents = report.await.unwrap().message.incidents;
+        let ongoing = incidents.into_iter().filter(|it| it.end.is_none());
+        ongoing.map(|it| it.id.unwrap()).collect()
+    }
+
     async fn record(&self, id: &str) -> Value {
         let response = ask_of(&self.pages, &format!("/api/incidents/{id}")).await;
         assert_eq!(response.status, 200, "{}", response.text());
@@ -211,6 +234,25 @@ async fn a_fault_stays_an_incident_after_its_baseline_has_left_the_timeline() {
         assert_eq!(periods(&incidents), [(ONSET, Some(recovery))], "{fault:?}");
         world.fixture.close().await;
     }
+}
+
+#[tokio::test]
+async fn a_rule_with_a_filter_keeps_its_incident_until_the_record_ends() {
+    let world = World::new().await;
+    let (frontend, id) = world.open_incident().await;
+    let alerting = frontend.ids_for_filtered_rule(&[]).await;
+    assert_eq!(alerting, [id]);
+
+    for _ in 0..7 {
+        world.step(&frontend, 55, Health::Failing).await;
+    }
+    assert_eq!(frontend.ids_for_filtered_rule(&alerting).await, alerting);
+    // The record may concern other spans than those of a rule that has no alert for it.
+    assert!(frontend.ids_for_filtered_rule(&[]).await.is_empty());
+
+    world.step(&frontend, 4, Health::Healthy).await;
+    assert!(frontend.ids_for_filtered_rule(&alerting).await.is_empty());
+    world.fixture.close().await;
 }
 
 #[tokio::test]

@@ -36,6 +36,10 @@ pub(super) struct Knobs {
     /// The delay of sampling, if the tenants are sampled.
     pub(super) sampling_delay: Option<Duration>,
     pub(super) is_sampler_stalled: bool,
+    /// The annotations of the series.
+    pub(super) annotations: BTreeMap<String, String>,
+    /// The incidents that the ruler passed with its latest query.
+    pub(super) alerting: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -70,6 +74,7 @@ impl QueryEvaluator for Told {
         tenant: &TenantId,
         query: &str,
         window: TimeRange,
+        alerting: &[String],
     ) -> Result<Vec<InstantSample>, RuleQueryError> {
         let end = since(window.end);
         let takes = {
@@ -78,6 +83,7 @@ impl QueryEvaluator for Told {
                 .asked
                 .push((tenant.to_string(), query.to_owned(), end));
             assert!(!knobs.panics, "on purpose");
+            knobs.alerting = alerting.to_vec();
             knobs.now += 1;
             knobs.at_once = knobs.at_once.max(knobs.now);
             knobs.takes
@@ -93,7 +99,7 @@ impl QueryEvaluator for Told {
         let sample = InstantSample {
             labels,
             value: 1.0,
-            annotations: BTreeMap::new(),
+            annotations: knobs.annotations.clone(),
         };
         Ok(if found { vec![sample] } else { Vec::new() })
     }
