@@ -371,9 +371,7 @@ impl Meter {
             *counted_to = record.offset.0 + 1;
         }
         counts.counted_at = record.received.0;
-        if !counts
-            .add(&record.tenant, is_known, record.received, used)
-        {
+        if !counts.add(&record.tenant, is_known, record.received, used) {
             self.0.metrics.unkept.inc();
         }
     }
