@@ -3582,6 +3582,9 @@ pub struct DatedTerms {
     pub from: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub terms: ::core::option::Option<super::super::control::log::v1::Terms>,
+    /// ISO 4217 currency code of the rate card, and thus of the amounts in the terms.
+    #[prost(string, tag = "3")]
+    pub currency: ::prost::alloc::string::String,
 }
 /// A tenant's usage in one period.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -3572,7 +3572,7 @@ pub struct UsageRange {
     /// How much of the dimension lies in it.
     #[prost(uint64, tag = "5")]
     pub quantity: u64,
-    /// When it was used, in Unix nanoseconds: it decides the period. A range does not cross a month's end.
+    /// Time of the first use, in Unix nanoseconds. It decides the period. A range does not cross midnight (UTC).
     #[prost(fixed64, tag = "6")]
     pub used_at: u64,
     /// Whose it was within the tenant: values by the labels of its cost attribution. A month keeps 100 sets of labels for each
@@ -3582,6 +3582,9 @@ pub struct UsageRange {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Time of the last use, in Unix nanoseconds. If absent, it is `used_at`.
+    #[prost(fixed64, optional, tag = "8")]
+    pub last_used_at: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PostUsageResponse {

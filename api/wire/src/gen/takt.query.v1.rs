@@ -123,6 +123,10 @@ pub struct MetricsQuestion {
     pub exemplars: u32,
     #[prost(uint32, tag = "6")]
     pub max_groups: u32,
+    /// Whether quantiles and histograms without the `precise` hint count all values, instead of using Tempo's buckets.
+    /// Only release 0.3.0 leaves it unset.
+    #[prost(bool, tag = "8")]
+    pub wants_all_values: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RunResponse {
@@ -134,6 +138,9 @@ pub struct RunResponse {
     /// Whether the process knows `wants_split_roots`. Only release 0.3.0 leaves it unset.
     #[prost(bool, tag = "6")]
     pub has_split_roots: bool,
+    /// Whether the process knows `wants_all_values`. Only release 0.3.0 leaves it unset.
+    #[prost(bool, tag = "7")]
+    pub has_all_values: bool,
     #[prost(oneof = "run_response::Found", tags = "2, 3, 4")]
     pub found: ::core::option::Option<run_response::Found>,
 }
@@ -232,7 +239,7 @@ pub mod value {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetricsFound {
     /// One for each metrics query of the expression, from left to right.
-    /// With the `precise` hint an empty one follows, which release 0.3.0 requires.
+    /// With `precise=true` an empty one follows, which release 0.3.0 requires.
     #[prost(message, repeated, tag = "1")]
     pub accumulated: ::prost::alloc::vec::Vec<Accumulated>,
 }
@@ -714,6 +721,9 @@ pub struct OpenRequest {
     /// Whether the response may include the lanes with which the process stands in for unavailable Kafka samplers.
     #[prost(bool, tag = "6")]
     pub include_standby_samplers: bool,
+    /// Whether each lane reports its `sampling_delay_nanoseconds`, which can take a request to Kafka.
+    #[prost(bool, tag = "7")]
+    pub measure_sampling_delay: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OpenResponse {
@@ -754,6 +764,10 @@ pub struct Lane {
     /// How long ago the last record came that is read, where that is known.
     #[prost(uint64, tag = "4")]
     pub lag_nanoseconds: u64,
+    /// The age of the oldest spans of the request's tenants that the lane's sampler may still copy. It is set only on request,
+    /// and never by release 0.3.0.
+    #[prost(uint64, tag = "5")]
+    pub sampling_delay_nanoseconds: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Segment {

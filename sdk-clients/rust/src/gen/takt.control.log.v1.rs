@@ -1142,6 +1142,54 @@ pub struct JobLease {
 pub struct JobGivenUp {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobCalledOff {}
+/// The meaning of a number that counts millionths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum BillingUnit {
+    Unspecified = 0,
+    /// An amount, in millionths of a currency unit.
+    Amount = 1,
+    /// The price of one unit of usage, in millionths of a currency unit. It is often less than a cent.
+    Price = 2,
+    /// A tax rate, in parts per million.
+    TaxRate = 3,
+    /// An amount if the field's message names a currency, and otherwise bytes.
+    AmountOrBytes = 4,
+}
+impl BillingUnit {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "BILLING_UNIT_UNSPECIFIED",
+            Self::Amount => "BILLING_UNIT_AMOUNT",
+            Self::Price => "BILLING_UNIT_PRICE",
+            Self::TaxRate => "BILLING_UNIT_TAX_RATE",
+            Self::AmountOrBytes => "BILLING_UNIT_AMOUNT_OR_BYTES",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "BILLING_UNIT_UNSPECIFIED" => Some(Self::Unspecified),
+            "BILLING_UNIT_AMOUNT" => Some(Self::Amount),
+            "BILLING_UNIT_PRICE" => Some(Self::Price),
+            "BILLING_UNIT_TAX_RATE" => Some(Self::TaxRate),
+            "BILLING_UNIT_AMOUNT_OR_BYTES" => Some(Self::AmountOrBytes),
+            _ => None,
+        }
+    }
+}
+/// A value of a string field, and the feature level that introduces it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NameLevel {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub level: u32,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LedgerEvent {
     #[prost(
@@ -1239,7 +1287,7 @@ pub struct PostedUsage {
     /// Increases when the source restarts its offsets.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// The month (UTC) that the usage counts towards, and the day in that month on which its prices took effect.
+    /// The month (UTC) that the usage counts towards. Without `time`, also the day on which its prices took effect.
     #[prost(uint32, tag = "3")]
     pub period: u32,
     /// For late usage, the closed period that it would otherwise have counted towards.
@@ -1248,6 +1296,19 @@ pub struct PostedUsage {
     /// Usage, by dimension.
     #[prost(message, repeated, tag = "5")]
     pub lines: ::prost::alloc::vec::Vec<UsageLine>,
+    /// When the usage occurred. Absent if it was posted before all processes had release 0.4.0.
+    #[prost(message, optional, tag = "6")]
+    pub time: ::core::option::Option<UsageTime>,
+}
+/// The time in which usage occurred.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageTime {
+    /// Time of the first use, in Unix nanoseconds.
+    #[prost(fixed64, tag = "1")]
+    pub start: u64,
+    /// Time of the last use, in Unix nanoseconds.
+    #[prost(fixed64, tag = "2")]
+    pub end: u64,
 }
 /// Usage measured over a range of offsets.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1414,12 +1475,12 @@ pub struct Terms {
     /// Tax rate on usage, in parts per million. It also applies to usage paid from a prepaid credit or a commitment.
     #[prost(uint32, tag = "4")]
     pub tax_ppm: u32,
-    /// Start of service in Unix nanoseconds, if it falls within the first period. That period's minimum fee and included
-    /// quantities are prorated.
+    /// Start of the terms in Unix nanoseconds, if it falls within the first period. Earlier usage is billed under the
+    /// previous terms, or not at all. That period's minimum fee and included quantities are prorated.
     #[prost(fixed64, optional, tag = "5")]
     pub since: ::core::option::Option<u64>,
-    /// End of service, in Unix nanoseconds. No minimum fee or included quantities apply after it. Set when the tenant is
-    /// deleted.
+    /// End of service, in Unix nanoseconds. Later usage is not billed, and the minimum fee and included quantities are
+    /// prorated. Set when the tenant is deleted.
     #[prost(fixed64, optional, tag = "6")]
     pub until: ::core::option::Option<u64>,
     /// Name and address of the recipient of invoices. It can have several lines.
@@ -1773,9 +1834,33 @@ pub struct Book {
     /// What of the usage has labels.
     #[prost(message, repeated, tag = "16")]
     pub attributed: ::prost::alloc::vec::Vec<AttributedUsage>,
-    /// What of the usage was used after prices began within its period.
+    /// The usage without a time that occurred after prices began within its period.
     #[prost(message, repeated, tag = "17")]
     pub repriced: ::prost::alloc::vec::Vec<RepricedUsage>,
+    /// The usage whose time is known.
+    #[prost(message, repeated, tag = "18")]
+    pub timelines: ::prost::alloc::vec::Vec<UsageTimeline>,
+}
+/// One dimension's usage in one period, by time.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageTimeline {
+    #[prost(uint32, tag = "1")]
+    pub period: u32,
+    #[prost(string, tag = "2")]
+    pub dimension: ::prost::alloc::string::String,
+    /// Sorted by their start.
+    #[prost(message, repeated, tag = "3")]
+    pub slices: ::prost::alloc::vec::Vec<UsageSlice>,
+}
+/// A quantity, and the times of its first and last use.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageSlice {
+    #[prost(fixed64, tag = "1")]
+    pub start: u64,
+    #[prost(fixed64, tag = "2")]
+    pub end: u64,
+    #[prost(uint64, tag = "3")]
+    pub quantity: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RepricedUsage {
@@ -4198,14 +4283,6 @@ impl PartitionStanding {
             _ => None,
         }
     }
-}
-/// A value of a string field, and the feature level that introduces it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NameLevel {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "2")]
-    pub level: u32,
 }
 /// Facts after the first release; the first ones stand in `Event` itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
