@@ -72,7 +72,7 @@ async fn fill_omitted_terms(
     terms.since = terms.since.filter(|_| before.from == from);
     let begin = from
         .parse::<EffectiveDate>()
-        .map(|start| wanted.since.unwrap_or(start.period().start().0));
+        .map(|start| wanted.since.unwrap_or_else(|| start.period().start().0));
     terms.until = terms
         .until
         .filter(|until| begin.is_ok_and(|begin| *until > begin));

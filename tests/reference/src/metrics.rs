@@ -289,27 +289,7 @@ fn group_series(
         }
         MetricsFunction::AvgOverTime(of) => one("avg_over_time", measured(of, mean)),
         MetricsFunction::QuantileOverTime(of, quantiles) => {
-            let values = values_per_bucket(spans, |span| match buckets {
-                Buckets::Takt => span.rounded_value(of),
-                Buckets::Tempo => span.histogram_bucket(of, buckets),
-            });
-            if values.is_empty() {
-                return Vec::new();
-            }
-            let sample = |q: f64, stamp: u64| match (values.get(&stamp), buckets) {
-                (Some(all), Buckets::Takt) => Some((stamp, quantile::nearest_rank(q, all))),
-                (Some(all), Buckets::Tempo) => Some((stamp, quantile::tempo_estimate(q, all))),
-                (None, Buckets::Takt) => None,
-                (None, Buckets::Tempo) => Some((stamp, 0.0)),
-            };
-            let of_one = |q: &f64| Series {
-                labels: with_label(&labels, "p", *q),
-                samples: interval
-                    .bucket_ends()
-                    .filter_map(|stamp| sample(*q, stamp))
-                    .collect(),
-            };
-            quantiles.iter().map(of_one).collect()
+            quantile_series(of, quantiles, &labels, spans, interval, buckets)
         }
         MetricsFunction::HistogramOverTime(of) => {
             let mut by_bucket: BTreeMap<u64, Vec<&BucketedSpan<'_, '_>>> = BTreeMap::new();
@@ -326,6 +306,37 @@ fn group_series(
         }
         MetricsFunction::Compare(_) => unreachable!("has no groups"),
     }
+}
+
+fn quantile_series(
+    of: &Field,
+    quantiles: &[f64],
+    labels: &Labels,
+    spans: &[&BucketedSpan<'_, '_>],
+    interval: Interval,
+    buckets: Buckets,
+) -> Vec<Series> {
+    let values = values_per_bucket(spans, |span| match buckets {
+        Buckets::Takt => span.rounded_value(of),
+        Buckets::Tempo => span.histogram_bucket(of, buckets),
+    });
+    if values.is_empty() {
+        return Vec::new();
+    }
+    let sample = |q: f64, stamp: u64| match (values.get(&stamp), buckets) {
+        (Some(all), Buckets::Takt) => Some((stamp, quantile::nearest_rank(q, all))),
+        (Some(all), Buckets::Tempo) => Some((stamp, quantile::tempo_estimate(q, all))),
+        (None, Buckets::Takt) => None,
+        (None, Buckets::Tempo) => Some((stamp, 0.0)),
+    };
+    let of_one = |q: &f64| Series {
+        labels: with_label(labels, "p", *q),
+        samples: interval
+            .bucket_ends()
+            .filter_map(|stamp| sample(*q, stamp))
+            .collect(),
+    };
+    quantiles.iter().map(of_one).collect()
 }
 
 fn with_label(labels: &Labels, name: &str, value: f64) -> Labels {

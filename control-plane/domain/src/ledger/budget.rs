@@ -156,7 +156,7 @@ fn extrapolate_to_month_end(
     // The days before a customer's start say nothing about its rate of usage.
     let service_start = book.service_periods(period).first().map(|it| it.time.start);
     let start = service_start.filter(|start| *start <= now);
-    let start = start.unwrap_or(period.start());
+    let start = start.unwrap_or_else(|| period.start());
     let passed = now.since(start);
     if passed < FORECAST_AFTER {
         return None;

@@ -64,7 +64,7 @@ impl TenantLedger {
         &self,
     ) -> impl Iterator<Item = (BillingPeriod, &BillingTerms, Range<UnixNano>)> {
         let start_of = |from: BillingPeriod, terms: &BillingTerms| {
-            let since = terms.since.unwrap_or(from.start());
+            let since = terms.since.unwrap_or_else(|| from.start());
             // A tenant that is deleted before its next terms begin has them end earlier than they start.
             let start = since.min(terms.until.unwrap_or(UnixNano::MAX));
             start.max(from.start())

@@ -146,8 +146,9 @@ impl RollupReader {
         let chunks = self.chunks.iter().map(|chunk| ChunkExtents {
             series: chunk.series.clone(),
             cells: next_frame(&mut cells_end, chunk.cell_bytes),
-            histograms: Some(next_frame(&mut histograms_end, chunk.histogram_bytes))
-                .filter(|_| self.needs_histograms),
+            histograms: self
+                .needs_histograms
+                .then(|| next_frame(&mut histograms_end, chunk.histogram_bytes)),
         });
         chunks
             .filter(|chunk| chunk.series.clone().any(is_wanted))

@@ -183,10 +183,6 @@ fn from_ordered(ordered: i64) -> f64 {
 }
 
 /// Returns the base-2 logarithm of `number`, rounded up (1 to 63), or 0 for numbers below two.
-#[expect(
-    clippy::cast_possible_truncation,
-    reason = "only the exponent is taken, which is at most 63"
-)]
 fn log2_bucket(number: i64) -> u32 {
     // Use the exponent of a float, because counting leading zeros is slow if the build target lacks
     // an instruction for it. Clearing the bit below the highest set bit prevents the conversion

@@ -26,7 +26,7 @@ const HOUR: u64 = 60 * MINUTE;
 const WHOLE: (u64, u64, u64) = (WITHIN - HOUR, WITHIN + HOUR, MINUTE);
 
 /// Queries that can use rollups.
-const QUERIES: [&str; 11] = [
+const QUERIES: [&str; 12] = [
     "{ } | rate()",
     "{ } | count_over_time() by (resource.service.name, name, kind, status)",
     "{ status = error } | { kind != client } | rate() by (name)",

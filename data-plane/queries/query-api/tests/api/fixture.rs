@@ -2,6 +2,7 @@
 
 mod cluster;
 mod maintenance;
+mod policies;
 mod process;
 mod random;
 
@@ -509,6 +510,14 @@ impl Fixture {
         source
             .live
             .release_sealed_segment(&spec.tenant, segment.target_block().unwrap());
+    }
+
+    /// Gives a tenant a sampling policy. No sampler runs: tests put spans where one would have put them.
+    pub(crate) async fn sample(&self, tenant: &str) {
+        self.view.publish(View {
+            sampling: policies::half_of(tenant).await,
+            ..View::default()
+        });
     }
 
     /// Deletes all blocks of the tenant, and publishes a view in which a redaction has just finished.

@@ -125,9 +125,8 @@ impl RecentSpansService {
             catalogue_updates,
             trace,
         } = take_snapshot(&context, &request.standby_for, &tenants, trace_id).await?;
-        let first = tenants.first().cloned();
-        let tenant = first.unwrap_or_else(TenantId::for_single_tenant_mode);
-        let running = context.begin_subquery(&tenant);
+        let single = TenantId::for_single_tenant_mode();
+        let running = context.begin_subquery(tenants.first().unwrap_or(&single));
         let (mut messages, mut kept) = (Vec::new(), Vec::new());
         for (at, recent) in segments {
             let SegmentLocation::Local(segment) = recent.location else {

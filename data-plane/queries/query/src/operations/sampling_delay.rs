@@ -31,7 +31,7 @@ pub async fn sampling_delay(
     let snapshot = snapshot_recent(&context, tenants, no_trace, running.handle());
     let lanes = snapshot.boxed().await.lanes;
 
-    let reasons = running.handle().partial_reasons()?;
+    let reasons = running.partial_reasons()?;
     if !reasons.is_empty() {
         return Err(QueryError::MissingData(reasons.join("; ")));
     }

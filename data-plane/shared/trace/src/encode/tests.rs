@@ -191,7 +191,7 @@ proptest::proptest! {
             let limits = DecodeLimits::UNLIMITED;
             decoder.append(&mut columns, &request.encode_to_vec(), &limits).unwrap();
         }
-        let clustered = crate::reorder::cluster_by_trace(&columns);
+        let clustered = reorder::cluster_by_trace(&columns);
         let resource_spans = [request.resource_spans, second.resource_spans].concat();
         let sent = sorted(ExportTraceServiceRequest { resource_spans });
         let count = u32::try_from(clustered.len()).unwrap();

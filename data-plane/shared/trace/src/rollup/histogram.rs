@@ -384,7 +384,7 @@ mod tests {
     fn a_fine_bucket_ends_at_its_boundary_and_lies_within_a_power_of_two() {
         for duration in durations() {
             let index = fine_bucket_index(duration);
-            assert_eq!(power_of_fine_bucket(index), ceil_log2(duration).into());
+            assert_eq!(power_of_fine_bucket(index), u16::from(ceil_log2(duration)));
             assert!(duration <= longest_fine_duration(index), "{duration}");
             assert!(index == 0 || duration > longest_fine_duration(index - 1));
         }
