@@ -2,7 +2,7 @@
 
 # The tests that `make test` leaves out have the attribute #[ignore]. All of them run in
 # `test-servers`, except these.
-LONG_RANDOM := test(/^(differential|access_filter)::/)
+LONG_RANDOM := test(/^(differential|access_filter|serve::tests::model)::/)
 NEED_TEMPO := test(/^(tempo|generator::beside_tempo)::/)
 
 # The tests of the chaos, simulation and benchmark programs. Cargo builds them only if a command
@@ -55,9 +55,10 @@ smoke-servers: $(PYTHON) $(KAFKA) memcached
 	SERVERS='kafka moto' $(WITH_SERVERS) sh -ec 'for name in $(SMOKE_TESTS); do \
 		$(NEXTEST) --test end_to_end --test it --run-ignored only -- --exact $$name; done'
 
-model-test: test-tools ## Compare every read route with a model, on random traffic (SEEDS, FIRST)
+model-test: test-tools ## Compare queries, alerts and bills with models, on random traffic and settings (SEEDS, FIRST)
 	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) TAKT_MODEL_SEEDS=$(SEEDS) TAKT_MODEL_FIRST=$(or $(FIRST),0) \
-		$(NEXTEST) --test api --run-ignored only --no-capture differential::model
+		$(NEXTEST) --test api --bin takt --run-ignored only --no-capture \
+		differential::model serve::tests::model
 
 differential: ## Compare the query engine with a reference evaluator, on random queries (CASES, SEED)
 	$(BUILD_RELEASE) --example differential

@@ -7,6 +7,7 @@ mod bucket;
 mod control_plane;
 mod freshness;
 mod hidden_traces;
+mod model;
 mod partial_results;
 mod queues;
 mod sampler;

@@ -1,5 +1,6 @@
 //! A server on a paused clock, with a simulated bucket and network. It opens no socket.
 
+use std::net::Ipv4Addr;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use http::{HeaderMap, Request};
 use parking_lot::Mutex;
 use takt_distributor::Distributor;
 use takt_follower::FollowerHandle;
+use takt_http::Peer;
 use takt_incidents::Incidents;
 use takt_journal::bucket::BucketJournals;
 use takt_kit::{ApiError, Clock, SystemClock};
@@ -17,6 +19,7 @@ use takt_peers::LossRegistry;
 use takt_placement::Placement;
 use takt_placement::kafka::DataLossReports;
 use takt_query_api::ApiState;
+use takt_receive::{Receiver, Transport};
 use takt_server::VoterAllowlist;
 use takt_store::{Catalogue, Store};
 use takt_test_network::Host;
@@ -32,7 +35,7 @@ use tower::ServiceExt as _;
 use super::bucket::SimulatedBucket;
 use crate::config::{self, Config, Settings};
 use crate::serve::{
-    ControlPlaneHandles, LocalControlPlane, ServerBuilder, SpanStorage, edge, wiring,
+    ControlPlaneHandles, LocalControlPlane, ServerBuilder, SpanStorage, edge, settled, wiring,
 };
 
 /// The resolution with which tests measure simulated time.
@@ -79,6 +82,7 @@ pub(super) struct SimulatedServer {
     pub(super) control: Option<LocalControlPlane>,
     pub(super) clock: Arc<dyn Clock>,
     distributor: Arc<Distributor>,
+    receiver: Receiver,
     api: Router,
     _dir: TempDir,
 }
@@ -139,7 +143,7 @@ impl SimulatedServer {
         let clock = Arc::clone(&server.clock);
         let distributor = server.start_distributor(&storage);
         let api = build_api(server, &config, &control, &storage, &distributor);
-        let api = Box::pin(api).await;
+        let (api, receiver) = Box::pin(api).await;
         let started = Self {
             settings: config.settings,
             bucket,
@@ -149,6 +153,7 @@ impl SimulatedServer {
             control: control.admin,
             clock,
             distributor,
+            receiver,
             api,
             _dir: dir,
         };
@@ -172,6 +177,17 @@ impl SimulatedServer {
         let pushed = Box::pin(self.distributor.push(&tenant, request)).await;
         assert_eq!(pushed.map_err(|error| error.reject)?.rejected_spans, 0);
         Ok(())
+    }
+
+    /// Sends an OTLP request through the receiver, which applies the tenant's attribute rules.
+    /// Returns the HTTP status. The journal must be in the bucket.
+    pub(super) async fn export(&self, protobuf: &[u8]) -> u16 {
+        let request = Request::post("/v1/traces").header("content-type", "application/x-protobuf");
+        let request = request.body(Body::from(protobuf.to_vec())).unwrap();
+        let peer = Peer::new(Ipv4Addr::LOCALHOST.into(), []);
+        let receiver = self.receiver.clone();
+        let response = takt_receive::handle_request(receiver, Transport::Http, request, peer);
+        Box::pin(response).await.unwrap().status().as_u16()
     }
 
     /// Writes the acknowledged spans to a block.
@@ -278,16 +294,19 @@ fn simulate_environment(server: &mut ServerBuilder<'_>, bucket: &SimulatedBucket
     });
 }
 
-/// Joins the cluster, if there is one, and returns the query API behind its authentication.
+/// Starts the ruler if it is enabled, and joins the cluster if there is one. Returns the API behind
+/// its authentication, and the receiver.
 async fn build_api(
     mut server: ServerBuilder<'_>,
     config: &Config,
     control: &ControlPlaneHandles,
     storage: &SpanStorage,
-    distributor: &Distributor,
-) -> Router {
+    distributor: &Arc<Distributor>,
+) -> (Router, Receiver) {
     let gateway = server.start_gateway(control).unwrap();
     let cells = server.build_cell_router(&storage.view).unwrap();
+    let receiver =
+        server.build_receiver(distributor, gateway.clone(), cells.clone(), &storage.view);
     let executor = server.build_executor(storage, distributor, cells).unwrap();
     let restorer = server.start_dropped_trace_restorer(storage, &executor);
     let store = storage.catalogue.store();
@@ -295,6 +314,9 @@ async fn build_api(
     let incidents = Incidents::new(settings, &executor, store, None, &mut server.registry);
     let sampling = server.build_remote_sampling(storage);
     let metrics = takt_query_api::Metrics::register(&mut server.registry);
+    let singletons = server.start_ruler_and_canary(control, storage, &executor, &incidents);
+    let rules = singletons.unwrap().rules;
+    let settled = settled::router(control, storage, None, &server.stages);
     let joining = server.join_cluster(&storage.placement, &control.following);
     let (membership, _) = joining.await;
 
@@ -314,7 +336,9 @@ async fn build_api(
         pages: Arc::new(edge::status_pages(config, &server.stages, registry, ready)),
     };
     let api = takt_query_api::router(state, Router::new());
-    edge::router(api, &executor, sampling, None, &gateway, &config.settings).unwrap()
+    let api = api.merge(rules).merge(settled);
+    let api = edge::router(api, &executor, sampling, None, &gateway, &config.settings);
+    (api.unwrap(), receiver.unwrap())
 }
 
 /// Keeps a paused clock from advancing until the result is dropped. If the caller needs a timer

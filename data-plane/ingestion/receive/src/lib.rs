@@ -36,7 +36,7 @@ pub use messages::MessageReceiver;
 pub use other_cells::CellSenders;
 pub use receiver::{Receiver, ReceiverDeps};
 pub use retry_advice::RetryAdvice;
-pub use serve::serve;
+pub use serve::{handle_request, serve};
 pub use settings::Settings;
 pub use stamps::SenderAttributeKeys;
 pub use transport::{BodyFormat, Transport};

@@ -52,7 +52,7 @@ pub async fn serve(
     let answering = move |peer: Peer| {
         let receiver = receiver.clone();
         let service = service_fn(move |request: Request<Incoming>| {
-            handle(receiver.clone(), transport, request, peer.clone())
+            handle_request(receiver.clone(), transport, request, peer.clone())
         });
         ServiceBuilder::new()
             .option_layer(cors.clone())
@@ -62,10 +62,13 @@ pub async fn serve(
 }
 
 /// Handles a request. `port` is the transport whose TCP port received the request.
-async fn handle(
+///
+/// # Errors
+/// Never fails. A service requires a `Result`.
+pub async fn handle_request(
     receiver: Receiver,
     port: Transport,
-    request: Request<Incoming>,
+    request: Request<impl Body<Data = Bytes> + Unpin>,
     peer: Peer,
 ) -> Result<Response<ResponseBody>, Infallible> {
     if let Some(browsers) = &receiver.settings().browsers
