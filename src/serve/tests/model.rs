@@ -11,6 +11,7 @@ mod queries;
 mod settings;
 mod traffic;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -67,7 +68,7 @@ fn check_seeds(seeds: Range<u64>) {
             .start_paused(true)
             .build()
             .unwrap();
-        let wrong = runtime.block_on(Box::pin(run_scenario(random, &settings)));
+        let wrong = runtime.block_on(Box::pin(run_scenario(random, &settings, seed)));
 
         if !wrong.is_empty() {
             println!("Seed {seed} has {} differences:", wrong.len());
@@ -84,14 +85,15 @@ fn check_seeds(seeds: Range<u64>) {
 }
 
 /// Returns a description of each difference between the server and the model.
-async fn run_scenario(random: &mut Random, settings: &TenantSettings) -> Vec<String> {
+async fn run_scenario(random: &mut Random, settings: &TenantSettings, seed: u64) -> Vec<String> {
     let client = Box::pin(Client::start()).await;
     Box::pin(client.configure(settings)).await;
 
     // The traffic begins with an evaluation, so that a seed's windows always have the same spans.
     let earliest = client.now().plus(Duration::from_secs(10)).as_secs();
     let origin = UnixNano::from_secs(earliest.next_multiple_of(EVALUATION_INTERVAL.as_secs()));
-    let traffic = Traffic::draw(random, origin);
+    let has_held_traces = settings.sample_rate().is_some() && seed.is_multiple_of(2);
+    let traffic = Traffic::draw(random, origin, has_held_traces);
     let ((), (), evaluations) = tokio::join!(
         Box::pin(client.send_all(&traffic.requests)),
         Box::pin(client.flush_at(&traffic.flushes)),
@@ -103,13 +105,18 @@ async fn run_scenario(random: &mut Random, settings: &TenantSettings) -> Vec<Str
     let model = Model::new(settings, &traffic, &sampled);
     let mut wrong = model.unfair_sampling();
 
+    let skipped = Box::pin(client.skipped_evaluations()).await;
+    if skipped > 0 {
+        wrong.push(format!("the ruler has skipped {skipped} evaluations"));
+    }
+
     let usage = Box::pin(client.usage()).await;
     wrong.extend(model.usage_differences(&usage));
 
     let queries = queries::all(random);
     let mut compare_queries = async |stage: &str| {
         for query in &queries {
-            let found = Box::pin(compare_query(&client, &model, query, origin)).await;
+            let found = Box::pin(compare_query(&client, &model, query)).await;
             wrong.extend(found.iter().map(|it| format!("`{query}` {stage}: {it}")));
         }
     };
@@ -117,41 +124,34 @@ async fn run_scenario(random: &mut Random, settings: &TenantSettings) -> Vec<Str
     Box::pin(client.flush_at(&[client.now()])).await;
     compare_queries("on blocks").await;
 
-    wrong.extend(compare_alerts(settings, &model, &evaluations, origin));
+    wrong.extend(compare_alerts(&model, &evaluations));
     wrong
 }
 
-async fn compare_query(
-    client: &Client,
-    model: &Model<'_>,
-    query: &Query,
-    origin: UnixNano,
-) -> Vec<String> {
+async fn compare_query(client: &Client, model: &Model<'_>, query: &Query) -> Vec<String> {
     let everything = UnixNano::MIN..=UnixNano::MAX;
     let expected = model.evaluate(query, LabelStyle::Typed, &everything, UnixNano::MAX);
-    differences(&expected, &client.query(query, origin).await)
+    let found = client.query(query, model.traffic.origin).await;
+    differences(&expected, &found)
 }
 
-/// Compares each evaluation that was due while spans were sent. None may be skipped or fail.
-fn compare_alerts(
-    settings: &TenantSettings,
-    model: &Model<'_>,
-    evaluations: &Evaluations,
-    origin: UnixNano,
-) -> Vec<String> {
+/// Compares each evaluation that was due while spans were sent. None may fail or be missing.
+fn compare_alerts(model: &Model<'_>, evaluations: &Evaluations) -> Vec<String> {
+    let origin = model.traffic.origin;
+    let last = origin.plus(RETRIES_END);
     let mut wrong = Vec::new();
     let mut at = origin;
-    while at <= origin.plus(RETRIES_END) {
-        for rule in &settings.alerting_rules {
+    while at <= last {
+        for rule in &model.settings.alerting_rules {
             let found = match evaluations.get(&(rule.name.to_owned(), at)) {
+                // A ruler that has waited for held traces can catch up faster than the client polls.
+                None if model.traffic.has_held_traces && at < last => continue,
                 None => vec!["the evaluation is missing".to_owned()],
                 Some(Err(error)) => vec![format!("the evaluation failed: {error}")],
-                Some(Ok(labelled)) => {
-                    let label = rule.query.by.replace('.', "_");
-                    let alerts = labelled
-                        .iter()
-                        .map(|alert| (alert.label(&label), alert.value));
-                    differences(&model.alerts(rule, at), &alerts.collect())
+                Some(Ok(firing)) => {
+                    let name = rule.query.by.replace('.', "_");
+                    let alerts = firing.iter().map(|alert| (alert.label(&name), alert.value));
+                    differences(&model.alerts(rule, at), &BTreeMap::from_iter(alerts))
                 }
             };
             let case = format!("rule {} at {:?}", rule.name, at.since(origin));

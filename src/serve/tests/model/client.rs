@@ -147,6 +147,14 @@ impl Client {
         evaluations
     }
 
+    /// Returns the number of scheduled evaluations that the ruler has left out.
+    pub(super) async fn skipped_evaluations(&self) -> u64 {
+        let metrics = self.server.get("/metrics").await.body;
+        let mut lines = metrics.lines();
+        let count = lines.find_map(|it| it.strip_prefix("takt_rules_iterations_missed_total "));
+        count.unwrap().parse().unwrap()
+    }
+
     /// Waits until all spans are sampled, searchable and billed.
     pub(super) async fn settle(&self) {
         self.get_json("/status/settled?work=usage&timeout=2m").await;

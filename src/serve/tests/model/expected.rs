@@ -31,8 +31,8 @@ const WEIGHT_ERROR: f64 = 0.001;
 const MAX_DEVIATIONS: f64 = 4.5;
 
 pub(super) struct Model<'a> {
-    settings: &'a TenantSettings,
-    traffic: &'a Traffic,
+    pub(super) settings: &'a TenantSettings,
+    pub(super) traffic: &'a Traffic,
     stored: Vec<StoredSpan>,
     /// The traces that were left to random sampling, and whether it has kept each.
     draws: Vec<(IdKind, bool)>,

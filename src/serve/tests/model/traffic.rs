@@ -1,7 +1,7 @@
 //! Draws traces, and the requests that send and retry their spans.
 //!
-//! No span arrives near its trace's sampling decision. It is either sent within five seconds of the
-//! first span, or at least 40 seconds later, when all retries of the other spans have ended.
+//! No outcome depends on the exact time of a sampling decision. A span is either sent within five
+//! seconds of its trace's first span, or at least 40 seconds later, when that span's retries are over.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -29,12 +29,16 @@ pub(super) const TRACE_INDEX: &str = "span.trace_index";
 
 #[derive(Debug)]
 pub(super) struct Traffic {
+    /// The time of the first request.
+    pub(super) origin: UnixNano,
     pub(super) traces: Vec<Trace>,
     /// The requests, in the order in which they are first sent.
     pub(super) requests: Vec<ExportRequest>,
     /// The times at which the recent spans are written to a block.
     pub(super) flushes: Vec<UnixNano>,
     pub(super) outage: UnixNano,
+    /// Whether the sampler learns to hold some traces until their root span arrives.
+    pub(super) has_held_traces: bool,
 }
 
 #[derive(Debug)]
@@ -84,12 +88,15 @@ pub(super) enum Attempt {
 }
 
 impl Traffic {
-    pub(super) fn draw(random: &mut Random, origin: UnixNano) -> Self {
+    pub(super) fn draw(random: &mut Random, origin: UnixNano, has_held_traces: bool) -> Self {
         let mut traces = Vec::new();
         for index in 0..SECONDS * TRACES_PER_SECOND {
             let sent_at = origin.plus(Duration::from_secs(index / TRACES_PER_SECOND));
             let mut trace = Trace::draw(random, index, sent_at);
             trace.draw_second_span(random);
+            if has_held_traces && random.random_bool(0.4) {
+                trace.let_sampler_wait_for_root();
+            }
             traces.push(trace);
         }
         let mut requests = draw_requests(random, &traces);
@@ -109,10 +116,12 @@ impl Traffic {
 
         let flushes = [20..80, 90..170].map(|range| origin.plus(seconds(random, range)));
         Self {
+            origin,
             traces,
             requests,
             flushes: flushes.to_vec(),
             outage,
+            has_held_traces,
         }
     }
 }
@@ -203,6 +212,16 @@ impl Trace {
             self.late = Some(second);
         } else {
             self.on_time.push(second);
+        }
+    }
+
+    /// Gives a trace with a late root the same first span name as other such traces. The sampler may
+    /// or may not have learned that name yet, so the root must not change the decision.
+    fn let_sampler_wait_for_root(&mut self) {
+        if let Some(root) = self.late.as_mut().filter(|late| late.id == 1) {
+            root.is_error = false;
+            root.attributes["customer.tier"] = json!("free");
+            "batch".clone_into(&mut self.on_time[0].name);
         }
     }
 }
