@@ -461,7 +461,8 @@ async fn a_span_keeps_its_type_and_a_resource_its_entities() {
         check("/api/v2/traces/6", count).await;
     }
 
-    fixture.merge_all_blocks().await;
+    let maintenance = fixture.maintenance(TenantId::SINGLE, fixture::stripes_of(16));
+    maintenance.merge_all_blocks().await;
     check("/api/v2/traces/6", 9).await;
     check("/api/v2/traces/6?span_pruning=true", 4).await;
     check("/api/v2/traces/6?q=%7Bname%3D%22query%22%7D", 6).await;
