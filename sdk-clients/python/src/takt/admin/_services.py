@@ -25,6 +25,7 @@ import takt.admin.v1.tenants_pb2
 import takt.admin.v1.traffic_pb2
 import takt.admin.v1.volume_pb2
 import takt.control.log.v1.access_pb2
+import takt.control.log.v1.billing_unit_pb2
 import takt.control.log.v1.cluster_pb2
 import takt.control.log.v1.decisions_pb2
 import takt.control.log.v1.jobs_pb2

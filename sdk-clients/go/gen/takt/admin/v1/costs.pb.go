@@ -11,6 +11,7 @@ import (
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
+	_ "takt.example/sdk-clients/go/gen/takt/control/log/v1"
 	unsafe "unsafe"
 )
 
@@ -324,7 +325,7 @@ var File_takt_admin_v1_costs_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_costs_proto_rawDesc = "" +
 	"\n" +
-	"\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\"|\n" +
+	"\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\x1a&takt/control/log/v1/billing_unit.proto\"|\n" +
 	"\x10ListCostsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -333,21 +334,21 @@ const file_takt_admin_v1_costs_proto_rawDesc = "" +
 	"\x05parts\x18\x04 \x01(\bR\x05parts\"f\n" +
 	"\x11ListCostsResponse\x12)\n" +
 	"\x05costs\x18\x01 \x03(\v2\x13.takt.admin.v1.CostR\x05costs\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x91\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa3\x02\n" +
 	"\x04Cost\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12%\n" +
 	"\x0ereceived_bytes\x18\x02 \x01(\x04R\rreceivedBytes\x12\x1a\n" +
-	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x14\n" +
-	"\x05usage\x18\x05 \x01(\x03R\x05usage\x12-\n" +
-	"\x05parts\x18\x06 \x03(\v2\x17.takt.admin.v1.CostPartR\x05parts\x12\x1f\n" +
-	"\bforecast\x18\a \x01(\x03H\x00R\bforecast\x88\x01\x01\x12%\n" +
+	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x1a\n" +
+	"\x05total\x18\x04 \x01(\x03B\x04\xa0\xb5\x18\x01R\x05total\x12\x1a\n" +
+	"\x05usage\x18\x05 \x01(\x03B\x04\xa0\xb5\x18\x01R\x05usage\x12-\n" +
+	"\x05parts\x18\x06 \x03(\v2\x17.takt.admin.v1.CostPartR\x05parts\x12%\n" +
+	"\bforecast\x18\a \x01(\x03B\x04\xa0\xb5\x18\x01H\x00R\bforecast\x88\x01\x01\x12%\n" +
 	"\x0einvoice_voided\x18\b \x01(\bR\rinvoiceVoidedB\v\n" +
-	"\t_forecast\"\xc1\x01\n" +
+	"\t_forecast\"\xc7\x01\n" +
 	"\bCostPart\x12;\n" +
 	"\x06labels\x18\x01 \x03(\v2#.takt.admin.v1.CostPart.LabelsEntryR\x06labels\x12%\n" +
-	"\x0ereceived_bytes\x18\x02 \x01(\x04R\rreceivedBytes\x12\x16\n" +
-	"\x06amount\x18\x03 \x01(\x03R\x06amount\x1a9\n" +
+	"\x0ereceived_bytes\x18\x02 \x01(\x04R\rreceivedBytes\x12\x1c\n" +
+	"\x06amount\x18\x03 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012]\n" +

@@ -194,8 +194,10 @@ func (x *Account) GetVersion() uint64 {
 type DatedTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// First month in which these terms apply, such as `2026-11`.
-	From          string    `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	Terms         *v1.Terms `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
+	From  string    `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	Terms *v1.Terms `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
+	// ISO 4217 currency code of the rate card, and thus of the amounts in the terms.
+	Currency      string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,6 +244,13 @@ func (x *DatedTerms) GetTerms() *v1.Terms {
 		return x.Terms
 	}
 	return nil
+}
+
+func (x *DatedTerms) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
 }
 
 // A tenant's usage in one period.
@@ -4380,7 +4389,7 @@ var File_takt_admin_v1_ledger_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\n" +
-	"\x1atakt/admin/v1/ledger.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a takt/control/log/v1/ledger.proto\"\xff\x01\n" +
+	"\x1atakt/admin/v1/ledger.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a&takt/control/log/v1/billing_unit.proto\x1a takt/control/log/v1/ledger.proto\"\xff\x01\n" +
 	"\aAccount\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bpostings\x18\x02 \x01(\x04R\bpostings\x12\x12\n" +
@@ -4388,11 +4397,12 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\bbalances\x18\x04 \x03(\v2\x1e.takt.control.log.v1.EntryLineR\bbalances\x12%\n" +
 	"\x0eclosed_through\x18\x05 \x01(\tR\rclosedThrough\x12/\n" +
 	"\x05terms\x18\x06 \x03(\v2\x19.takt.admin.v1.DatedTermsR\x05terms\x12\x18\n" +
-	"\aversion\x18\a \x01(\x04R\aversion\"R\n" +
+	"\aversion\x18\a \x01(\x04R\aversion\"n\n" +
 	"\n" +
 	"DatedTerms\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x120\n" +
-	"\x05terms\x18\x02 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\"\xec\x01\n" +
+	"\x05terms\x18\x02 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\x12\x1a\n" +
+	"\bcurrency\x18\x03 \x01(\tR\bcurrency\"\xec\x01\n" +
 	"\x05Usage\x12\x16\n" +
 	"\x06period\x18\x01 \x01(\tR\x06period\x12\x16\n" +
 	"\x06closed\x18\x02 \x01(\bR\x06closed\x12D\n" +
@@ -4417,39 +4427,39 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\"U\n" +
 	"\vDatedPrices\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x122\n" +
-	"\x04list\x18\x02 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\x88\x02\n" +
+	"\x04list\x18\x02 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\x8e\x02\n" +
 	"\x06Credit\x12\x16\n" +
 	"\x06credit\x18\x01 \x01(\tR\x06credit\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x126\n" +
-	"\x05grant\x18\x03 \x01(\v2 .takt.control.log.v1.CreditGrantR\x05grant\x12\x1c\n" +
-	"\tremaining\x18\x04 \x01(\x03R\tremaining\x12\x1d\n" +
+	"\x05grant\x18\x03 \x01(\v2 .takt.control.log.v1.CreditGrantR\x05grant\x12\"\n" +
+	"\tremaining\x18\x04 \x01(\x03B\x04\xa0\xb5\x18\x01R\tremaining\x12\x1d\n" +
 	"\n" +
 	"granted_at\x18\x05 \x01(\x06R\tgrantedAt\x12?\n" +
 	"\bstanding\x18\x06 \x01(\x0e2#.takt.control.log.v1.CreditStandingR\bstanding\x12\x18\n" +
-	"\aversion\x18\a \x01(\x04R\aversion\"\x92\x02\n" +
+	"\aversion\x18\a \x01(\x04R\aversion\"\x9e\x02\n" +
 	"\n" +
 	"Commitment\x12\x1e\n" +
 	"\n" +
 	"commitment\x18\x01 \x01(\tR\n" +
 	"commitment\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
-	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x16\n" +
-	"\x06amount\x18\x04 \x01(\x03R\x06amount\x12\x1c\n" +
-	"\tremaining\x18\x05 \x01(\x03R\tremaining\x12\x12\n" +
+	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x1c\n" +
+	"\x06amount\x18\x04 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x12\"\n" +
+	"\tremaining\x18\x05 \x01(\x03B\x04\xa0\xb5\x18\x01R\tremaining\x12\x12\n" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x18\n" +
 	"\athrough\x18\a \x01(\tR\athrough\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x18\n" +
 	"\aversion\x18\t \x01(\x04R\aversion\x12\x1a\n" +
 	"\bunbilled\x18\n" +
-	" \x01(\bR\bunbilled\"\x89\x05\n" +
+	" \x01(\bR\bunbilled\"\x9b\x05\n" +
 	"\aInvoice\x12\x18\n" +
 	"\ainvoice\x18\x01 \x01(\tR\ainvoice\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06period\x18\x03 \x01(\tR\x06period\x12\x1a\n" +
 	"\bcurrency\x18\x04 \x01(\tR\bcurrency\x12\x12\n" +
 	"\x04card\x18\x05 \x01(\tR\x04card\x120\n" +
-	"\x05lines\x18\x06 \x03(\v2\x1a.takt.admin.v1.InvoiceLineR\x05lines\x12\x14\n" +
-	"\x05total\x18\a \x01(\x03R\x05total\x12@\n" +
+	"\x05lines\x18\x06 \x03(\v2\x1a.takt.admin.v1.InvoiceLineR\x05lines\x12\x1a\n" +
+	"\x05total\x18\a \x01(\x03B\x04\xa0\xb5\x18\x01R\x05total\x12@\n" +
 	"\bstanding\x18\b \x01(\x0e2$.takt.control.log.v1.InvoiceStandingR\bstanding\x12\x16\n" +
 	"\x06number\x18\t \x01(\x04R\x06number\x12\x1d\n" +
 	"\n" +
@@ -4459,35 +4469,35 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\n" +
 	"settled_at\x18\f \x01(\x06R\tsettledAt\x12\x1c\n" +
 	"\treference\x18\r \x01(\tR\treference\x12\x18\n" +
-	"\aversion\x18\x0e \x01(\x04R\aversion\x12\x10\n" +
-	"\x03net\x18\x0f \x01(\x03R\x03net\x12\x10\n" +
-	"\x03tax\x18\x10 \x01(\x03R\x03tax\x12\x16\n" +
+	"\aversion\x18\x0e \x01(\x04R\aversion\x12\x16\n" +
+	"\x03net\x18\x0f \x01(\x03B\x04\xa0\xb5\x18\x01R\x03net\x12\x16\n" +
+	"\x03tax\x18\x10 \x01(\x03B\x04\xa0\xb5\x18\x01R\x03tax\x12\x16\n" +
 	"\x06issuer\x18\x11 \x01(\tR\x06issuer\x12\x1c\n" +
 	"\trecipient\x18\x12 \x01(\tR\trecipient\x12\x1f\n" +
 	"\vcost_centre\x18\x13 \x01(\tR\n" +
 	"costCentre\x12&\n" +
 	"\fpayment_days\x18\x14 \x01(\rH\x00R\vpaymentDays\x88\x01\x01\x12\x15\n" +
 	"\x06due_at\x18\x15 \x01(\x06R\x05dueAtB\x0f\n" +
-	"\r_payment_days\"\xe8\x02\n" +
+	"\r_payment_days\"\x80\x03\n" +
 	"\vInvoiceLine\x122\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1e.takt.admin.v1.InvoiceLineKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
 	"\tdimension\x18\x03 \x01(\tR\tdimension\x12\x12\n" +
 	"\x04tier\x18\x04 \x01(\rR\x04tier\x12\x1a\n" +
 	"\bquantity\x18\x05 \x01(\x04R\bquantity\x12\x12\n" +
-	"\x04unit\x18\x06 \x01(\x04R\x04unit\x12\x1d\n" +
+	"\x04unit\x18\x06 \x01(\x04R\x04unit\x12#\n" +
 	"\n" +
-	"unit_price\x18\a \x01(\x03R\tunitPrice\x12\x16\n" +
-	"\x06amount\x18\b \x01(\x03R\x06amount\x120\n" +
+	"unit_price\x18\a \x01(\x03B\x04\xa0\xb5\x18\x02R\tunitPrice\x12\x1c\n" +
+	"\x06amount\x18\b \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x120\n" +
 	"\x05parts\x18\t \x03(\v2\x1a.takt.admin.v1.InvoicePartR\x05parts\x12\x12\n" +
 	"\x04from\x18\n" +
-	" \x01(\tR\x04from\x12\x17\n" +
-	"\atax_ppm\x18\v \x01(\rR\x06taxPpm\x12\x19\n" +
-	"\btax_base\x18\f \x01(\x03R\ataxBase\"\xbc\x01\n" +
+	" \x01(\tR\x04from\x12\x1d\n" +
+	"\atax_ppm\x18\v \x01(\rB\x04\xa0\xb5\x18\x03R\x06taxPpm\x12\x1f\n" +
+	"\btax_base\x18\f \x01(\x03B\x04\xa0\xb5\x18\x01R\ataxBase\"\xc2\x01\n" +
 	"\vInvoicePart\x12>\n" +
 	"\x06labels\x18\x01 \x03(\v2&.takt.admin.v1.InvoicePart.LabelsEntryR\x06labels\x12\x1a\n" +
-	"\bquantity\x18\x02 \x01(\x04R\bquantity\x12\x16\n" +
-	"\x06amount\x18\x03 \x01(\x03R\x06amount\x1a9\n" +
+	"\bquantity\x18\x02 \x01(\x04R\bquantity\x12\x1c\n" +
+	"\x06amount\x18\x03 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
@@ -4507,12 +4517,12 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\x06period\x18\x02 \x01(\tR\x06period\"o\n" +
 	"\x10GetUsageResponse\x12*\n" +
 	"\x05usage\x18\x01 \x03(\v2\x14.takt.admin.v1.UsageR\x05usage\x12/\n" +
-	"\abudgets\x18\x02 \x03(\v2\x15.takt.admin.v1.BudgetR\abudgets\"r\n" +
+	"\abudgets\x18\x02 \x03(\v2\x15.takt.admin.v1.BudgetR\abudgets\"\x84\x01\n" +
 	"\x06Budget\x12\x0e\n" +
-	"\x02of\x18\x01 \x01(\tR\x02of\x12\x16\n" +
-	"\x06budget\x18\x02 \x01(\x04R\x06budget\x12\x12\n" +
-	"\x04used\x18\x03 \x01(\x04R\x04used\x12\x1f\n" +
-	"\bforecast\x18\x04 \x01(\x04H\x00R\bforecast\x88\x01\x01B\v\n" +
+	"\x02of\x18\x01 \x01(\tR\x02of\x12\x1c\n" +
+	"\x06budget\x18\x02 \x01(\x04B\x04\xa0\xb5\x18\x04R\x06budget\x12\x18\n" +
+	"\x04used\x18\x03 \x01(\x04B\x04\xa0\xb5\x18\x04R\x04used\x12%\n" +
+	"\bforecast\x18\x04 \x01(\x04B\x04\xa0\xb5\x18\x04H\x00R\bforecast\x88\x01\x01B\v\n" +
 	"\t_forecast\"\x81\x01\n" +
 	"\x13ListPostingsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
@@ -4609,12 +4619,12 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"u\n" +
 	"\x12VoidCreditResponse\x120\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome\x12-\n" +
-	"\x06credit\x18\x02 \x01(\v2\x15.takt.admin.v1.CreditR\x06credit\"\xda\x01\n" +
+	"\x06credit\x18\x02 \x01(\v2\x15.takt.admin.v1.CreditR\x06credit\"\xe0\x01\n" +
 	"\x17CreateCommitmentRequest\x12-\n" +
 	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
-	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x16\n" +
-	"\x06amount\x18\x04 \x01(\x03R\x06amount\x12\x12\n" +
+	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x1c\n" +
+	"\x06amount\x18\x04 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x12\x12\n" +
 	"\x04from\x18\x05 \x01(\tR\x04from\x12\x18\n" +
 	"\athrough\x18\x06 \x01(\tR\athrough\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\"\x87\x01\n" +
@@ -4646,12 +4656,12 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x16\n" +
 	"\x06period\x18\x04 \x01(\tR\x06period\x12B\n" +
-	"\tstandings\x18\x05 \x03(\x0e2$.takt.control.log.v1.InvoiceStandingR\tstandings\"\x84\x02\n" +
+	"\tstandings\x18\x05 \x03(\x0e2$.takt.control.log.v1.InvoiceStandingR\tstandings\"\x8a\x02\n" +
 	"\x14ListInvoicesResponse\x122\n" +
 	"\binvoices\x18\x01 \x03(\v2\x16.takt.admin.v1.InvoiceR\binvoices\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\x12A\n" +
-	"\x04sums\x18\x04 \x03(\v2-.takt.admin.v1.ListInvoicesResponse.SumsEntryR\x04sums\x1a7\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\x12G\n" +
+	"\x04sums\x18\x04 \x03(\v2-.takt.admin.v1.ListInvoicesResponse.SumsEntryB\x04\xa0\xb5\x18\x01R\x04sums\x1a7\n" +
 	"\tSumsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"E\n" +

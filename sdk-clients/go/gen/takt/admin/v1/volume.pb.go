@@ -11,6 +11,7 @@ import (
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
+	_ "takt.example/sdk-clients/go/gen/takt/control/log/v1"
 	unsafe "unsafe"
 )
 
@@ -1136,7 +1137,7 @@ var File_takt_admin_v1_volume_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x1atakt/admin/v1/volume.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"\xb8\x01\n" +
+	"\x1atakt/admin/v1/volume.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a&takt/control/log/v1/billing_unit.proto\"\xb8\x01\n" +
 	"\x10GetVolumeRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x19\n" +
 	"\x05start\x18\x02 \x01(\x06H\x00R\x05start\x88\x01\x01\x12\x15\n" +
@@ -1199,14 +1200,14 @@ const file_takt_admin_v1_volume_proto_rawDesc = "" +
 	"\x0eattribute_rule\x18\x02 \x01(\tR\rattributeRule\x12L\n" +
 	"\x0fsampling_action\x18\x03 \x01(\x0e2#.takt.admin.v1.SamplingRemedyActionR\x0esamplingAction\x12\x18\n" +
 	"\aapplied\x18\x04 \x01(\bR\aapplied\x123\n" +
-	"\x06saving\x18\x05 \x01(\v2\x1b.takt.admin.v1.RemedySavingR\x06saving\"\xbf\x01\n" +
+	"\x06saving\x18\x05 \x01(\v2\x1b.takt.admin.v1.RemedySavingR\x06saving\"\xc5\x01\n" +
 	"\fRemedySaving\x12%\n" +
 	"\x0ereceived_bytes\x18\x01 \x01(\x04R\rreceivedBytes\x12\x1d\n" +
 	"\n" +
 	"kept_bytes\x18\x02 \x01(\x04R\tkeptBytes\x12\x14\n" +
 	"\x05share\x18\x03 \x01(\x01R\x05share\x12\x1a\n" +
-	"\bcurrency\x18\x04 \x01(\tR\bcurrency\x12\x16\n" +
-	"\x06amount\x18\x05 \x01(\x03R\x06amount\x12\x1f\n" +
+	"\bcurrency\x18\x04 \x01(\tR\bcurrency\x12\x1c\n" +
+	"\x06amount\x18\x05 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x12\x1f\n" +
 	"\vzero_reason\x18\x06 \x01(\tR\n" +
 	"zeroReason\"\xd7\x01\n" +
 	"\x1aApplySamplingRemedyRequest\x12-\n" +

@@ -1,4 +1,5 @@
 from takt.admin.v1 import common_pb2 as _common_pb2
+from takt.control.log.v1 import billing_unit_pb2 as _billing_unit_pb2
 from takt.control.log.v1 import ledger_pb2 as _ledger_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
@@ -45,11 +46,13 @@ class Account(_message.Message):
     def __init__(self, tenant: _Optional[str] = ..., postings: _Optional[int] = ..., hash: _Optional[str] = ..., balances: _Optional[_Iterable[_Union[_ledger_pb2.EntryLine, _Mapping]]] = ..., closed_through: _Optional[str] = ..., terms: _Optional[_Iterable[_Union[DatedTerms, _Mapping]]] = ..., version: _Optional[int] = ...) -> None: ...
 
 class DatedTerms(_message.Message):
-    __slots__ = ("terms",)
+    __slots__ = ("terms", "currency")
     FROM_FIELD_NUMBER: _ClassVar[int]
     TERMS_FIELD_NUMBER: _ClassVar[int]
+    CURRENCY_FIELD_NUMBER: _ClassVar[int]
     terms: _ledger_pb2.Terms
-    def __init__(self, terms: _Optional[_Union[_ledger_pb2.Terms, _Mapping]] = ..., **kwargs) -> None: ...
+    currency: str
+    def __init__(self, terms: _Optional[_Union[_ledger_pb2.Terms, _Mapping]] = ..., currency: _Optional[str] = ..., **kwargs) -> None: ...
 
 class Usage(_message.Message):
     __slots__ = ("period", "closed", "quantities", "parts")

@@ -899,12 +899,14 @@ type PostedUsage struct {
 	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
 	// Increases when the source restarts its offsets.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The month (UTC) that the usage counts towards, and the day in that month on which its prices took effect.
+	// The month (UTC) that the usage counts towards. Without `time`, also the day on which its prices took effect.
 	Period uint32 `protobuf:"varint,3,opt,name=period,proto3" json:"period,omitempty"`
 	// For late usage, the closed period that it would otherwise have counted towards.
 	LateFor *uint32 `protobuf:"varint,4,opt,name=late_for,json=lateFor,proto3,oneof" json:"late_for,omitempty"`
 	// Usage, by dimension.
-	Lines         []*UsageLine `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
+	Lines []*UsageLine `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
+	// When the usage occurred. Absent if it was posted before all processes had release 0.4.0.
+	Time          *UsageTime `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -974,6 +976,68 @@ func (x *PostedUsage) GetLines() []*UsageLine {
 	return nil
 }
 
+func (x *PostedUsage) GetTime() *UsageTime {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+// The time in which usage occurred.
+type UsageTime struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Time of the first use, in Unix nanoseconds.
+	Start uint64 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"`
+	// Time of the last use, in Unix nanoseconds.
+	End           uint64 `protobuf:"fixed64,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageTime) Reset() {
+	*x = UsageTime{}
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageTime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageTime) ProtoMessage() {}
+
+func (x *UsageTime) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageTime.ProtoReflect.Descriptor instead.
+func (*UsageTime) Descriptor() ([]byte, []int) {
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UsageTime) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *UsageTime) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
 // Usage measured over a range of offsets.
 type UsageLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -993,7 +1057,7 @@ type UsageLine struct {
 
 func (x *UsageLine) Reset() {
 	*x = UsageLine{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[4]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1069,7 @@ func (x *UsageLine) String() string {
 func (*UsageLine) ProtoMessage() {}
 
 func (x *UsageLine) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[4]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1082,7 @@ func (x *UsageLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageLine.ProtoReflect.Descriptor instead.
 func (*UsageLine) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{4}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UsageLine) GetDimension() string {
@@ -1075,7 +1139,7 @@ type PostedEntry struct {
 
 func (x *PostedEntry) Reset() {
 	*x = PostedEntry{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[5]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1151,7 @@ func (x *PostedEntry) String() string {
 func (*PostedEntry) ProtoMessage() {}
 
 func (x *PostedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[5]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1164,7 @@ func (x *PostedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostedEntry.ProtoReflect.Descriptor instead.
 func (*PostedEntry) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{5}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PostedEntry) GetCause() EntryCause {
@@ -1155,7 +1219,7 @@ type EntryLine struct {
 
 func (x *EntryLine) Reset() {
 	*x = EntryLine{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[6]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1231,7 @@ func (x *EntryLine) String() string {
 func (*EntryLine) ProtoMessage() {}
 
 func (x *EntryLine) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[6]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1244,7 @@ func (x *EntryLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryLine.ProtoReflect.Descriptor instead.
 func (*EntryLine) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{6}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EntryLine) GetAccount() LedgerAccount {
@@ -1222,7 +1286,7 @@ type SourceRetired struct {
 
 func (x *SourceRetired) Reset() {
 	*x = SourceRetired{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[7]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1298,7 @@ func (x *SourceRetired) String() string {
 func (*SourceRetired) ProtoMessage() {}
 
 func (x *SourceRetired) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[7]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1311,7 @@ func (x *SourceRetired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRetired.ProtoReflect.Descriptor instead.
 func (*SourceRetired) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{7}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SourceRetired) GetSource() string {
@@ -1274,7 +1338,7 @@ type PeriodClosed struct {
 
 func (x *PeriodClosed) Reset() {
 	*x = PeriodClosed{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[8]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1350,7 @@ func (x *PeriodClosed) String() string {
 func (*PeriodClosed) ProtoMessage() {}
 
 func (x *PeriodClosed) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[8]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1363,7 @@ func (x *PeriodClosed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeriodClosed.ProtoReflect.Descriptor instead.
 func (*PeriodClosed) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{8}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PeriodClosed) GetTenant() string {
@@ -1329,7 +1393,7 @@ type PricesPut struct {
 
 func (x *PricesPut) Reset() {
 	*x = PricesPut{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[9]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1405,7 @@ func (x *PricesPut) String() string {
 func (*PricesPut) ProtoMessage() {}
 
 func (x *PricesPut) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[9]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1418,7 @@ func (x *PricesPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PricesPut.ProtoReflect.Descriptor instead.
 func (*PricesPut) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{9}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PricesPut) GetCard() string {
@@ -1402,7 +1466,7 @@ type PriceList struct {
 
 func (x *PriceList) Reset() {
 	*x = PriceList{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[10]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1478,7 @@ func (x *PriceList) String() string {
 func (*PriceList) ProtoMessage() {}
 
 func (x *PriceList) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[10]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1491,7 @@ func (x *PriceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceList.ProtoReflect.Descriptor instead.
 func (*PriceList) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{10}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PriceList) GetPrices() map[string]*Price {
@@ -1477,7 +1541,7 @@ type Price struct {
 
 func (x *Price) Reset() {
 	*x = Price{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[11]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1553,7 @@ func (x *Price) String() string {
 func (*Price) ProtoMessage() {}
 
 func (x *Price) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[11]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1566,7 @@ func (x *Price) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Price.ProtoReflect.Descriptor instead.
 func (*Price) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{11}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Price) GetDimension() string {
@@ -1553,7 +1617,7 @@ type PriceTier struct {
 
 func (x *PriceTier) Reset() {
 	*x = PriceTier{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[12]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1629,7 @@ func (x *PriceTier) String() string {
 func (*PriceTier) ProtoMessage() {}
 
 func (x *PriceTier) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[12]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1642,7 @@ func (x *PriceTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceTier.ProtoReflect.Descriptor instead.
 func (*PriceTier) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{12}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PriceTier) GetUpTo() uint64 {
@@ -1604,7 +1668,7 @@ type CardDeleted struct {
 
 func (x *CardDeleted) Reset() {
 	*x = CardDeleted{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[13]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1680,7 @@ func (x *CardDeleted) String() string {
 func (*CardDeleted) ProtoMessage() {}
 
 func (x *CardDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[13]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1693,7 @@ func (x *CardDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CardDeleted.ProtoReflect.Descriptor instead.
 func (*CardDeleted) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{13}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CardDeleted) GetCard() string {
@@ -1651,7 +1715,7 @@ type TermsSet struct {
 
 func (x *TermsSet) Reset() {
 	*x = TermsSet{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1727,7 @@ func (x *TermsSet) String() string {
 func (*TermsSet) ProtoMessage() {}
 
 func (x *TermsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1740,7 @@ func (x *TermsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermsSet.ProtoReflect.Descriptor instead.
 func (*TermsSet) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{14}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TermsSet) GetTenant() string {
@@ -1711,11 +1775,11 @@ type Terms struct {
 	Minimum *int64 `protobuf:"varint,3,opt,name=minimum,proto3,oneof" json:"minimum,omitempty"`
 	// Tax rate on usage, in parts per million. It also applies to usage paid from a prepaid credit or a commitment.
 	TaxPpm uint32 `protobuf:"varint,4,opt,name=tax_ppm,json=taxPpm,proto3" json:"tax_ppm,omitempty"`
-	// Start of service in Unix nanoseconds, if it falls within the first period. That period's minimum fee and included
-	// quantities are prorated.
+	// Start of the terms in Unix nanoseconds, if it falls within the first period. Earlier usage is billed under the
+	// previous terms, or not at all. That period's minimum fee and included quantities are prorated.
 	Since *uint64 `protobuf:"fixed64,5,opt,name=since,proto3,oneof" json:"since,omitempty"`
-	// End of service, in Unix nanoseconds. No minimum fee or included quantities apply after it. Set when the tenant is
-	// deleted.
+	// End of service, in Unix nanoseconds. Later usage is not billed, and the minimum fee and included quantities are
+	// prorated. Set when the tenant is deleted.
 	Until *uint64 `protobuf:"fixed64,6,opt,name=until,proto3,oneof" json:"until,omitempty"`
 	// Name and address of the recipient of invoices. It can have several lines.
 	Recipient string `protobuf:"bytes,7,opt,name=recipient,proto3" json:"recipient,omitempty"`
@@ -1729,7 +1793,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1741,7 +1805,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1754,7 +1818,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{15}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Terms) GetCard() string {
@@ -1831,7 +1895,7 @@ type CreditGranted struct {
 
 func (x *CreditGranted) Reset() {
 	*x = CreditGranted{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +1907,7 @@ func (x *CreditGranted) String() string {
 func (*CreditGranted) ProtoMessage() {}
 
 func (x *CreditGranted) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +1920,7 @@ func (x *CreditGranted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditGranted.ProtoReflect.Descriptor instead.
 func (*CreditGranted) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{16}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CreditGranted) GetTenant() string {
@@ -1902,7 +1966,7 @@ type CreditGrant struct {
 
 func (x *CreditGrant) Reset() {
 	*x = CreditGrant{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +1978,7 @@ func (x *CreditGrant) String() string {
 func (*CreditGrant) ProtoMessage() {}
 
 func (x *CreditGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +1991,7 @@ func (x *CreditGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditGrant.ProtoReflect.Descriptor instead.
 func (*CreditGrant) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{17}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CreditGrant) GetCurrency() string {
@@ -1990,7 +2054,7 @@ type CreditVoided struct {
 
 func (x *CreditVoided) Reset() {
 	*x = CreditVoided{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2066,7 @@ func (x *CreditVoided) String() string {
 func (*CreditVoided) ProtoMessage() {}
 
 func (x *CreditVoided) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2079,7 @@ func (x *CreditVoided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditVoided.ProtoReflect.Descriptor instead.
 func (*CreditVoided) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{18}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CreditVoided) GetTenant() string {
@@ -2049,7 +2113,7 @@ type CreditExpired struct {
 
 func (x *CreditExpired) Reset() {
 	*x = CreditExpired{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2125,7 @@ func (x *CreditExpired) String() string {
 func (*CreditExpired) ProtoMessage() {}
 
 func (x *CreditExpired) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2138,7 @@ func (x *CreditExpired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditExpired.ProtoReflect.Descriptor instead.
 func (*CreditExpired) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{19}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CreditExpired) GetTenant() string {
@@ -2102,7 +2166,7 @@ type CreditForgotten struct {
 
 func (x *CreditForgotten) Reset() {
 	*x = CreditForgotten{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2114,7 +2178,7 @@ func (x *CreditForgotten) String() string {
 func (*CreditForgotten) ProtoMessage() {}
 
 func (x *CreditForgotten) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2127,7 +2191,7 @@ func (x *CreditForgotten) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditForgotten.ProtoReflect.Descriptor instead.
 func (*CreditForgotten) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{20}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreditForgotten) GetTenant() string {
@@ -2157,7 +2221,7 @@ type CommitmentMade struct {
 
 func (x *CommitmentMade) Reset() {
 	*x = CommitmentMade{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2233,7 @@ func (x *CommitmentMade) String() string {
 func (*CommitmentMade) ProtoMessage() {}
 
 func (x *CommitmentMade) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2246,7 @@ func (x *CommitmentMade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentMade.ProtoReflect.Descriptor instead.
 func (*CommitmentMade) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{21}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CommitmentMade) GetTenant() string {
@@ -2227,7 +2291,7 @@ type CommitmentPromise struct {
 
 func (x *CommitmentPromise) Reset() {
 	*x = CommitmentPromise{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2303,7 @@ func (x *CommitmentPromise) String() string {
 func (*CommitmentPromise) ProtoMessage() {}
 
 func (x *CommitmentPromise) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2316,7 @@ func (x *CommitmentPromise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentPromise.ProtoReflect.Descriptor instead.
 func (*CommitmentPromise) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{22}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CommitmentPromise) GetCurrency() string {
@@ -2300,7 +2364,7 @@ type CommitmentLapsed struct {
 
 func (x *CommitmentLapsed) Reset() {
 	*x = CommitmentLapsed{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2312,7 +2376,7 @@ func (x *CommitmentLapsed) String() string {
 func (*CommitmentLapsed) ProtoMessage() {}
 
 func (x *CommitmentLapsed) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2325,7 +2389,7 @@ func (x *CommitmentLapsed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentLapsed.ProtoReflect.Descriptor instead.
 func (*CommitmentLapsed) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{23}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CommitmentLapsed) GetTenant() string {
@@ -2354,7 +2418,7 @@ type CommitmentVoided struct {
 
 func (x *CommitmentVoided) Reset() {
 	*x = CommitmentVoided{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2430,7 @@ func (x *CommitmentVoided) String() string {
 func (*CommitmentVoided) ProtoMessage() {}
 
 func (x *CommitmentVoided) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2443,7 @@ func (x *CommitmentVoided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentVoided.ProtoReflect.Descriptor instead.
 func (*CommitmentVoided) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{24}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CommitmentVoided) GetTenant() string {
@@ -2414,7 +2478,7 @@ type InvoiceDrafted struct {
 
 func (x *InvoiceDrafted) Reset() {
 	*x = InvoiceDrafted{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2490,7 @@ func (x *InvoiceDrafted) String() string {
 func (*InvoiceDrafted) ProtoMessage() {}
 
 func (x *InvoiceDrafted) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2503,7 @@ func (x *InvoiceDrafted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceDrafted.ProtoReflect.Descriptor instead.
 func (*InvoiceDrafted) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{25}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InvoiceDrafted) GetTenant() string {
@@ -2485,7 +2549,7 @@ type Bill struct {
 
 func (x *Bill) Reset() {
 	*x = Bill{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2561,7 @@ func (x *Bill) String() string {
 func (*Bill) ProtoMessage() {}
 
 func (x *Bill) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2574,7 @@ func (x *Bill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bill.ProtoReflect.Descriptor instead.
 func (*Bill) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{26}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Bill) GetPeriod() uint32 {
@@ -2600,7 +2664,7 @@ type BillLine struct {
 
 func (x *BillLine) Reset() {
 	*x = BillLine{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +2676,7 @@ func (x *BillLine) String() string {
 func (*BillLine) ProtoMessage() {}
 
 func (x *BillLine) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +2689,7 @@ func (x *BillLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BillLine.ProtoReflect.Descriptor instead.
 func (*BillLine) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{27}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *BillLine) GetLine() isBillLine_Line {
@@ -2749,7 +2813,7 @@ type BilledUsage struct {
 
 func (x *BilledUsage) Reset() {
 	*x = BilledUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2825,7 @@ func (x *BilledUsage) String() string {
 func (*BilledUsage) ProtoMessage() {}
 
 func (x *BilledUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2838,7 @@ func (x *BilledUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledUsage.ProtoReflect.Descriptor instead.
 func (*BilledUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{28}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *BilledUsage) GetSku() string {
@@ -2843,7 +2907,7 @@ type BilledMinimum struct {
 
 func (x *BilledMinimum) Reset() {
 	*x = BilledMinimum{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +2919,7 @@ func (x *BilledMinimum) String() string {
 func (*BilledMinimum) ProtoMessage() {}
 
 func (x *BilledMinimum) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +2932,7 @@ func (x *BilledMinimum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledMinimum.ProtoReflect.Descriptor instead.
 func (*BilledMinimum) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{29}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *BilledMinimum) GetAmount() int64 {
@@ -2889,7 +2953,7 @@ type BilledPurchase struct {
 
 func (x *BilledPurchase) Reset() {
 	*x = BilledPurchase{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2965,7 @@ func (x *BilledPurchase) String() string {
 func (*BilledPurchase) ProtoMessage() {}
 
 func (x *BilledPurchase) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2978,7 @@ func (x *BilledPurchase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledPurchase.ProtoReflect.Descriptor instead.
 func (*BilledPurchase) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{30}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *BilledPurchase) GetCommitment() []byte {
@@ -2942,7 +3006,7 @@ type BilledCredit struct {
 
 func (x *BilledCredit) Reset() {
 	*x = BilledCredit{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3018,7 @@ func (x *BilledCredit) String() string {
 func (*BilledCredit) ProtoMessage() {}
 
 func (x *BilledCredit) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3031,7 @@ func (x *BilledCredit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledCredit.ProtoReflect.Descriptor instead.
 func (*BilledCredit) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{31}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BilledCredit) GetCredit() []byte {
@@ -2995,7 +3059,7 @@ type BilledCommitment struct {
 
 func (x *BilledCommitment) Reset() {
 	*x = BilledCommitment{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3071,7 @@ func (x *BilledCommitment) String() string {
 func (*BilledCommitment) ProtoMessage() {}
 
 func (x *BilledCommitment) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3084,7 @@ func (x *BilledCommitment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledCommitment.ProtoReflect.Descriptor instead.
 func (*BilledCommitment) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{32}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BilledCommitment) GetCommitment() []byte {
@@ -3049,7 +3113,7 @@ type BilledTax struct {
 
 func (x *BilledTax) Reset() {
 	*x = BilledTax{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3061,7 +3125,7 @@ func (x *BilledTax) String() string {
 func (*BilledTax) ProtoMessage() {}
 
 func (x *BilledTax) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3074,7 +3138,7 @@ func (x *BilledTax) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledTax.ProtoReflect.Descriptor instead.
 func (*BilledTax) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{33}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BilledTax) GetPpm() uint32 {
@@ -3109,7 +3173,7 @@ type InvoiceDiscarded struct {
 
 func (x *InvoiceDiscarded) Reset() {
 	*x = InvoiceDiscarded{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3185,7 @@ func (x *InvoiceDiscarded) String() string {
 func (*InvoiceDiscarded) ProtoMessage() {}
 
 func (x *InvoiceDiscarded) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3198,7 @@ func (x *InvoiceDiscarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceDiscarded.ProtoReflect.Descriptor instead.
 func (*InvoiceDiscarded) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{34}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *InvoiceDiscarded) GetTenant() string {
@@ -3163,7 +3227,7 @@ type InvoiceFinalised struct {
 
 func (x *InvoiceFinalised) Reset() {
 	*x = InvoiceFinalised{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3175,7 +3239,7 @@ func (x *InvoiceFinalised) String() string {
 func (*InvoiceFinalised) ProtoMessage() {}
 
 func (x *InvoiceFinalised) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3188,7 +3252,7 @@ func (x *InvoiceFinalised) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceFinalised.ProtoReflect.Descriptor instead.
 func (*InvoiceFinalised) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{35}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *InvoiceFinalised) GetTenant() string {
@@ -3224,7 +3288,7 @@ type InvoicePaid struct {
 
 func (x *InvoicePaid) Reset() {
 	*x = InvoicePaid{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3300,7 @@ func (x *InvoicePaid) String() string {
 func (*InvoicePaid) ProtoMessage() {}
 
 func (x *InvoicePaid) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3313,7 @@ func (x *InvoicePaid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoicePaid.ProtoReflect.Descriptor instead.
 func (*InvoicePaid) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{36}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *InvoicePaid) GetTenant() string {
@@ -3284,7 +3348,7 @@ type InvoiceWrittenOff struct {
 
 func (x *InvoiceWrittenOff) Reset() {
 	*x = InvoiceWrittenOff{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3360,7 @@ func (x *InvoiceWrittenOff) String() string {
 func (*InvoiceWrittenOff) ProtoMessage() {}
 
 func (x *InvoiceWrittenOff) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3373,7 @@ func (x *InvoiceWrittenOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceWrittenOff.ProtoReflect.Descriptor instead.
 func (*InvoiceWrittenOff) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{37}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *InvoiceWrittenOff) GetTenant() string {
@@ -3345,7 +3409,7 @@ type InvoiceVoided struct {
 
 func (x *InvoiceVoided) Reset() {
 	*x = InvoiceVoided{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3421,7 @@ func (x *InvoiceVoided) String() string {
 func (*InvoiceVoided) ProtoMessage() {}
 
 func (x *InvoiceVoided) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3434,7 @@ func (x *InvoiceVoided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceVoided.ProtoReflect.Descriptor instead.
 func (*InvoiceVoided) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{38}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *InvoiceVoided) GetTenant() string {
@@ -3409,7 +3473,7 @@ type Ledger struct {
 
 func (x *Ledger) Reset() {
 	*x = Ledger{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3485,7 @@ func (x *Ledger) String() string {
 func (*Ledger) ProtoMessage() {}
 
 func (x *Ledger) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3498,7 @@ func (x *Ledger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger.ProtoReflect.Descriptor instead.
 func (*Ledger) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{39}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Ledger) GetBooks() []*Book {
@@ -3484,7 +3548,7 @@ type RateCard struct {
 
 func (x *RateCard) Reset() {
 	*x = RateCard{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3496,7 +3560,7 @@ func (x *RateCard) String() string {
 func (*RateCard) ProtoMessage() {}
 
 func (x *RateCard) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3509,7 +3573,7 @@ func (x *RateCard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateCard.ProtoReflect.Descriptor instead.
 func (*RateCard) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{40}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RateCard) GetCard() string {
@@ -3550,7 +3614,7 @@ type DatedPriceList struct {
 
 func (x *DatedPriceList) Reset() {
 	*x = DatedPriceList{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3626,7 @@ func (x *DatedPriceList) String() string {
 func (*DatedPriceList) ProtoMessage() {}
 
 func (x *DatedPriceList) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3639,7 @@ func (x *DatedPriceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatedPriceList.ProtoReflect.Descriptor instead.
 func (*DatedPriceList) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{41}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DatedPriceList) GetFrom() uint32 {
@@ -3615,15 +3679,17 @@ type Book struct {
 	Version  uint64           `protobuf:"varint,15,opt,name=version,proto3" json:"version,omitempty"`
 	// What of the usage has labels.
 	Attributed []*AttributedUsage `protobuf:"bytes,16,rep,name=attributed,proto3" json:"attributed,omitempty"`
-	// What of the usage was used after prices began within its period.
-	Repriced      []*RepricedUsage `protobuf:"bytes,17,rep,name=repriced,proto3" json:"repriced,omitempty"`
+	// The usage without a time that occurred after prices began within its period.
+	Repriced []*RepricedUsage `protobuf:"bytes,17,rep,name=repriced,proto3" json:"repriced,omitempty"`
+	// The usage whose time is known.
+	Timelines     []*UsageTimeline `protobuf:"bytes,18,rep,name=timelines,proto3" json:"timelines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Book) Reset() {
 	*x = Book{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3701,7 @@ func (x *Book) String() string {
 func (*Book) ProtoMessage() {}
 
 func (x *Book) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3714,7 @@ func (x *Book) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Book.ProtoReflect.Descriptor instead.
 func (*Book) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{42}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Book) GetTenant() string {
@@ -3770,6 +3836,136 @@ func (x *Book) GetRepriced() []*RepricedUsage {
 	return nil
 }
 
+func (x *Book) GetTimelines() []*UsageTimeline {
+	if x != nil {
+		return x.Timelines
+	}
+	return nil
+}
+
+// One dimension's usage in one period, by time.
+type UsageTimeline struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Period    uint32                 `protobuf:"varint,1,opt,name=period,proto3" json:"period,omitempty"`
+	Dimension string                 `protobuf:"bytes,2,opt,name=dimension,proto3" json:"dimension,omitempty"`
+	// Sorted by their start.
+	Slices        []*UsageSlice `protobuf:"bytes,3,rep,name=slices,proto3" json:"slices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageTimeline) Reset() {
+	*x = UsageTimeline{}
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageTimeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageTimeline) ProtoMessage() {}
+
+func (x *UsageTimeline) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageTimeline.ProtoReflect.Descriptor instead.
+func (*UsageTimeline) Descriptor() ([]byte, []int) {
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *UsageTimeline) GetPeriod() uint32 {
+	if x != nil {
+		return x.Period
+	}
+	return 0
+}
+
+func (x *UsageTimeline) GetDimension() string {
+	if x != nil {
+		return x.Dimension
+	}
+	return ""
+}
+
+func (x *UsageTimeline) GetSlices() []*UsageSlice {
+	if x != nil {
+		return x.Slices
+	}
+	return nil
+}
+
+// A quantity, and the times of its first and last use.
+type UsageSlice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         uint64                 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"`
+	End           uint64                 `protobuf:"fixed64,2,opt,name=end,proto3" json:"end,omitempty"`
+	Quantity      uint64                 `protobuf:"varint,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageSlice) Reset() {
+	*x = UsageSlice{}
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageSlice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageSlice) ProtoMessage() {}
+
+func (x *UsageSlice) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageSlice.ProtoReflect.Descriptor instead.
+func (*UsageSlice) Descriptor() ([]byte, []int) {
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *UsageSlice) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *UsageSlice) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *UsageSlice) GetQuantity() uint64 {
+	if x != nil {
+		return x.Quantity
+	}
+	return 0
+}
+
 type RepricedUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The first day of the prices.
@@ -3782,7 +3978,7 @@ type RepricedUsage struct {
 
 func (x *RepricedUsage) Reset() {
 	*x = RepricedUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3794,7 +3990,7 @@ func (x *RepricedUsage) String() string {
 func (*RepricedUsage) ProtoMessage() {}
 
 func (x *RepricedUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3807,7 +4003,7 @@ func (x *RepricedUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepricedUsage.ProtoReflect.Descriptor instead.
 func (*RepricedUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{43}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RepricedUsage) GetSince() uint32 {
@@ -3843,7 +4039,7 @@ type AttributedUsage struct {
 
 func (x *AttributedUsage) Reset() {
 	*x = AttributedUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3855,7 +4051,7 @@ func (x *AttributedUsage) String() string {
 func (*AttributedUsage) ProtoMessage() {}
 
 func (x *AttributedUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3868,7 +4064,7 @@ func (x *AttributedUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributedUsage.ProtoReflect.Descriptor instead.
 func (*AttributedUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{44}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AttributedUsage) GetPeriod() uint32 {
@@ -3910,7 +4106,7 @@ type PeriodUsage struct {
 
 func (x *PeriodUsage) Reset() {
 	*x = PeriodUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +4118,7 @@ func (x *PeriodUsage) String() string {
 func (*PeriodUsage) ProtoMessage() {}
 
 func (x *PeriodUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +4131,7 @@ func (x *PeriodUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeriodUsage.ProtoReflect.Descriptor instead.
 func (*PeriodUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{45}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PeriodUsage) GetPeriod() uint32 {
@@ -3968,7 +4164,7 @@ type UsageMark struct {
 
 func (x *UsageMark) Reset() {
 	*x = UsageMark{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3980,7 +4176,7 @@ func (x *UsageMark) String() string {
 func (*UsageMark) ProtoMessage() {}
 
 func (x *UsageMark) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3993,7 +4189,7 @@ func (x *UsageMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageMark.ProtoReflect.Descriptor instead.
 func (*UsageMark) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{46}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *UsageMark) GetSource() string {
@@ -4048,7 +4244,7 @@ type DatedTerms struct {
 
 func (x *DatedTerms) Reset() {
 	*x = DatedTerms{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4060,7 +4256,7 @@ func (x *DatedTerms) String() string {
 func (*DatedTerms) ProtoMessage() {}
 
 func (x *DatedTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4073,7 +4269,7 @@ func (x *DatedTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatedTerms.ProtoReflect.Descriptor instead.
 func (*DatedTerms) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{47}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DatedTerms) GetFrom() uint32 {
@@ -4104,7 +4300,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4116,7 +4312,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4129,7 +4325,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{48}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Credit) GetCredit() []byte {
@@ -4188,7 +4384,7 @@ type Commitment struct {
 
 func (x *Commitment) Reset() {
 	*x = Commitment{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4396,7 @@ func (x *Commitment) String() string {
 func (*Commitment) ProtoMessage() {}
 
 func (x *Commitment) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4409,7 @@ func (x *Commitment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commitment.ProtoReflect.Descriptor instead.
 func (*Commitment) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{49}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Commitment) GetCommitment() []byte {
@@ -4270,7 +4466,7 @@ type Invoice struct {
 
 func (x *Invoice) Reset() {
 	*x = Invoice{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4478,7 @@ func (x *Invoice) String() string {
 func (*Invoice) ProtoMessage() {}
 
 func (x *Invoice) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4491,7 @@ func (x *Invoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invoice.ProtoReflect.Descriptor instead.
 func (*Invoice) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{50}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Invoice) GetInvoice() []byte {
@@ -4372,7 +4568,7 @@ type ReversedEntry struct {
 
 func (x *ReversedEntry) Reset() {
 	*x = ReversedEntry{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4384,7 +4580,7 @@ func (x *ReversedEntry) String() string {
 func (*ReversedEntry) ProtoMessage() {}
 
 func (x *ReversedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4397,7 +4593,7 @@ func (x *ReversedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReversedEntry.ProtoReflect.Descriptor instead.
 func (*ReversedEntry) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{51}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReversedEntry) GetNumber() uint64 {
@@ -4418,7 +4614,7 @@ var File_takt_control_log_v1_ledger_proto protoreflect.FileDescriptor
 
 const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\n" +
-	" takt/control/log/v1/ledger.proto\x12\x13takt.control.log.v1\"\xc7\v\n" +
+	" takt/control/log/v1/ledger.proto\x12\x13takt.control.log.v1\x1a&takt/control/log/v1/billing_unit.proto\x1a\x1ftakt/control/log/v1/level.proto\"\xc7\v\n" +
 	"\vLedgerEvent\x125\n" +
 	"\x06posted\x18\x01 \x01(\v2\x1b.takt.control.log.v1.PostedH\x00R\x06posted\x12K\n" +
 	"\x0esource_retired\x18\x02 \x01(\v2\".takt.control.log.v1.SourceRetiredH\x00R\rsourceRetired\x12H\n" +
@@ -4452,14 +4648,18 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x04hash\x18\x04 \x01(\fR\x04hash\x128\n" +
 	"\x05usage\x18\x05 \x01(\v2 .takt.control.log.v1.PostedUsageH\x00R\x05usage\x128\n" +
 	"\x05entry\x18\x06 \x01(\v2 .takt.control.log.v1.PostedEntryH\x00R\x05entryB\x06\n" +
-	"\x04what\"\xb6\x01\n" +
+	"\x04what\"\xf0\x01\n" +
 	"\vPostedUsage\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06period\x18\x03 \x01(\rR\x06period\x12\x1e\n" +
 	"\blate_for\x18\x04 \x01(\rH\x00R\alateFor\x88\x01\x01\x124\n" +
-	"\x05lines\x18\x05 \x03(\v2\x1e.takt.control.log.v1.UsageLineR\x05linesB\v\n" +
-	"\t_late_for\"\xe8\x01\n" +
+	"\x05lines\x18\x05 \x03(\v2\x1e.takt.control.log.v1.UsageLineR\x05lines\x128\n" +
+	"\x04time\x18\x06 \x01(\v2\x1e.takt.control.log.v1.UsageTimeB\x04\x88\xb5\x18\tR\x04timeB\v\n" +
+	"\t_late_for\"3\n" +
+	"\tUsageTime\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x06R\x03end\"\xe8\x01\n" +
 	"\tUsageLine\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
@@ -4474,12 +4674,12 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x05about\x18\x02 \x01(\fR\x05about\x12\x1a\n" +
 	"\breversed\x18\x03 \x01(\x04R\breversed\x12\x12\n" +
 	"\x04memo\x18\x04 \x01(\tR\x04memo\x124\n" +
-	"\x05lines\x18\x05 \x03(\v2\x1e.takt.control.log.v1.EntryLineR\x05lines\"\x8f\x01\n" +
+	"\x05lines\x18\x05 \x03(\v2\x1e.takt.control.log.v1.EntryLineR\x05lines\"\x95\x01\n" +
 	"\tEntryLine\x12<\n" +
 	"\aaccount\x18\x01 \x01(\x0e2\".takt.control.log.v1.LedgerAccountR\aaccount\x12\x10\n" +
 	"\x03sku\x18\x02 \x01(\tR\x03sku\x12\x1a\n" +
-	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x16\n" +
-	"\x06amount\x18\x04 \x01(\x03R\x06amount\"=\n" +
+	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x1c\n" +
+	"\x06amount\x18\x04 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\"=\n" +
 	"\rSourceRetired\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\">\n" +
@@ -4490,10 +4690,10 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x04card\x18\x01 \x01(\tR\x04card\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\rR\x04from\x122\n" +
-	"\x04list\x18\x04 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\x91\x02\n" +
+	"\x04list\x18\x04 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\x97\x02\n" +
 	"\tPriceList\x12B\n" +
-	"\x06prices\x18\x01 \x03(\v2*.takt.control.log.v1.PriceList.PricesEntryR\x06prices\x12\x18\n" +
-	"\aminimum\x18\x02 \x01(\x03R\aminimum\x12\x16\n" +
+	"\x06prices\x18\x01 \x03(\v2*.takt.control.log.v1.PriceList.PricesEntryR\x06prices\x12\x1e\n" +
+	"\aminimum\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x01R\aminimum\x12\x16\n" +
 	"\x06issuer\x18\x03 \x01(\tR\x06issuer\x12&\n" +
 	"\fpayment_days\x18\x04 \x01(\rH\x00R\vpaymentDays\x88\x01\x01\x1aU\n" +
 	"\vPricesEntry\x12\x10\n" +
@@ -4505,23 +4705,23 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x04unit\x18\x02 \x01(\x04R\x04unit\x12\x1a\n" +
 	"\bincluded\x18\x03 \x01(\x04R\bincluded\x128\n" +
 	"\x06scheme\x18\x04 \x01(\x0e2 .takt.control.log.v1.PriceSchemeR\x06scheme\x124\n" +
-	"\x05tiers\x18\x05 \x03(\v2\x1e.takt.control.log.v1.PriceTierR\x05tiers\"N\n" +
+	"\x05tiers\x18\x05 \x03(\v2\x1e.takt.control.log.v1.PriceTierR\x05tiers\"T\n" +
 	"\tPriceTier\x12\x18\n" +
-	"\x05up_to\x18\x01 \x01(\x04H\x00R\x04upTo\x88\x01\x01\x12\x1d\n" +
+	"\x05up_to\x18\x01 \x01(\x04H\x00R\x04upTo\x88\x01\x01\x12#\n" +
 	"\n" +
-	"unit_price\x18\x02 \x01(\x03R\tunitPriceB\b\n" +
+	"unit_price\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x02R\tunitPriceB\b\n" +
 	"\x06_up_to\"!\n" +
 	"\vCardDeleted\x12\x12\n" +
 	"\x04card\x18\x01 \x01(\tR\x04card\"h\n" +
 	"\bTermsSet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x120\n" +
-	"\x05terms\x18\x03 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\"\xc4\x03\n" +
+	"\x05terms\x18\x03 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\"\xd0\x03\n" +
 	"\x05Terms\x12\x12\n" +
 	"\x04card\x18\x01 \x01(\tR\x04card\x12G\n" +
-	"\toverrides\x18\x02 \x03(\v2).takt.control.log.v1.Terms.OverridesEntryR\toverrides\x12\x1d\n" +
-	"\aminimum\x18\x03 \x01(\x03H\x00R\aminimum\x88\x01\x01\x12\x17\n" +
-	"\atax_ppm\x18\x04 \x01(\rR\x06taxPpm\x12\x19\n" +
+	"\toverrides\x18\x02 \x03(\v2).takt.control.log.v1.Terms.OverridesEntryR\toverrides\x12#\n" +
+	"\aminimum\x18\x03 \x01(\x03B\x04\xa0\xb5\x18\x01H\x00R\aminimum\x88\x01\x01\x12\x1d\n" +
+	"\atax_ppm\x18\x04 \x01(\rB\x04\xa0\xb5\x18\x03R\x06taxPpm\x12\x19\n" +
 	"\x05since\x18\x05 \x01(\x06H\x01R\x05since\x88\x01\x01\x12\x19\n" +
 	"\x05until\x18\x06 \x01(\x06H\x02R\x05until\x88\x01\x01\x12\x1c\n" +
 	"\trecipient\x18\a \x01(\tR\trecipient\x12\x1f\n" +
@@ -4539,10 +4739,10 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\rCreditGranted\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06credit\x18\x02 \x01(\fR\x06credit\x126\n" +
-	"\x05grant\x18\x03 \x01(\v2 .takt.control.log.v1.CreditGrantR\x05grant\"\xd0\x01\n" +
+	"\x05grant\x18\x03 \x01(\v2 .takt.control.log.v1.CreditGrantR\x05grant\"\xd6\x01\n" +
 	"\vCreditGrant\x12\x1a\n" +
-	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x16\n" +
-	"\x06amount\x18\x02 \x01(\x03R\x06amount\x12\x1a\n" +
+	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x1c\n" +
+	"\x06amount\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x12\x1a\n" +
 	"\bpriority\x18\x03 \x01(\rR\bpriority\x12\x1d\n" +
 	"\aexpires\x18\x04 \x01(\x06H\x00R\aexpires\x88\x01\x01\x12\x14\n" +
 	"\x05scope\x18\x05 \x03(\tR\x05scope\x12\x18\n" +
@@ -4566,10 +4766,10 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"commitment\x18\x02 \x01(\fR\n" +
 	"commitment\x12@\n" +
 	"\apromise\x18\x03 \x01(\v2&.takt.control.log.v1.CommitmentPromiseR\apromise\x12\x1a\n" +
-	"\bunbilled\x18\x04 \x01(\bR\bunbilled\"\x8d\x01\n" +
+	"\bunbilled\x18\x04 \x01(\bR\bunbilled\"\x93\x01\n" +
 	"\x11CommitmentPromise\x12\x1a\n" +
-	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x16\n" +
-	"\x06amount\x18\x02 \x01(\x03R\x06amount\x12\x12\n" +
+	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x1c\n" +
+	"\x06amount\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\rR\x04from\x12\x18\n" +
 	"\athrough\x18\x04 \x01(\rR\athrough\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\"J\n" +
@@ -4587,14 +4787,14 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x0eInvoiceDrafted\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\ainvoice\x18\x02 \x01(\fR\ainvoice\x12-\n" +
-	"\x04bill\x18\x03 \x01(\v2\x19.takt.control.log.v1.BillR\x04bill\"\xbd\x02\n" +
+	"\x04bill\x18\x03 \x01(\v2\x19.takt.control.log.v1.BillR\x04bill\"\xc3\x02\n" +
 	"\x04Bill\x12\x16\n" +
 	"\x06period\x18\x01 \x01(\rR\x06period\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x12\n" +
 	"\x04card\x18\x03 \x01(\tR\x04card\x12\x12\n" +
 	"\x04list\x18\x04 \x01(\rR\x04list\x123\n" +
-	"\x05lines\x18\x05 \x03(\v2\x1d.takt.control.log.v1.BillLineR\x05lines\x12\x14\n" +
-	"\x05total\x18\x06 \x01(\x03R\x05total\x12\x16\n" +
+	"\x05lines\x18\x05 \x03(\v2\x1d.takt.control.log.v1.BillLineR\x05lines\x12\x1a\n" +
+	"\x05total\x18\x06 \x01(\x03B\x04\xa0\xb5\x18\x01R\x05total\x12\x16\n" +
 	"\x06issuer\x18\a \x01(\tR\x06issuer\x12\x1c\n" +
 	"\trecipient\x18\b \x01(\tR\trecipient\x12\x1f\n" +
 	"\vcost_centre\x18\t \x01(\tR\n" +
@@ -4611,37 +4811,37 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"commitment\x122\n" +
 	"\x03tax\x18\x05 \x01(\v2\x1e.takt.control.log.v1.BilledTaxH\x00R\x03tax\x12A\n" +
 	"\bpurchase\x18\x06 \x01(\v2#.takt.control.log.v1.BilledPurchaseH\x00R\bpurchaseB\x06\n" +
-	"\x04line\"\xda\x01\n" +
+	"\x04line\"\xe6\x01\n" +
 	"\vBilledUsage\x12\x10\n" +
 	"\x03sku\x18\x01 \x01(\tR\x03sku\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\tR\tdimension\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\x04R\x04unit\x12\x12\n" +
 	"\x04tier\x18\x04 \x01(\rR\x04tier\x12\x1a\n" +
-	"\bquantity\x18\x05 \x01(\x04R\bquantity\x12\x1d\n" +
+	"\bquantity\x18\x05 \x01(\x04R\bquantity\x12#\n" +
 	"\n" +
-	"unit_price\x18\x06 \x01(\x03R\tunitPrice\x12\x16\n" +
-	"\x06amount\x18\a \x01(\x03R\x06amount\x12\x17\n" +
+	"unit_price\x18\x06 \x01(\x03B\x04\xa0\xb5\x18\x02R\tunitPrice\x12\x1c\n" +
+	"\x06amount\x18\a \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x12\x17\n" +
 	"\x04from\x18\b \x01(\rH\x00R\x04from\x88\x01\x01B\a\n" +
-	"\x05_from\"'\n" +
-	"\rBilledMinimum\x12\x16\n" +
-	"\x06amount\x18\x01 \x01(\x03R\x06amount\"H\n" +
+	"\x05_from\"-\n" +
+	"\rBilledMinimum\x12\x1c\n" +
+	"\x06amount\x18\x01 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\"N\n" +
 	"\x0eBilledPurchase\x12\x1e\n" +
 	"\n" +
 	"commitment\x18\x01 \x01(\fR\n" +
-	"commitment\x12\x16\n" +
-	"\x06amount\x18\x02 \x01(\x03R\x06amount\">\n" +
+	"commitment\x12\x1c\n" +
+	"\x06amount\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\"D\n" +
 	"\fBilledCredit\x12\x16\n" +
-	"\x06credit\x18\x01 \x01(\fR\x06credit\x12\x16\n" +
-	"\x06amount\x18\x02 \x01(\x03R\x06amount\"J\n" +
+	"\x06credit\x18\x01 \x01(\fR\x06credit\x12\x1c\n" +
+	"\x06amount\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\"P\n" +
 	"\x10BilledCommitment\x12\x1e\n" +
 	"\n" +
 	"commitment\x18\x01 \x01(\fR\n" +
-	"commitment\x12\x16\n" +
-	"\x06amount\x18\x02 \x01(\x03R\x06amount\"I\n" +
-	"\tBilledTax\x12\x10\n" +
-	"\x03ppm\x18\x01 \x01(\rR\x03ppm\x12\x12\n" +
-	"\x04base\x18\x02 \x01(\x03R\x04base\x12\x16\n" +
-	"\x06amount\x18\x03 \x01(\x03R\x06amount\"D\n" +
+	"commitment\x12\x1c\n" +
+	"\x06amount\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\"[\n" +
+	"\tBilledTax\x12\x16\n" +
+	"\x03ppm\x18\x01 \x01(\rB\x04\xa0\xb5\x18\x03R\x03ppm\x12\x18\n" +
+	"\x04base\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x01R\x04base\x12\x1c\n" +
+	"\x06amount\x18\x03 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\"D\n" +
 	"\x10InvoiceDiscarded\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\ainvoice\x18\x02 \x01(\fR\ainvoice\"\\\n" +
@@ -4675,7 +4875,7 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\"X\n" +
 	"\x0eDatedPriceList\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\rR\x04from\x122\n" +
-	"\x04list\x18\x02 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\x90\a\n" +
+	"\x04list\x18\x02 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"\xd8\a\n" +
 	"\x04Book\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vhead_number\x18\x02 \x01(\x04R\n" +
@@ -4697,9 +4897,19 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\n" +
 	"attributed\x18\x10 \x03(\v2$.takt.control.log.v1.AttributedUsageR\n" +
 	"attributed\x12>\n" +
-	"\brepriced\x18\x11 \x03(\v2\".takt.control.log.v1.RepricedUsageR\brepricedB\x11\n" +
+	"\brepriced\x18\x11 \x03(\v2\".takt.control.log.v1.RepricedUsageR\brepriced\x12F\n" +
+	"\ttimelines\x18\x12 \x03(\v2\".takt.control.log.v1.UsageTimelineB\x04\x88\xb5\x18\tR\ttimelinesB\x11\n" +
 	"\x0f_closed_throughB\x14\n" +
-	"\x12_forgotten_through\"_\n" +
+	"\x12_forgotten_through\"~\n" +
+	"\rUsageTimeline\x12\x16\n" +
+	"\x06period\x18\x01 \x01(\rR\x06period\x12\x1c\n" +
+	"\tdimension\x18\x02 \x01(\tR\tdimension\x127\n" +
+	"\x06slices\x18\x03 \x03(\v2\x1f.takt.control.log.v1.UsageSliceR\x06slices\"P\n" +
+	"\n" +
+	"UsageSlice\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x06R\x03end\x12\x1a\n" +
+	"\bquantity\x18\x03 \x01(\x04R\bquantity\"_\n" +
 	"\rRepricedUsage\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\rR\x05since\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\tR\tdimension\x12\x1a\n" +
@@ -4730,22 +4940,22 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\n" +
 	"DatedTerms\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\rR\x04from\x120\n" +
-	"\x05terms\x18\x02 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\"\xf0\x01\n" +
+	"\x05terms\x18\x02 \x01(\v2\x1a.takt.control.log.v1.TermsR\x05terms\"\xf6\x01\n" +
 	"\x06Credit\x12\x16\n" +
 	"\x06credit\x18\x01 \x01(\fR\x06credit\x126\n" +
-	"\x05grant\x18\x02 \x01(\v2 .takt.control.log.v1.CreditGrantR\x05grant\x12\x1c\n" +
-	"\tremaining\x18\x03 \x01(\x03R\tremaining\x12\x1d\n" +
+	"\x05grant\x18\x02 \x01(\v2 .takt.control.log.v1.CreditGrantR\x05grant\x12\"\n" +
+	"\tremaining\x18\x03 \x01(\x03B\x04\xa0\xb5\x18\x01R\tremaining\x12\x1d\n" +
 	"\n" +
 	"granted_at\x18\x04 \x01(\x06R\tgrantedAt\x12?\n" +
 	"\bstanding\x18\x05 \x01(\x0e2#.takt.control.log.v1.CreditStandingR\bstanding\x12\x18\n" +
-	"\aversion\x18\x06 \x01(\x04R\aversion\"\xc2\x01\n" +
+	"\aversion\x18\x06 \x01(\x04R\aversion\"\xc8\x01\n" +
 	"\n" +
 	"Commitment\x12\x1e\n" +
 	"\n" +
 	"commitment\x18\x01 \x01(\fR\n" +
 	"commitment\x12@\n" +
-	"\apromise\x18\x02 \x01(\v2&.takt.control.log.v1.CommitmentPromiseR\apromise\x12\x1c\n" +
-	"\tremaining\x18\x03 \x01(\x03R\tremaining\x12\x18\n" +
+	"\apromise\x18\x02 \x01(\v2&.takt.control.log.v1.CommitmentPromiseR\apromise\x12\"\n" +
+	"\tremaining\x18\x03 \x01(\x03B\x04\xa0\xb5\x18\x01R\tremaining\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x1a\n" +
 	"\bunbilled\x18\x05 \x01(\bR\bunbilled\"\xff\x02\n" +
 	"\aInvoice\x12\x18\n" +
@@ -4826,7 +5036,7 @@ func file_takt_control_log_v1_ledger_proto_rawDescGZIP() []byte {
 }
 
 var file_takt_control_log_v1_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_takt_control_log_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_takt_control_log_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_takt_control_log_v1_ledger_proto_goTypes = []any{
 	(EntryCause)(0),           // 0: takt.control.log.v1.EntryCause
 	(LedgerAccount)(0),        // 1: takt.control.log.v1.LedgerAccount
@@ -4837,135 +5047,141 @@ var file_takt_control_log_v1_ledger_proto_goTypes = []any{
 	(*Posted)(nil),            // 6: takt.control.log.v1.Posted
 	(*Posting)(nil),           // 7: takt.control.log.v1.Posting
 	(*PostedUsage)(nil),       // 8: takt.control.log.v1.PostedUsage
-	(*UsageLine)(nil),         // 9: takt.control.log.v1.UsageLine
-	(*PostedEntry)(nil),       // 10: takt.control.log.v1.PostedEntry
-	(*EntryLine)(nil),         // 11: takt.control.log.v1.EntryLine
-	(*SourceRetired)(nil),     // 12: takt.control.log.v1.SourceRetired
-	(*PeriodClosed)(nil),      // 13: takt.control.log.v1.PeriodClosed
-	(*PricesPut)(nil),         // 14: takt.control.log.v1.PricesPut
-	(*PriceList)(nil),         // 15: takt.control.log.v1.PriceList
-	(*Price)(nil),             // 16: takt.control.log.v1.Price
-	(*PriceTier)(nil),         // 17: takt.control.log.v1.PriceTier
-	(*CardDeleted)(nil),       // 18: takt.control.log.v1.CardDeleted
-	(*TermsSet)(nil),          // 19: takt.control.log.v1.TermsSet
-	(*Terms)(nil),             // 20: takt.control.log.v1.Terms
-	(*CreditGranted)(nil),     // 21: takt.control.log.v1.CreditGranted
-	(*CreditGrant)(nil),       // 22: takt.control.log.v1.CreditGrant
-	(*CreditVoided)(nil),      // 23: takt.control.log.v1.CreditVoided
-	(*CreditExpired)(nil),     // 24: takt.control.log.v1.CreditExpired
-	(*CreditForgotten)(nil),   // 25: takt.control.log.v1.CreditForgotten
-	(*CommitmentMade)(nil),    // 26: takt.control.log.v1.CommitmentMade
-	(*CommitmentPromise)(nil), // 27: takt.control.log.v1.CommitmentPromise
-	(*CommitmentLapsed)(nil),  // 28: takt.control.log.v1.CommitmentLapsed
-	(*CommitmentVoided)(nil),  // 29: takt.control.log.v1.CommitmentVoided
-	(*InvoiceDrafted)(nil),    // 30: takt.control.log.v1.InvoiceDrafted
-	(*Bill)(nil),              // 31: takt.control.log.v1.Bill
-	(*BillLine)(nil),          // 32: takt.control.log.v1.BillLine
-	(*BilledUsage)(nil),       // 33: takt.control.log.v1.BilledUsage
-	(*BilledMinimum)(nil),     // 34: takt.control.log.v1.BilledMinimum
-	(*BilledPurchase)(nil),    // 35: takt.control.log.v1.BilledPurchase
-	(*BilledCredit)(nil),      // 36: takt.control.log.v1.BilledCredit
-	(*BilledCommitment)(nil),  // 37: takt.control.log.v1.BilledCommitment
-	(*BilledTax)(nil),         // 38: takt.control.log.v1.BilledTax
-	(*InvoiceDiscarded)(nil),  // 39: takt.control.log.v1.InvoiceDiscarded
-	(*InvoiceFinalised)(nil),  // 40: takt.control.log.v1.InvoiceFinalised
-	(*InvoicePaid)(nil),       // 41: takt.control.log.v1.InvoicePaid
-	(*InvoiceWrittenOff)(nil), // 42: takt.control.log.v1.InvoiceWrittenOff
-	(*InvoiceVoided)(nil),     // 43: takt.control.log.v1.InvoiceVoided
-	(*Ledger)(nil),            // 44: takt.control.log.v1.Ledger
-	(*RateCard)(nil),          // 45: takt.control.log.v1.RateCard
-	(*DatedPriceList)(nil),    // 46: takt.control.log.v1.DatedPriceList
-	(*Book)(nil),              // 47: takt.control.log.v1.Book
-	(*RepricedUsage)(nil),     // 48: takt.control.log.v1.RepricedUsage
-	(*AttributedUsage)(nil),   // 49: takt.control.log.v1.AttributedUsage
-	(*PeriodUsage)(nil),       // 50: takt.control.log.v1.PeriodUsage
-	(*UsageMark)(nil),         // 51: takt.control.log.v1.UsageMark
-	(*DatedTerms)(nil),        // 52: takt.control.log.v1.DatedTerms
-	(*Credit)(nil),            // 53: takt.control.log.v1.Credit
-	(*Commitment)(nil),        // 54: takt.control.log.v1.Commitment
-	(*Invoice)(nil),           // 55: takt.control.log.v1.Invoice
-	(*ReversedEntry)(nil),     // 56: takt.control.log.v1.ReversedEntry
-	nil,                       // 57: takt.control.log.v1.UsageLine.LabelsEntry
-	nil,                       // 58: takt.control.log.v1.PriceList.PricesEntry
-	nil,                       // 59: takt.control.log.v1.Terms.OverridesEntry
-	nil,                       // 60: takt.control.log.v1.AttributedUsage.LabelsEntry
-	nil,                       // 61: takt.control.log.v1.PeriodUsage.QuantitiesEntry
+	(*UsageTime)(nil),         // 9: takt.control.log.v1.UsageTime
+	(*UsageLine)(nil),         // 10: takt.control.log.v1.UsageLine
+	(*PostedEntry)(nil),       // 11: takt.control.log.v1.PostedEntry
+	(*EntryLine)(nil),         // 12: takt.control.log.v1.EntryLine
+	(*SourceRetired)(nil),     // 13: takt.control.log.v1.SourceRetired
+	(*PeriodClosed)(nil),      // 14: takt.control.log.v1.PeriodClosed
+	(*PricesPut)(nil),         // 15: takt.control.log.v1.PricesPut
+	(*PriceList)(nil),         // 16: takt.control.log.v1.PriceList
+	(*Price)(nil),             // 17: takt.control.log.v1.Price
+	(*PriceTier)(nil),         // 18: takt.control.log.v1.PriceTier
+	(*CardDeleted)(nil),       // 19: takt.control.log.v1.CardDeleted
+	(*TermsSet)(nil),          // 20: takt.control.log.v1.TermsSet
+	(*Terms)(nil),             // 21: takt.control.log.v1.Terms
+	(*CreditGranted)(nil),     // 22: takt.control.log.v1.CreditGranted
+	(*CreditGrant)(nil),       // 23: takt.control.log.v1.CreditGrant
+	(*CreditVoided)(nil),      // 24: takt.control.log.v1.CreditVoided
+	(*CreditExpired)(nil),     // 25: takt.control.log.v1.CreditExpired
+	(*CreditForgotten)(nil),   // 26: takt.control.log.v1.CreditForgotten
+	(*CommitmentMade)(nil),    // 27: takt.control.log.v1.CommitmentMade
+	(*CommitmentPromise)(nil), // 28: takt.control.log.v1.CommitmentPromise
+	(*CommitmentLapsed)(nil),  // 29: takt.control.log.v1.CommitmentLapsed
+	(*CommitmentVoided)(nil),  // 30: takt.control.log.v1.CommitmentVoided
+	(*InvoiceDrafted)(nil),    // 31: takt.control.log.v1.InvoiceDrafted
+	(*Bill)(nil),              // 32: takt.control.log.v1.Bill
+	(*BillLine)(nil),          // 33: takt.control.log.v1.BillLine
+	(*BilledUsage)(nil),       // 34: takt.control.log.v1.BilledUsage
+	(*BilledMinimum)(nil),     // 35: takt.control.log.v1.BilledMinimum
+	(*BilledPurchase)(nil),    // 36: takt.control.log.v1.BilledPurchase
+	(*BilledCredit)(nil),      // 37: takt.control.log.v1.BilledCredit
+	(*BilledCommitment)(nil),  // 38: takt.control.log.v1.BilledCommitment
+	(*BilledTax)(nil),         // 39: takt.control.log.v1.BilledTax
+	(*InvoiceDiscarded)(nil),  // 40: takt.control.log.v1.InvoiceDiscarded
+	(*InvoiceFinalised)(nil),  // 41: takt.control.log.v1.InvoiceFinalised
+	(*InvoicePaid)(nil),       // 42: takt.control.log.v1.InvoicePaid
+	(*InvoiceWrittenOff)(nil), // 43: takt.control.log.v1.InvoiceWrittenOff
+	(*InvoiceVoided)(nil),     // 44: takt.control.log.v1.InvoiceVoided
+	(*Ledger)(nil),            // 45: takt.control.log.v1.Ledger
+	(*RateCard)(nil),          // 46: takt.control.log.v1.RateCard
+	(*DatedPriceList)(nil),    // 47: takt.control.log.v1.DatedPriceList
+	(*Book)(nil),              // 48: takt.control.log.v1.Book
+	(*UsageTimeline)(nil),     // 49: takt.control.log.v1.UsageTimeline
+	(*UsageSlice)(nil),        // 50: takt.control.log.v1.UsageSlice
+	(*RepricedUsage)(nil),     // 51: takt.control.log.v1.RepricedUsage
+	(*AttributedUsage)(nil),   // 52: takt.control.log.v1.AttributedUsage
+	(*PeriodUsage)(nil),       // 53: takt.control.log.v1.PeriodUsage
+	(*UsageMark)(nil),         // 54: takt.control.log.v1.UsageMark
+	(*DatedTerms)(nil),        // 55: takt.control.log.v1.DatedTerms
+	(*Credit)(nil),            // 56: takt.control.log.v1.Credit
+	(*Commitment)(nil),        // 57: takt.control.log.v1.Commitment
+	(*Invoice)(nil),           // 58: takt.control.log.v1.Invoice
+	(*ReversedEntry)(nil),     // 59: takt.control.log.v1.ReversedEntry
+	nil,                       // 60: takt.control.log.v1.UsageLine.LabelsEntry
+	nil,                       // 61: takt.control.log.v1.PriceList.PricesEntry
+	nil,                       // 62: takt.control.log.v1.Terms.OverridesEntry
+	nil,                       // 63: takt.control.log.v1.AttributedUsage.LabelsEntry
+	nil,                       // 64: takt.control.log.v1.PeriodUsage.QuantitiesEntry
 }
 var file_takt_control_log_v1_ledger_proto_depIdxs = []int32{
 	6,  // 0: takt.control.log.v1.LedgerEvent.posted:type_name -> takt.control.log.v1.Posted
-	12, // 1: takt.control.log.v1.LedgerEvent.source_retired:type_name -> takt.control.log.v1.SourceRetired
-	13, // 2: takt.control.log.v1.LedgerEvent.period_closed:type_name -> takt.control.log.v1.PeriodClosed
-	14, // 3: takt.control.log.v1.LedgerEvent.prices_put:type_name -> takt.control.log.v1.PricesPut
-	18, // 4: takt.control.log.v1.LedgerEvent.card_deleted:type_name -> takt.control.log.v1.CardDeleted
-	19, // 5: takt.control.log.v1.LedgerEvent.terms_set:type_name -> takt.control.log.v1.TermsSet
-	21, // 6: takt.control.log.v1.LedgerEvent.credit_granted:type_name -> takt.control.log.v1.CreditGranted
-	23, // 7: takt.control.log.v1.LedgerEvent.credit_voided:type_name -> takt.control.log.v1.CreditVoided
-	24, // 8: takt.control.log.v1.LedgerEvent.credit_expired:type_name -> takt.control.log.v1.CreditExpired
-	25, // 9: takt.control.log.v1.LedgerEvent.credit_forgotten:type_name -> takt.control.log.v1.CreditForgotten
-	26, // 10: takt.control.log.v1.LedgerEvent.commitment_made:type_name -> takt.control.log.v1.CommitmentMade
-	28, // 11: takt.control.log.v1.LedgerEvent.commitment_lapsed:type_name -> takt.control.log.v1.CommitmentLapsed
-	30, // 12: takt.control.log.v1.LedgerEvent.invoice_drafted:type_name -> takt.control.log.v1.InvoiceDrafted
-	39, // 13: takt.control.log.v1.LedgerEvent.invoice_discarded:type_name -> takt.control.log.v1.InvoiceDiscarded
-	40, // 14: takt.control.log.v1.LedgerEvent.invoice_finalised:type_name -> takt.control.log.v1.InvoiceFinalised
-	41, // 15: takt.control.log.v1.LedgerEvent.invoice_paid:type_name -> takt.control.log.v1.InvoicePaid
-	42, // 16: takt.control.log.v1.LedgerEvent.invoice_written_off:type_name -> takt.control.log.v1.InvoiceWrittenOff
-	43, // 17: takt.control.log.v1.LedgerEvent.invoice_voided:type_name -> takt.control.log.v1.InvoiceVoided
-	29, // 18: takt.control.log.v1.LedgerEvent.commitment_voided:type_name -> takt.control.log.v1.CommitmentVoided
+	13, // 1: takt.control.log.v1.LedgerEvent.source_retired:type_name -> takt.control.log.v1.SourceRetired
+	14, // 2: takt.control.log.v1.LedgerEvent.period_closed:type_name -> takt.control.log.v1.PeriodClosed
+	15, // 3: takt.control.log.v1.LedgerEvent.prices_put:type_name -> takt.control.log.v1.PricesPut
+	19, // 4: takt.control.log.v1.LedgerEvent.card_deleted:type_name -> takt.control.log.v1.CardDeleted
+	20, // 5: takt.control.log.v1.LedgerEvent.terms_set:type_name -> takt.control.log.v1.TermsSet
+	22, // 6: takt.control.log.v1.LedgerEvent.credit_granted:type_name -> takt.control.log.v1.CreditGranted
+	24, // 7: takt.control.log.v1.LedgerEvent.credit_voided:type_name -> takt.control.log.v1.CreditVoided
+	25, // 8: takt.control.log.v1.LedgerEvent.credit_expired:type_name -> takt.control.log.v1.CreditExpired
+	26, // 9: takt.control.log.v1.LedgerEvent.credit_forgotten:type_name -> takt.control.log.v1.CreditForgotten
+	27, // 10: takt.control.log.v1.LedgerEvent.commitment_made:type_name -> takt.control.log.v1.CommitmentMade
+	29, // 11: takt.control.log.v1.LedgerEvent.commitment_lapsed:type_name -> takt.control.log.v1.CommitmentLapsed
+	31, // 12: takt.control.log.v1.LedgerEvent.invoice_drafted:type_name -> takt.control.log.v1.InvoiceDrafted
+	40, // 13: takt.control.log.v1.LedgerEvent.invoice_discarded:type_name -> takt.control.log.v1.InvoiceDiscarded
+	41, // 14: takt.control.log.v1.LedgerEvent.invoice_finalised:type_name -> takt.control.log.v1.InvoiceFinalised
+	42, // 15: takt.control.log.v1.LedgerEvent.invoice_paid:type_name -> takt.control.log.v1.InvoicePaid
+	43, // 16: takt.control.log.v1.LedgerEvent.invoice_written_off:type_name -> takt.control.log.v1.InvoiceWrittenOff
+	44, // 17: takt.control.log.v1.LedgerEvent.invoice_voided:type_name -> takt.control.log.v1.InvoiceVoided
+	30, // 18: takt.control.log.v1.LedgerEvent.commitment_voided:type_name -> takt.control.log.v1.CommitmentVoided
 	7,  // 19: takt.control.log.v1.Posted.posting:type_name -> takt.control.log.v1.Posting
 	8,  // 20: takt.control.log.v1.Posting.usage:type_name -> takt.control.log.v1.PostedUsage
-	10, // 21: takt.control.log.v1.Posting.entry:type_name -> takt.control.log.v1.PostedEntry
-	9,  // 22: takt.control.log.v1.PostedUsage.lines:type_name -> takt.control.log.v1.UsageLine
-	57, // 23: takt.control.log.v1.UsageLine.labels:type_name -> takt.control.log.v1.UsageLine.LabelsEntry
-	0,  // 24: takt.control.log.v1.PostedEntry.cause:type_name -> takt.control.log.v1.EntryCause
-	11, // 25: takt.control.log.v1.PostedEntry.lines:type_name -> takt.control.log.v1.EntryLine
-	1,  // 26: takt.control.log.v1.EntryLine.account:type_name -> takt.control.log.v1.LedgerAccount
-	15, // 27: takt.control.log.v1.PricesPut.list:type_name -> takt.control.log.v1.PriceList
-	58, // 28: takt.control.log.v1.PriceList.prices:type_name -> takt.control.log.v1.PriceList.PricesEntry
-	2,  // 29: takt.control.log.v1.Price.scheme:type_name -> takt.control.log.v1.PriceScheme
-	17, // 30: takt.control.log.v1.Price.tiers:type_name -> takt.control.log.v1.PriceTier
-	20, // 31: takt.control.log.v1.TermsSet.terms:type_name -> takt.control.log.v1.Terms
-	59, // 32: takt.control.log.v1.Terms.overrides:type_name -> takt.control.log.v1.Terms.OverridesEntry
-	22, // 33: takt.control.log.v1.CreditGranted.grant:type_name -> takt.control.log.v1.CreditGrant
-	27, // 34: takt.control.log.v1.CommitmentMade.promise:type_name -> takt.control.log.v1.CommitmentPromise
-	31, // 35: takt.control.log.v1.InvoiceDrafted.bill:type_name -> takt.control.log.v1.Bill
-	32, // 36: takt.control.log.v1.Bill.lines:type_name -> takt.control.log.v1.BillLine
-	33, // 37: takt.control.log.v1.BillLine.usage:type_name -> takt.control.log.v1.BilledUsage
-	34, // 38: takt.control.log.v1.BillLine.minimum:type_name -> takt.control.log.v1.BilledMinimum
-	36, // 39: takt.control.log.v1.BillLine.credit:type_name -> takt.control.log.v1.BilledCredit
-	37, // 40: takt.control.log.v1.BillLine.commitment:type_name -> takt.control.log.v1.BilledCommitment
-	38, // 41: takt.control.log.v1.BillLine.tax:type_name -> takt.control.log.v1.BilledTax
-	35, // 42: takt.control.log.v1.BillLine.purchase:type_name -> takt.control.log.v1.BilledPurchase
-	47, // 43: takt.control.log.v1.Ledger.books:type_name -> takt.control.log.v1.Book
-	45, // 44: takt.control.log.v1.Ledger.cards:type_name -> takt.control.log.v1.RateCard
-	12, // 45: takt.control.log.v1.Ledger.retired:type_name -> takt.control.log.v1.SourceRetired
-	46, // 46: takt.control.log.v1.RateCard.lists:type_name -> takt.control.log.v1.DatedPriceList
-	15, // 47: takt.control.log.v1.DatedPriceList.list:type_name -> takt.control.log.v1.PriceList
-	11, // 48: takt.control.log.v1.Book.balances:type_name -> takt.control.log.v1.EntryLine
-	50, // 49: takt.control.log.v1.Book.usage:type_name -> takt.control.log.v1.PeriodUsage
-	51, // 50: takt.control.log.v1.Book.marks:type_name -> takt.control.log.v1.UsageMark
-	52, // 51: takt.control.log.v1.Book.terms:type_name -> takt.control.log.v1.DatedTerms
-	53, // 52: takt.control.log.v1.Book.credits:type_name -> takt.control.log.v1.Credit
-	54, // 53: takt.control.log.v1.Book.commitments:type_name -> takt.control.log.v1.Commitment
-	55, // 54: takt.control.log.v1.Book.invoices:type_name -> takt.control.log.v1.Invoice
-	7,  // 55: takt.control.log.v1.Book.entries:type_name -> takt.control.log.v1.Posting
-	56, // 56: takt.control.log.v1.Book.reversed:type_name -> takt.control.log.v1.ReversedEntry
-	49, // 57: takt.control.log.v1.Book.attributed:type_name -> takt.control.log.v1.AttributedUsage
-	48, // 58: takt.control.log.v1.Book.repriced:type_name -> takt.control.log.v1.RepricedUsage
-	60, // 59: takt.control.log.v1.AttributedUsage.labels:type_name -> takt.control.log.v1.AttributedUsage.LabelsEntry
-	61, // 60: takt.control.log.v1.PeriodUsage.quantities:type_name -> takt.control.log.v1.PeriodUsage.QuantitiesEntry
-	20, // 61: takt.control.log.v1.DatedTerms.terms:type_name -> takt.control.log.v1.Terms
-	22, // 62: takt.control.log.v1.Credit.grant:type_name -> takt.control.log.v1.CreditGrant
-	3,  // 63: takt.control.log.v1.Credit.standing:type_name -> takt.control.log.v1.CreditStanding
-	27, // 64: takt.control.log.v1.Commitment.promise:type_name -> takt.control.log.v1.CommitmentPromise
-	31, // 65: takt.control.log.v1.Invoice.bill:type_name -> takt.control.log.v1.Bill
-	4,  // 66: takt.control.log.v1.Invoice.standing:type_name -> takt.control.log.v1.InvoiceStanding
-	16, // 67: takt.control.log.v1.PriceList.PricesEntry.value:type_name -> takt.control.log.v1.Price
-	16, // 68: takt.control.log.v1.Terms.OverridesEntry.value:type_name -> takt.control.log.v1.Price
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	11, // 21: takt.control.log.v1.Posting.entry:type_name -> takt.control.log.v1.PostedEntry
+	10, // 22: takt.control.log.v1.PostedUsage.lines:type_name -> takt.control.log.v1.UsageLine
+	9,  // 23: takt.control.log.v1.PostedUsage.time:type_name -> takt.control.log.v1.UsageTime
+	60, // 24: takt.control.log.v1.UsageLine.labels:type_name -> takt.control.log.v1.UsageLine.LabelsEntry
+	0,  // 25: takt.control.log.v1.PostedEntry.cause:type_name -> takt.control.log.v1.EntryCause
+	12, // 26: takt.control.log.v1.PostedEntry.lines:type_name -> takt.control.log.v1.EntryLine
+	1,  // 27: takt.control.log.v1.EntryLine.account:type_name -> takt.control.log.v1.LedgerAccount
+	16, // 28: takt.control.log.v1.PricesPut.list:type_name -> takt.control.log.v1.PriceList
+	61, // 29: takt.control.log.v1.PriceList.prices:type_name -> takt.control.log.v1.PriceList.PricesEntry
+	2,  // 30: takt.control.log.v1.Price.scheme:type_name -> takt.control.log.v1.PriceScheme
+	18, // 31: takt.control.log.v1.Price.tiers:type_name -> takt.control.log.v1.PriceTier
+	21, // 32: takt.control.log.v1.TermsSet.terms:type_name -> takt.control.log.v1.Terms
+	62, // 33: takt.control.log.v1.Terms.overrides:type_name -> takt.control.log.v1.Terms.OverridesEntry
+	23, // 34: takt.control.log.v1.CreditGranted.grant:type_name -> takt.control.log.v1.CreditGrant
+	28, // 35: takt.control.log.v1.CommitmentMade.promise:type_name -> takt.control.log.v1.CommitmentPromise
+	32, // 36: takt.control.log.v1.InvoiceDrafted.bill:type_name -> takt.control.log.v1.Bill
+	33, // 37: takt.control.log.v1.Bill.lines:type_name -> takt.control.log.v1.BillLine
+	34, // 38: takt.control.log.v1.BillLine.usage:type_name -> takt.control.log.v1.BilledUsage
+	35, // 39: takt.control.log.v1.BillLine.minimum:type_name -> takt.control.log.v1.BilledMinimum
+	37, // 40: takt.control.log.v1.BillLine.credit:type_name -> takt.control.log.v1.BilledCredit
+	38, // 41: takt.control.log.v1.BillLine.commitment:type_name -> takt.control.log.v1.BilledCommitment
+	39, // 42: takt.control.log.v1.BillLine.tax:type_name -> takt.control.log.v1.BilledTax
+	36, // 43: takt.control.log.v1.BillLine.purchase:type_name -> takt.control.log.v1.BilledPurchase
+	48, // 44: takt.control.log.v1.Ledger.books:type_name -> takt.control.log.v1.Book
+	46, // 45: takt.control.log.v1.Ledger.cards:type_name -> takt.control.log.v1.RateCard
+	13, // 46: takt.control.log.v1.Ledger.retired:type_name -> takt.control.log.v1.SourceRetired
+	47, // 47: takt.control.log.v1.RateCard.lists:type_name -> takt.control.log.v1.DatedPriceList
+	16, // 48: takt.control.log.v1.DatedPriceList.list:type_name -> takt.control.log.v1.PriceList
+	12, // 49: takt.control.log.v1.Book.balances:type_name -> takt.control.log.v1.EntryLine
+	53, // 50: takt.control.log.v1.Book.usage:type_name -> takt.control.log.v1.PeriodUsage
+	54, // 51: takt.control.log.v1.Book.marks:type_name -> takt.control.log.v1.UsageMark
+	55, // 52: takt.control.log.v1.Book.terms:type_name -> takt.control.log.v1.DatedTerms
+	56, // 53: takt.control.log.v1.Book.credits:type_name -> takt.control.log.v1.Credit
+	57, // 54: takt.control.log.v1.Book.commitments:type_name -> takt.control.log.v1.Commitment
+	58, // 55: takt.control.log.v1.Book.invoices:type_name -> takt.control.log.v1.Invoice
+	7,  // 56: takt.control.log.v1.Book.entries:type_name -> takt.control.log.v1.Posting
+	59, // 57: takt.control.log.v1.Book.reversed:type_name -> takt.control.log.v1.ReversedEntry
+	52, // 58: takt.control.log.v1.Book.attributed:type_name -> takt.control.log.v1.AttributedUsage
+	51, // 59: takt.control.log.v1.Book.repriced:type_name -> takt.control.log.v1.RepricedUsage
+	49, // 60: takt.control.log.v1.Book.timelines:type_name -> takt.control.log.v1.UsageTimeline
+	50, // 61: takt.control.log.v1.UsageTimeline.slices:type_name -> takt.control.log.v1.UsageSlice
+	63, // 62: takt.control.log.v1.AttributedUsage.labels:type_name -> takt.control.log.v1.AttributedUsage.LabelsEntry
+	64, // 63: takt.control.log.v1.PeriodUsage.quantities:type_name -> takt.control.log.v1.PeriodUsage.QuantitiesEntry
+	21, // 64: takt.control.log.v1.DatedTerms.terms:type_name -> takt.control.log.v1.Terms
+	23, // 65: takt.control.log.v1.Credit.grant:type_name -> takt.control.log.v1.CreditGrant
+	3,  // 66: takt.control.log.v1.Credit.standing:type_name -> takt.control.log.v1.CreditStanding
+	28, // 67: takt.control.log.v1.Commitment.promise:type_name -> takt.control.log.v1.CommitmentPromise
+	32, // 68: takt.control.log.v1.Invoice.bill:type_name -> takt.control.log.v1.Bill
+	4,  // 69: takt.control.log.v1.Invoice.standing:type_name -> takt.control.log.v1.InvoiceStanding
+	17, // 70: takt.control.log.v1.PriceList.PricesEntry.value:type_name -> takt.control.log.v1.Price
+	17, // 71: takt.control.log.v1.Terms.OverridesEntry.value:type_name -> takt.control.log.v1.Price
+	72, // [72:72] is the sub-list for method output_type
+	72, // [72:72] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_takt_control_log_v1_ledger_proto_init() }
@@ -4973,6 +5189,8 @@ func file_takt_control_log_v1_ledger_proto_init() {
 	if File_takt_control_log_v1_ledger_proto != nil {
 		return
 	}
+	file_takt_control_log_v1_billing_unit_proto_init()
+	file_takt_control_log_v1_level_proto_init()
 	file_takt_control_log_v1_ledger_proto_msgTypes[0].OneofWrappers = []any{
 		(*LedgerEvent_Posted)(nil),
 		(*LedgerEvent_SourceRetired)(nil),
@@ -4999,12 +5217,12 @@ func file_takt_control_log_v1_ledger_proto_init() {
 		(*Posting_Entry)(nil),
 	}
 	file_takt_control_log_v1_ledger_proto_msgTypes[3].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[10].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[12].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[15].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[17].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[26].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[27].OneofWrappers = []any{
+	file_takt_control_log_v1_ledger_proto_msgTypes[11].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[13].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[16].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[18].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[27].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[28].OneofWrappers = []any{
 		(*BillLine_Usage)(nil),
 		(*BillLine_Minimum)(nil),
 		(*BillLine_Credit)(nil),
@@ -5012,17 +5230,17 @@ func file_takt_control_log_v1_ledger_proto_init() {
 		(*BillLine_Tax)(nil),
 		(*BillLine_Purchase)(nil),
 	}
-	file_takt_control_log_v1_ledger_proto_msgTypes[28].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[39].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[42].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[50].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[29].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[40].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[43].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[53].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_control_log_v1_ledger_proto_rawDesc), len(file_takt_control_log_v1_ledger_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   57,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

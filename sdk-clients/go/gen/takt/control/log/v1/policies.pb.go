@@ -4680,7 +4680,7 @@ var File_takt_control_log_v1_policies_proto protoreflect.FileDescriptor
 
 const file_takt_control_log_v1_policies_proto_rawDesc = "" +
 	"\n" +
-	"\"takt/control/log/v1/policies.proto\x12\x13takt.control.log.v1\"\xa6\x03\n" +
+	"\"takt/control/log/v1/policies.proto\x12\x13takt.control.log.v1\x1a&takt/control/log/v1/billing_unit.proto\"\xa6\x03\n" +
 	"\vPolicyEvent\x12>\n" +
 	"\acreated\x18\x01 \x01(\v2\".takt.control.log.v1.PolicyCreatedH\x00R\acreated\x12>\n" +
 	"\achanged\x18\x02 \x01(\v2\".takt.control.log.v1.PolicyChangedH\x00R\achanged\x12>\n" +
@@ -4726,7 +4726,7 @@ const file_takt_control_log_v1_policies_proto_rawDesc = "" +
 	"created_at\x18\x03 \x01(\x06R\tcreatedAt\x12\x1d\n" +
 	"\n" +
 	"changed_at\x18\x04 \x01(\x06R\tchangedAt\x12\x18\n" +
-	"\aversion\x18\x05 \x01(\x04R\aversion\"\x90\x06\n" +
+	"\aversion\x18\x05 \x01(\x04R\aversion\"\x96\x06\n" +
 	"\n" +
 	"PolicySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
@@ -4743,8 +4743,8 @@ const file_takt_control_log_v1_policies_proto_rawDesc = "" +
 	" \x01(\x04H\x02R\x11maxSpansPerSecond\x88\x01\x01\x124\n" +
 	"\x14max_bytes_per_second\x18\v \x01(\x04H\x03R\x11maxBytesPerSecond\x88\x01\x01\x12&\n" +
 	"\x0erecommendation\x18\f \x01(\tR\x0erecommendation\x123\n" +
-	"\x04rule\x18\r \x01(\v2\x1f.takt.control.log.v1.PolicyRuleR\x04rule\x124\n" +
-	"\x14max_amount_per_month\x18\x0e \x01(\x04H\x04R\x11maxAmountPerMonth\x88\x01\x01\x1a9\n" +
+	"\x04rule\x18\r \x01(\v2\x1f.takt.control.log.v1.PolicyRuleR\x04rule\x12:\n" +
+	"\x14max_amount_per_month\x18\x0e \x01(\x04B\x04\xa0\xb5\x18\x01H\x04R\x11maxAmountPerMonth\x88\x01\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
@@ -5232,6 +5232,7 @@ func file_takt_control_log_v1_policies_proto_init() {
 	if File_takt_control_log_v1_policies_proto != nil {
 		return
 	}
+	file_takt_control_log_v1_billing_unit_proto_init()
 	file_takt_control_log_v1_policies_proto_msgTypes[0].OneofWrappers = []any{
 		(*PolicyEvent_Created)(nil),
 		(*PolicyEvent_Changed)(nil),

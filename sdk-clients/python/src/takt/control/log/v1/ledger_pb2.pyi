@@ -1,3 +1,5 @@
+from takt.control.log.v1 import billing_unit_pb2 as _billing_unit_pb2
+from takt.control.log.v1 import level_pb2 as _level_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -163,18 +165,28 @@ class Posting(_message.Message):
     def __init__(self, number: _Optional[int] = ..., at: _Optional[int] = ..., previous: _Optional[bytes] = ..., hash: _Optional[bytes] = ..., usage: _Optional[_Union[PostedUsage, _Mapping]] = ..., entry: _Optional[_Union[PostedEntry, _Mapping]] = ...) -> None: ...
 
 class PostedUsage(_message.Message):
-    __slots__ = ("source", "epoch", "period", "late_for", "lines")
+    __slots__ = ("source", "epoch", "period", "late_for", "lines", "time")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     PERIOD_FIELD_NUMBER: _ClassVar[int]
     LATE_FOR_FIELD_NUMBER: _ClassVar[int]
     LINES_FIELD_NUMBER: _ClassVar[int]
+    TIME_FIELD_NUMBER: _ClassVar[int]
     source: str
     epoch: int
     period: int
     late_for: int
     lines: _containers.RepeatedCompositeFieldContainer[UsageLine]
-    def __init__(self, source: _Optional[str] = ..., epoch: _Optional[int] = ..., period: _Optional[int] = ..., late_for: _Optional[int] = ..., lines: _Optional[_Iterable[_Union[UsageLine, _Mapping]]] = ...) -> None: ...
+    time: UsageTime
+    def __init__(self, source: _Optional[str] = ..., epoch: _Optional[int] = ..., period: _Optional[int] = ..., late_for: _Optional[int] = ..., lines: _Optional[_Iterable[_Union[UsageLine, _Mapping]]] = ..., time: _Optional[_Union[UsageTime, _Mapping]] = ...) -> None: ...
+
+class UsageTime(_message.Message):
+    __slots__ = ("start", "end")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    start: int
+    end: int
+    def __init__(self, start: _Optional[int] = ..., end: _Optional[int] = ...) -> None: ...
 
 class UsageLine(_message.Message):
     __slots__ = ("dimension", "to", "quantity", "labels")
@@ -622,7 +634,7 @@ class DatedPriceList(_message.Message):
     def __init__(self, list: _Optional[_Union[PriceList, _Mapping]] = ..., **kwargs) -> None: ...
 
 class Book(_message.Message):
-    __slots__ = ("tenant", "head_number", "head_hash", "balances", "usage", "marks", "closed_through", "forgotten_through", "terms", "credits", "commitments", "invoices", "entries", "reversed", "version", "attributed", "repriced")
+    __slots__ = ("tenant", "head_number", "head_hash", "balances", "usage", "marks", "closed_through", "forgotten_through", "terms", "credits", "commitments", "invoices", "entries", "reversed", "version", "attributed", "repriced", "timelines")
     TENANT_FIELD_NUMBER: _ClassVar[int]
     HEAD_NUMBER_FIELD_NUMBER: _ClassVar[int]
     HEAD_HASH_FIELD_NUMBER: _ClassVar[int]
@@ -640,6 +652,7 @@ class Book(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTED_FIELD_NUMBER: _ClassVar[int]
     REPRICED_FIELD_NUMBER: _ClassVar[int]
+    TIMELINES_FIELD_NUMBER: _ClassVar[int]
     tenant: str
     head_number: int
     head_hash: bytes
@@ -657,7 +670,28 @@ class Book(_message.Message):
     version: int
     attributed: _containers.RepeatedCompositeFieldContainer[AttributedUsage]
     repriced: _containers.RepeatedCompositeFieldContainer[RepricedUsage]
-    def __init__(self, tenant: _Optional[str] = ..., head_number: _Optional[int] = ..., head_hash: _Optional[bytes] = ..., balances: _Optional[_Iterable[_Union[EntryLine, _Mapping]]] = ..., usage: _Optional[_Iterable[_Union[PeriodUsage, _Mapping]]] = ..., marks: _Optional[_Iterable[_Union[UsageMark, _Mapping]]] = ..., closed_through: _Optional[int] = ..., forgotten_through: _Optional[int] = ..., terms: _Optional[_Iterable[_Union[DatedTerms, _Mapping]]] = ..., credits: _Optional[_Iterable[_Union[Credit, _Mapping]]] = ..., commitments: _Optional[_Iterable[_Union[Commitment, _Mapping]]] = ..., invoices: _Optional[_Iterable[_Union[Invoice, _Mapping]]] = ..., entries: _Optional[_Iterable[_Union[Posting, _Mapping]]] = ..., reversed: _Optional[_Iterable[_Union[ReversedEntry, _Mapping]]] = ..., version: _Optional[int] = ..., attributed: _Optional[_Iterable[_Union[AttributedUsage, _Mapping]]] = ..., repriced: _Optional[_Iterable[_Union[RepricedUsage, _Mapping]]] = ...) -> None: ...
+    timelines: _containers.RepeatedCompositeFieldContainer[UsageTimeline]
+    def __init__(self, tenant: _Optional[str] = ..., head_number: _Optional[int] = ..., head_hash: _Optional[bytes] = ..., balances: _Optional[_Iterable[_Union[EntryLine, _Mapping]]] = ..., usage: _Optional[_Iterable[_Union[PeriodUsage, _Mapping]]] = ..., marks: _Optional[_Iterable[_Union[UsageMark, _Mapping]]] = ..., closed_through: _Optional[int] = ..., forgotten_through: _Optional[int] = ..., terms: _Optional[_Iterable[_Union[DatedTerms, _Mapping]]] = ..., credits: _Optional[_Iterable[_Union[Credit, _Mapping]]] = ..., commitments: _Optional[_Iterable[_Union[Commitment, _Mapping]]] = ..., invoices: _Optional[_Iterable[_Union[Invoice, _Mapping]]] = ..., entries: _Optional[_Iterable[_Union[Posting, _Mapping]]] = ..., reversed: _Optional[_Iterable[_Union[ReversedEntry, _Mapping]]] = ..., version: _Optional[int] = ..., attributed: _Optional[_Iterable[_Union[AttributedUsage, _Mapping]]] = ..., repriced: _Optional[_Iterable[_Union[RepricedUsage, _Mapping]]] = ..., timelines: _Optional[_Iterable[_Union[UsageTimeline, _Mapping]]] = ...) -> None: ...
+
+class UsageTimeline(_message.Message):
+    __slots__ = ("period", "dimension", "slices")
+    PERIOD_FIELD_NUMBER: _ClassVar[int]
+    DIMENSION_FIELD_NUMBER: _ClassVar[int]
+    SLICES_FIELD_NUMBER: _ClassVar[int]
+    period: int
+    dimension: str
+    slices: _containers.RepeatedCompositeFieldContainer[UsageSlice]
+    def __init__(self, period: _Optional[int] = ..., dimension: _Optional[str] = ..., slices: _Optional[_Iterable[_Union[UsageSlice, _Mapping]]] = ...) -> None: ...
+
+class UsageSlice(_message.Message):
+    __slots__ = ("start", "end", "quantity")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    QUANTITY_FIELD_NUMBER: _ClassVar[int]
+    start: int
+    end: int
+    quantity: int
+    def __init__(self, start: _Optional[int] = ..., end: _Optional[int] = ..., quantity: _Optional[int] = ...) -> None: ...
 
 class RepricedUsage(_message.Message):
     __slots__ = ("since", "dimension", "quantity")

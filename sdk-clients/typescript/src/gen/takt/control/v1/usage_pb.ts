@@ -6,13 +6,14 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import { file_takt_control_log_v1_level } from "../log/v1/level_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file takt/control/v1/usage.proto.
  */
 export const file_takt_control_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("Cht0YWt0L2NvbnRyb2wvdjEvdXNhZ2UucHJvdG8SD3Rha3QuY29udHJvbC52MSJyChBQb3N0VXNhZ2VSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSDgoGc291cmNlGAIgASgJEg0KBWVwb2NoGAMgASgEEisKBnJhbmdlcxgEIAMoCzIbLnRha3QuY29udHJvbC52MS5Vc2FnZVJhbmdlItQBCgpVc2FnZVJhbmdlEg4KBnRlbmFudBgBIAEoCRIRCglkaW1lbnNpb24YAiABKAkSDAoEZnJvbRgDIAEoBBIKCgJ0bxgEIAEoBBIQCghxdWFudGl0eRgFIAEoBBIPCgd1c2VkX2F0GAYgASgGEjcKBmxhYmVscxgHIAMoCzInLnRha3QuY29udHJvbC52MS5Vc2FnZVJhbmdlLkxhYmVsc0VudHJ5Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVwoRUG9zdFVzYWdlUmVzcG9uc2USEAoIcmV2aXNpb24YASABKAQSMAoIdW5wb3N0ZWQYAiADKAsyHi50YWt0LmNvbnRyb2wudjEuVW5wb3N0ZWRVc2FnZSI/Cg1VbnBvc3RlZFVzYWdlEg4KBnRlbmFudBgBIAEoCRIOCgZyYW5nZXMYAiABKA0SDgoGcmVhc29uGAMgASgJMmIKDFVzYWdlU2VydmljZRJSCglQb3N0VXNhZ2USIS50YWt0LmNvbnRyb2wudjEuUG9zdFVzYWdlUmVxdWVzdBoiLnRha3QuY29udHJvbC52MS5Qb3N0VXNhZ2VSZXNwb25zZWIGcHJvdG8z");
+  fileDesc("Cht0YWt0L2NvbnRyb2wvdjEvdXNhZ2UucHJvdG8SD3Rha3QuY29udHJvbC52MSJyChBQb3N0VXNhZ2VSZXF1ZXN0EhIKCmNvbW1hbmRfaWQYASABKAkSDgoGc291cmNlGAIgASgJEg0KBWVwb2NoGAMgASgEEisKBnJhbmdlcxgEIAMoCzIbLnRha3QuY29udHJvbC52MS5Vc2FnZVJhbmdlIoYCCgpVc2FnZVJhbmdlEg4KBnRlbmFudBgBIAEoCRIRCglkaW1lbnNpb24YAiABKAkSDAoEZnJvbRgDIAEoBBIKCgJ0bxgEIAEoBBIQCghxdWFudGl0eRgFIAEoBBIPCgd1c2VkX2F0GAYgASgGEjcKBmxhYmVscxgHIAMoCzInLnRha3QuY29udHJvbC52MS5Vc2FnZVJhbmdlLkxhYmVsc0VudHJ5Eh8KDGxhc3RfdXNlZF9hdBgIIAEoBkIEiLUYCUgAiAEBGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNX2xhc3RfdXNlZF9hdCJXChFQb3N0VXNhZ2VSZXNwb25zZRIQCghyZXZpc2lvbhgBIAEoBBIwCgh1bnBvc3RlZBgCIAMoCzIeLnRha3QuY29udHJvbC52MS5VbnBvc3RlZFVzYWdlIj8KDVVucG9zdGVkVXNhZ2USDgoGdGVuYW50GAEgASgJEg4KBnJhbmdlcxgCIAEoDRIOCgZyZWFzb24YAyABKAkyYgoMVXNhZ2VTZXJ2aWNlElIKCVBvc3RVc2FnZRIhLnRha3QuY29udHJvbC52MS5Qb3N0VXNhZ2VSZXF1ZXN0GiIudGFrdC5jb250cm9sLnYxLlBvc3RVc2FnZVJlc3BvbnNlYgZwcm90bzM", [file_takt_control_log_v1_level]);
 
 /**
  * @generated from message takt.control.v1.PostUsageRequest
@@ -92,7 +93,7 @@ export type UsageRange = Message<"takt.control.v1.UsageRange"> & {
   quantity: bigint;
 
   /**
-   * When it was used, in Unix nanoseconds: it decides the period. A range does not cross a month's end.
+   * Time of the first use, in Unix nanoseconds. It decides the period. A range does not cross midnight (UTC).
    *
    * @generated from field: fixed64 used_at = 6;
    */
@@ -105,6 +106,13 @@ export type UsageRange = Message<"takt.control.v1.UsageRange"> & {
    * @generated from field: map<string, string> labels = 7;
    */
   labels: { [key: string]: string };
+
+  /**
+   * Time of the last use, in Unix nanoseconds. If absent, it is `used_at`.
+   *
+   * @generated from field: optional fixed64 last_used_at = 8;
+   */
+  lastUsedAt?: bigint | undefined;
 };
 
 /**

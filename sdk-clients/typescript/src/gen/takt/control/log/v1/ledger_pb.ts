@@ -11,13 +11,15 @@
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
+import { file_takt_control_log_v1_billing_unit } from "./billing_unit_pb.js";
+import { file_takt_control_log_v1_level } from "./level_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file takt/control/log/v1/ledger.proto.
  */
 export const file_takt_control_log_v1_ledger: GenFile = /*@__PURE__*/
-  fileDesc("CiB0YWt0L2NvbnRyb2wvbG9nL3YxL2xlZGdlci5wcm90bxITdGFrdC5jb250cm9sLmxvZy52MSKsCQoLTGVkZ2VyRXZlbnQSLQoGcG9zdGVkGAEgASgLMhsudGFrdC5jb250cm9sLmxvZy52MS5Qb3N0ZWRIABI8Cg5zb3VyY2VfcmV0aXJlZBgCIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuU291cmNlUmV0aXJlZEgAEjoKDXBlcmlvZF9jbG9zZWQYAyABKAsyIS50YWt0LmNvbnRyb2wubG9nLnYxLlBlcmlvZENsb3NlZEgAEjQKCnByaWNlc19wdXQYBCABKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlByaWNlc1B1dEgAEjgKDGNhcmRfZGVsZXRlZBgFIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQ2FyZERlbGV0ZWRIABIyCgl0ZXJtc19zZXQYBiABKAsyHS50YWt0LmNvbnRyb2wubG9nLnYxLlRlcm1zU2V0SAASPAoOY3JlZGl0X2dyYW50ZWQYByABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdEdyYW50ZWRIABI6Cg1jcmVkaXRfdm9pZGVkGAggASgLMiEudGFrdC5jb250cm9sLmxvZy52MS5DcmVkaXRWb2lkZWRIABI8Cg5jcmVkaXRfZXhwaXJlZBgJIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuQ3JlZGl0RXhwaXJlZEgAEkAKEGNyZWRpdF9mb3Jnb3R0ZW4YCiABKAsyJC50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdEZvcmdvdHRlbkgAEj4KD2NvbW1pdG1lbnRfbWFkZRgLIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudE1hZGVIABJCChFjb21taXRtZW50X2xhcHNlZBgMIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudExhcHNlZEgAEj4KD2ludm9pY2VfZHJhZnRlZBgNIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuSW52b2ljZURyYWZ0ZWRIABJCChFpbnZvaWNlX2Rpc2NhcmRlZBgOIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuSW52b2ljZURpc2NhcmRlZEgAEkIKEWludm9pY2VfZmluYWxpc2VkGA8gASgLMiUudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlRmluYWxpc2VkSAASOAoMaW52b2ljZV9wYWlkGBAgASgLMiAudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlUGFpZEgAEkUKE2ludm9pY2Vfd3JpdHRlbl9vZmYYESABKAsyJi50YWt0LmNvbnRyb2wubG9nLnYxLkludm9pY2VXcml0dGVuT2ZmSAASPAoOaW52b2ljZV92b2lkZWQYEiABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkludm9pY2VWb2lkZWRIABJCChFjb21taXRtZW50X3ZvaWRlZBgTIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudFZvaWRlZEgAQgcKBWV2ZW50IkcKBlBvc3RlZBIOCgZ0ZW5hbnQYASABKAkSLQoHcG9zdGluZxgCIAEoCzIcLnRha3QuY29udHJvbC5sb2cudjEuUG9zdGluZyKzAQoHUG9zdGluZxIOCgZudW1iZXIYASABKAQSCgoCYXQYAiABKAYSEAoIcHJldmlvdXMYAyABKAwSDAoEaGFzaBgEIAEoDBIxCgV1c2FnZRgFIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuUG9zdGVkVXNhZ2VIABIxCgVlbnRyeRgGIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuUG9zdGVkRW50cnlIAEIGCgR3aGF0Io8BCgtQb3N0ZWRVc2FnZRIOCgZzb3VyY2UYASABKAkSDQoFZXBvY2gYAiABKAQSDgoGcGVyaW9kGAMgASgNEhUKCGxhdGVfZm9yGAQgASgNSACIAQESLQoFbGluZXMYBSADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlVzYWdlTGluZUILCglfbGF0ZV9mb3IitQEKCVVzYWdlTGluZRIRCglkaW1lbnNpb24YASABKAkSDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBBIQCghxdWFudGl0eRgEIAEoBBI6CgZsYWJlbHMYBSADKAsyKi50YWt0LmNvbnRyb2wubG9nLnYxLlVzYWdlTGluZS5MYWJlbHNFbnRyeRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpsBCgtQb3N0ZWRFbnRyeRIuCgVjYXVzZRgBIAEoDjIfLnRha3QuY29udHJvbC5sb2cudjEuRW50cnlDYXVzZRINCgVhYm91dBgCIAEoDBIQCghyZXZlcnNlZBgDIAEoBBIMCgRtZW1vGAQgASgJEi0KBWxpbmVzGAUgAygLMh4udGFrdC5jb250cm9sLmxvZy52MS5FbnRyeUxpbmUibwoJRW50cnlMaW5lEjMKB2FjY291bnQYASABKA4yIi50YWt0LmNvbnRyb2wubG9nLnYxLkxlZGdlckFjY291bnQSCwoDc2t1GAIgASgJEhAKCGN1cnJlbmN5GAMgASgJEg4KBmFtb3VudBgEIAEoAyIuCg1Tb3VyY2VSZXRpcmVkEg4KBnNvdXJjZRgBIAEoCRINCgVlcG9jaBgCIAEoBCIuCgxQZXJpb2RDbG9zZWQSDgoGdGVuYW50GAEgASgJEg4KBnBlcmlvZBgCIAEoDSJnCglQcmljZXNQdXQSDAoEY2FyZBgBIAEoCRIQCghjdXJyZW5jeRgCIAEoCRIMCgRmcm9tGAMgASgNEiwKBGxpc3QYBCABKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlByaWNlTGlzdCLfAQoJUHJpY2VMaXN0EjoKBnByaWNlcxgBIAMoCzIqLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2VMaXN0LlByaWNlc0VudHJ5Eg8KB21pbmltdW0YAiABKAMSDgoGaXNzdWVyGAMgASgJEhkKDHBheW1lbnRfZGF5cxgEIAEoDUgAiAEBGkkKC1ByaWNlc0VudHJ5EgsKA2tleRgBIAEoCRIpCgV2YWx1ZRgCIAEoCzIaLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2U6AjgBQg8KDV9wYXltZW50X2RheXMimwEKBVByaWNlEhEKCWRpbWVuc2lvbhgBIAEoCRIMCgR1bml0GAIgASgEEhAKCGluY2x1ZGVkGAMgASgEEjAKBnNjaGVtZRgEIAEoDjIgLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2VTY2hlbWUSLQoFdGllcnMYBSADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlByaWNlVGllciI9CglQcmljZVRpZXISEgoFdXBfdG8YASABKARIAIgBARISCgp1bml0X3ByaWNlGAIgASgDQggKBl91cF90byIbCgtDYXJkRGVsZXRlZBIMCgRjYXJkGAEgASgJIlMKCFRlcm1zU2V0Eg4KBnRlbmFudBgBIAEoCRIMCgRmcm9tGAIgASgNEikKBXRlcm1zGAMgASgLMhoudGFrdC5jb250cm9sLmxvZy52MS5UZXJtcyLkAgoFVGVybXMSDAoEY2FyZBgBIAEoCRI8CglvdmVycmlkZXMYAiADKAsyKS50YWt0LmNvbnRyb2wubG9nLnYxLlRlcm1zLk92ZXJyaWRlc0VudHJ5EhQKB21pbmltdW0YAyABKANIAIgBARIPCgd0YXhfcHBtGAQgASgNEhIKBXNpbmNlGAUgASgGSAGIAQESEgoFdW50aWwYBiABKAZIAogBARIRCglyZWNpcGllbnQYByABKAkSEwoLY29zdF9jZW50cmUYCCABKAkSGQoMcGF5bWVudF9kYXlzGAkgASgNSAOIAQEaTAoOT3ZlcnJpZGVzRW50cnkSCwoDa2V5GAEgASgJEikKBXZhbHVlGAIgASgLMhoudGFrdC5jb250cm9sLmxvZy52MS5QcmljZToCOAFCCgoIX21pbmltdW1CCAoGX3NpbmNlQggKBl91bnRpbEIPCg1fcGF5bWVudF9kYXlzImAKDUNyZWRpdEdyYW50ZWQSDgoGdGVuYW50GAEgASgJEg4KBmNyZWRpdBgCIAEoDBIvCgVncmFudBgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQ3JlZGl0R3JhbnQikwEKC0NyZWRpdEdyYW50EhAKCGN1cnJlbmN5GAEgASgJEg4KBmFtb3VudBgCIAEoAxIQCghwcmlvcml0eRgDIAEoDRIUCgdleHBpcmVzGAQgASgGSACIAQESDQoFc2NvcGUYBSADKAkSDwoHcHJlcGFpZBgGIAEoCBIOCgZyZWFzb24YByABKAlCCgoIX2V4cGlyZXMiPgoMQ3JlZGl0Vm9pZGVkEg4KBnRlbmFudBgBIAEoCRIOCgZjcmVkaXQYAiABKAwSDgoGcmVhc29uGAMgASgJIi8KDUNyZWRpdEV4cGlyZWQSDgoGdGVuYW50GAEgASgJEg4KBmNyZWRpdBgCIAEoDCIxCg9DcmVkaXRGb3Jnb3R0ZW4SDgoGdGVuYW50GAEgASgJEg4KBmNyZWRpdBgCIAEoDCJ/Cg5Db21taXRtZW50TWFkZRIOCgZ0ZW5hbnQYASABKAkSEgoKY29tbWl0bWVudBgCIAEoDBI3Cgdwcm9taXNlGAMgASgLMiYudGFrdC5jb250cm9sLmxvZy52MS5Db21taXRtZW50UHJvbWlzZRIQCgh1bmJpbGxlZBgEIAEoCCJkChFDb21taXRtZW50UHJvbWlzZRIQCghjdXJyZW5jeRgBIAEoCRIOCgZhbW91bnQYAiABKAMSDAoEZnJvbRgDIAEoDRIPCgd0aHJvdWdoGAQgASgNEg4KBnJlYXNvbhgFIAEoCSI2ChBDb21taXRtZW50TGFwc2VkEg4KBnRlbmFudBgBIAEoCRISCgpjb21taXRtZW50GAIgASgMIkYKEENvbW1pdG1lbnRWb2lkZWQSDgoGdGVuYW50GAEgASgJEhIKCmNvbW1pdG1lbnQYAiABKAwSDgoGcmVhc29uGAMgASgJIloKDkludm9pY2VEcmFmdGVkEg4KBnRlbmFudBgBIAEoCRIPCgdpbnZvaWNlGAIgASgMEicKBGJpbGwYAyABKAsyGS50YWt0LmNvbnRyb2wubG9nLnYxLkJpbGwi5QEKBEJpbGwSDgoGcGVyaW9kGAEgASgNEhAKCGN1cnJlbmN5GAIgASgJEgwKBGNhcmQYAyABKAkSDAoEbGlzdBgEIAEoDRIsCgVsaW5lcxgFIAMoCzIdLnRha3QuY29udHJvbC5sb2cudjEuQmlsbExpbmUSDQoFdG90YWwYBiABKAMSDgoGaXNzdWVyGAcgASgJEhEKCXJlY2lwaWVudBgIIAEoCRITCgtjb3N0X2NlbnRyZRgJIAEoCRIZCgxwYXltZW50X2RheXMYCiABKA1IAIgBAUIPCg1fcGF5bWVudF9kYXlzItYCCghCaWxsTGluZRIxCgV1c2FnZRgBIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQmlsbGVkVXNhZ2VIABI1CgdtaW5pbXVtGAIgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRNaW5pbXVtSAASMwoGY3JlZGl0GAMgASgLMiEudGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRDcmVkaXRIABI7Cgpjb21taXRtZW50GAQgASgLMiUudGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRDb21taXRtZW50SAASLQoDdGF4GAUgASgLMh4udGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRUYXhIABI3CghwdXJjaGFzZRgGIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuQmlsbGVkUHVyY2hhc2VIAEIGCgRsaW5lIpsBCgtCaWxsZWRVc2FnZRILCgNza3UYASABKAkSEQoJZGltZW5zaW9uGAIgASgJEgwKBHVuaXQYAyABKAQSDAoEdGllchgEIAEoDRIQCghxdWFudGl0eRgFIAEoBBISCgp1bml0X3ByaWNlGAYgASgDEg4KBmFtb3VudBgHIAEoAxIRCgRmcm9tGAggASgNSACIAQFCBwoFX2Zyb20iHwoNQmlsbGVkTWluaW11bRIOCgZhbW91bnQYASABKAMiNAoOQmlsbGVkUHVyY2hhc2USEgoKY29tbWl0bWVudBgBIAEoDBIOCgZhbW91bnQYAiABKAMiLgoMQmlsbGVkQ3JlZGl0Eg4KBmNyZWRpdBgBIAEoDBIOCgZhbW91bnQYAiABKAMiNgoQQmlsbGVkQ29tbWl0bWVudBISCgpjb21taXRtZW50GAEgASgMEg4KBmFtb3VudBgCIAEoAyI2CglCaWxsZWRUYXgSCwoDcHBtGAEgASgNEgwKBGJhc2UYAiABKAMSDgoGYW1vdW50GAMgASgDIjMKEEludm9pY2VEaXNjYXJkZWQSDgoGdGVuYW50GAEgASgJEg8KB2ludm9pY2UYAiABKAwiQwoQSW52b2ljZUZpbmFsaXNlZBIOCgZ0ZW5hbnQYASABKAkSDwoHaW52b2ljZRgCIAEoDBIOCgZudW1iZXIYAyABKAQiQQoLSW52b2ljZVBhaWQSDgoGdGVuYW50GAEgASgJEg8KB2ludm9pY2UYAiABKAwSEQoJcmVmZXJlbmNlGAMgASgJIkQKEUludm9pY2VXcml0dGVuT2ZmEg4KBnRlbmFudBgBIAEoCRIPCgdpbnZvaWNlGAIgASgMEg4KBnJlYXNvbhgDIAEoCSJACg1JbnZvaWNlVm9pZGVkEg4KBnRlbmFudBgBIAEoCRIPCgdpbnZvaWNlGAIgASgMEg4KBnJlYXNvbhgDIAEoCSLbAQoGTGVkZ2VyEigKBWJvb2tzGAEgAygLMhkudGFrdC5jb250cm9sLmxvZy52MS5Cb29rEiwKBWNhcmRzGAIgAygLMh0udGFrdC5jb250cm9sLmxvZy52MS5SYXRlQ2FyZBIzCgdyZXRpcmVkGAMgAygLMiIudGFrdC5jb250cm9sLmxvZy52MS5Tb3VyY2VSZXRpcmVkEhQKDGxhc3RfaW52b2ljZRgEIAEoBBIbCg5jbG9zZWRfdGhyb3VnaBgFIAEoDUgAiAEBQhEKD19jbG9zZWRfdGhyb3VnaCJvCghSYXRlQ2FyZBIMCgRjYXJkGAEgASgJEhAKCGN1cnJlbmN5GAIgASgJEjIKBWxpc3RzGAMgAygLMiMudGFrdC5jb250cm9sLmxvZy52MS5EYXRlZFByaWNlTGlzdBIPCgd2ZXJzaW9uGAQgASgEIkwKDkRhdGVkUHJpY2VMaXN0EgwKBGZyb20YASABKA0SLAoEbGlzdBgCIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2VMaXN0IuAFCgRCb29rEg4KBnRlbmFudBgBIAEoCRITCgtoZWFkX251bWJlchgCIAEoBBIRCgloZWFkX2hhc2gYAyABKAwSMAoIYmFsYW5jZXMYBCADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLkVudHJ5TGluZRIvCgV1c2FnZRgFIAMoCzIgLnRha3QuY29udHJvbC5sb2cudjEuUGVyaW9kVXNhZ2USLQoFbWFya3MYBiADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlVzYWdlTWFyaxIbCg5jbG9zZWRfdGhyb3VnaBgHIAEoDUgAiAEBEh4KEWZvcmdvdHRlbl90aHJvdWdoGAggASgNSAGIAQESLgoFdGVybXMYCSADKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLkRhdGVkVGVybXMSLAoHY3JlZGl0cxgKIAMoCzIbLnRha3QuY29udHJvbC5sb2cudjEuQ3JlZGl0EjQKC2NvbW1pdG1lbnRzGAsgAygLMh8udGFrdC5jb250cm9sLmxvZy52MS5Db21taXRtZW50Ei4KCGludm9pY2VzGAwgAygLMhwudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlEi0KB2VudHJpZXMYDSADKAsyHC50YWt0LmNvbnRyb2wubG9nLnYxLlBvc3RpbmcSNAoIcmV2ZXJzZWQYDiADKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLlJldmVyc2VkRW50cnkSDwoHdmVyc2lvbhgPIAEoBBI4CgphdHRyaWJ1dGVkGBAgAygLMiQudGFrdC5jb250cm9sLmxvZy52MS5BdHRyaWJ1dGVkVXNhZ2USNAoIcmVwcmljZWQYESADKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLlJlcHJpY2VkVXNhZ2VCEQoPX2Nsb3NlZF90aHJvdWdoQhQKEl9mb3Jnb3R0ZW5fdGhyb3VnaCJDCg1SZXByaWNlZFVzYWdlEg0KBXNpbmNlGAEgASgNEhEKCWRpbWVuc2lvbhgCIAEoCRIQCghxdWFudGl0eRgDIAEoBCK3AQoPQXR0cmlidXRlZFVzYWdlEg4KBnBlcmlvZBgBIAEoDRIRCglkaW1lbnNpb24YAiABKAkSQAoGbGFiZWxzGAMgAygLMjAudGFrdC5jb250cm9sLmxvZy52MS5BdHRyaWJ1dGVkVXNhZ2UuTGFiZWxzRW50cnkSEAoIcXVhbnRpdHkYBCABKAQaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKWAQoLUGVyaW9kVXNhZ2USDgoGcGVyaW9kGAEgASgNEkQKCnF1YW50aXRpZXMYAiADKAsyMC50YWt0LmNvbnRyb2wubG9nLnYxLlBlcmlvZFVzYWdlLlF1YW50aXRpZXNFbnRyeRoxCg9RdWFudGl0aWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASJpCglVc2FnZU1hcmsSDgoGc291cmNlGAEgASgJEhEKCWRpbWVuc2lvbhgCIAEoCRINCgVlcG9jaBgDIAEoBBIMCgRmcm9tGAQgASgEEgoKAnRvGAUgASgEEhAKCHF1YW50aXR5GAYgASgEIkUKCkRhdGVkVGVybXMSDAoEZnJvbRgBIAEoDRIpCgV0ZXJtcxgCIAEoCzIaLnRha3QuY29udHJvbC5sb2cudjEuVGVybXMiuAEKBkNyZWRpdBIOCgZjcmVkaXQYASABKAwSLwoFZ3JhbnQYAiABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdEdyYW50EhEKCXJlbWFpbmluZxgDIAEoAxISCgpncmFudGVkX2F0GAQgASgGEjUKCHN0YW5kaW5nGAUgASgOMiMudGFrdC5jb250cm9sLmxvZy52MS5DcmVkaXRTdGFuZGluZxIPCgd2ZXJzaW9uGAYgASgEIo8BCgpDb21taXRtZW50EhIKCmNvbW1pdG1lbnQYASABKAwSNwoHcHJvbWlzZRgCIAEoCzImLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudFByb21pc2USEQoJcmVtYWluaW5nGAMgASgDEg8KB3ZlcnNpb24YBCABKAQSEAoIdW5iaWxsZWQYBSABKAgipwIKB0ludm9pY2USDwoHaW52b2ljZRgBIAEoDBInCgRiaWxsGAIgASgLMhkudGFrdC5jb250cm9sLmxvZy52MS5CaWxsEjYKCHN0YW5kaW5nGAMgASgOMiQudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlU3RhbmRpbmcSEwoGbnVtYmVyGAQgASgESACIAQESEgoKZHJhZnRlZF9hdBgFIAEoBhIZCgxmaW5hbGlzZWRfYXQYBiABKAZIAYgBARIXCgpzZXR0bGVkX2F0GAcgASgGSAKIAQESEQoJcmVmZXJlbmNlGAggASgJEg8KB3ZlcnNpb24YCSABKARCCQoHX251bWJlckIPCg1fZmluYWxpc2VkX2F0Qg0KC19zZXR0bGVkX2F0IisKDVJldmVyc2VkRW50cnkSDgoGbnVtYmVyGAEgASgEEgoKAmJ5GAIgASgEKoYDCgpFbnRyeUNhdXNlEhsKF0VOVFJZX0NBVVNFX1VOU1BFQ0lGSUVEEAASHgoaRU5UUllfQ0FVU0VfQ1JFRElUX0dSQU5URUQQARIdChlFTlRSWV9DQVVTRV9DUkVESVRfVk9JREVEEAISHgoaRU5UUllfQ0FVU0VfQ1JFRElUX0VYUElSRUQQAxIfChtFTlRSWV9DQVVTRV9DT01NSVRNRU5UX01BREUQBBIhCh1FTlRSWV9DQVVTRV9DT01NSVRNRU5UX0xBUFNFRBAFEiEKHUVOVFJZX0NBVVNFX0lOVk9JQ0VfRklOQUxJU0VEEAYSHgoaRU5UUllfQ0FVU0VfSU5WT0lDRV9WT0lERUQQBxIcChhFTlRSWV9DQVVTRV9JTlZPSUNFX1BBSUQQCBIjCh9FTlRSWV9DQVVTRV9JTlZPSUNFX1dSSVRURU5fT0ZGEAkSGAoURU5UUllfQ0FVU0VfQURKVVNURUQQChIYChRFTlRSWV9DQVVTRV9SRVZFUlNFRBALKu0CCg1MZWRnZXJBY2NvdW50Eh4KGkxFREdFUl9BQ0NPVU5UX1VOU1BFQ0lGSUVEEAASHQoZTEVER0VSX0FDQ09VTlRfUkVDRUlWQUJMRRABEhoKFkxFREdFUl9BQ0NPVU5UX1JFVkVOVUUQAhIaChZMRURHRVJfQUNDT1VOVF9DUkVESVRTEAMSHgoaTEVER0VSX0FDQ09VTlRfQ09NTUlUTUVOVFMQBBIWChJMRURHRVJfQUNDT1VOVF9UQVgQBRIcChhMRURHRVJfQUNDT1VOVF9XUklURV9PRkYQBhIXChNMRURHRVJfQUNDT1VOVF9DQVNIEAcSHQoZTEVER0VSX0FDQ09VTlRfUFJPTU9USU9OUxAIEhsKF0xFREdFUl9BQ0NPVU5UX0JSRUFLQUdFEAkSHgoaTEVER0VSX0FDQ09VTlRfQURKVVNUTUVOVFMQChIaChZMRURHRVJfQUNDT1VOVF9NSU5JTVVNEAsqYAoLUHJpY2VTY2hlbWUSHAoYUFJJQ0VfU0NIRU1FX1VOU1BFQ0lGSUVEEAASGgoWUFJJQ0VfU0NIRU1FX0dSQURVQVRFRBABEhcKE1BSSUNFX1NDSEVNRV9WT0xVTUUQAiqGAQoOQ3JlZGl0U3RhbmRpbmcSHwobQ1JFRElUX1NUQU5ESU5HX1VOU1BFQ0lGSUVEEAASGgoWQ1JFRElUX1NUQU5ESU5HX0FDVElWRRABEhoKFkNSRURJVF9TVEFORElOR19WT0lERUQQAhIbChdDUkVESVRfU1RBTkRJTkdfRVhQSVJFRBADKsMBCg9JbnZvaWNlU3RhbmRpbmcSIAocSU5WT0lDRV9TVEFORElOR19VTlNQRUNJRklFRBAAEhoKFklOVk9JQ0VfU1RBTkRJTkdfRFJBRlQQARIaChZJTlZPSUNFX1NUQU5ESU5HX0ZJTkFMEAISGQoVSU5WT0lDRV9TVEFORElOR19QQUlEEAMSGQoVSU5WT0lDRV9TVEFORElOR19WT0lEEAQSIAocSU5WT0lDRV9TVEFORElOR19XUklUVEVOX09GRhAFYgZwcm90bzM");
+  fileDesc("CiB0YWt0L2NvbnRyb2wvbG9nL3YxL2xlZGdlci5wcm90bxITdGFrdC5jb250cm9sLmxvZy52MSKsCQoLTGVkZ2VyRXZlbnQSLQoGcG9zdGVkGAEgASgLMhsudGFrdC5jb250cm9sLmxvZy52MS5Qb3N0ZWRIABI8Cg5zb3VyY2VfcmV0aXJlZBgCIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuU291cmNlUmV0aXJlZEgAEjoKDXBlcmlvZF9jbG9zZWQYAyABKAsyIS50YWt0LmNvbnRyb2wubG9nLnYxLlBlcmlvZENsb3NlZEgAEjQKCnByaWNlc19wdXQYBCABKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlByaWNlc1B1dEgAEjgKDGNhcmRfZGVsZXRlZBgFIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQ2FyZERlbGV0ZWRIABIyCgl0ZXJtc19zZXQYBiABKAsyHS50YWt0LmNvbnRyb2wubG9nLnYxLlRlcm1zU2V0SAASPAoOY3JlZGl0X2dyYW50ZWQYByABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdEdyYW50ZWRIABI6Cg1jcmVkaXRfdm9pZGVkGAggASgLMiEudGFrdC5jb250cm9sLmxvZy52MS5DcmVkaXRWb2lkZWRIABI8Cg5jcmVkaXRfZXhwaXJlZBgJIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuQ3JlZGl0RXhwaXJlZEgAEkAKEGNyZWRpdF9mb3Jnb3R0ZW4YCiABKAsyJC50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdEZvcmdvdHRlbkgAEj4KD2NvbW1pdG1lbnRfbWFkZRgLIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudE1hZGVIABJCChFjb21taXRtZW50X2xhcHNlZBgMIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudExhcHNlZEgAEj4KD2ludm9pY2VfZHJhZnRlZBgNIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuSW52b2ljZURyYWZ0ZWRIABJCChFpbnZvaWNlX2Rpc2NhcmRlZBgOIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuSW52b2ljZURpc2NhcmRlZEgAEkIKEWludm9pY2VfZmluYWxpc2VkGA8gASgLMiUudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlRmluYWxpc2VkSAASOAoMaW52b2ljZV9wYWlkGBAgASgLMiAudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlUGFpZEgAEkUKE2ludm9pY2Vfd3JpdHRlbl9vZmYYESABKAsyJi50YWt0LmNvbnRyb2wubG9nLnYxLkludm9pY2VXcml0dGVuT2ZmSAASPAoOaW52b2ljZV92b2lkZWQYEiABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkludm9pY2VWb2lkZWRIABJCChFjb21taXRtZW50X3ZvaWRlZBgTIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudFZvaWRlZEgAQgcKBWV2ZW50IkcKBlBvc3RlZBIOCgZ0ZW5hbnQYASABKAkSLQoHcG9zdGluZxgCIAEoCzIcLnRha3QuY29udHJvbC5sb2cudjEuUG9zdGluZyKzAQoHUG9zdGluZxIOCgZudW1iZXIYASABKAQSCgoCYXQYAiABKAYSEAoIcHJldmlvdXMYAyABKAwSDAoEaGFzaBgEIAEoDBIxCgV1c2FnZRgFIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuUG9zdGVkVXNhZ2VIABIxCgVlbnRyeRgGIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuUG9zdGVkRW50cnlIAEIGCgR3aGF0IsMBCgtQb3N0ZWRVc2FnZRIOCgZzb3VyY2UYASABKAkSDQoFZXBvY2gYAiABKAQSDgoGcGVyaW9kGAMgASgNEhUKCGxhdGVfZm9yGAQgASgNSACIAQESLQoFbGluZXMYBSADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlVzYWdlTGluZRIyCgR0aW1lGAYgASgLMh4udGFrdC5jb250cm9sLmxvZy52MS5Vc2FnZVRpbWVCBIi1GAlCCwoJX2xhdGVfZm9yIicKCVVzYWdlVGltZRINCgVzdGFydBgBIAEoBhILCgNlbmQYAiABKAYitQEKCVVzYWdlTGluZRIRCglkaW1lbnNpb24YASABKAkSDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBBIQCghxdWFudGl0eRgEIAEoBBI6CgZsYWJlbHMYBSADKAsyKi50YWt0LmNvbnRyb2wubG9nLnYxLlVzYWdlTGluZS5MYWJlbHNFbnRyeRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpsBCgtQb3N0ZWRFbnRyeRIuCgVjYXVzZRgBIAEoDjIfLnRha3QuY29udHJvbC5sb2cudjEuRW50cnlDYXVzZRINCgVhYm91dBgCIAEoDBIQCghyZXZlcnNlZBgDIAEoBBIMCgRtZW1vGAQgASgJEi0KBWxpbmVzGAUgAygLMh4udGFrdC5jb250cm9sLmxvZy52MS5FbnRyeUxpbmUidQoJRW50cnlMaW5lEjMKB2FjY291bnQYASABKA4yIi50YWt0LmNvbnRyb2wubG9nLnYxLkxlZGdlckFjY291bnQSCwoDc2t1GAIgASgJEhAKCGN1cnJlbmN5GAMgASgJEhQKBmFtb3VudBgEIAEoA0IEoLUYASIuCg1Tb3VyY2VSZXRpcmVkEg4KBnNvdXJjZRgBIAEoCRINCgVlcG9jaBgCIAEoBCIuCgxQZXJpb2RDbG9zZWQSDgoGdGVuYW50GAEgASgJEg4KBnBlcmlvZBgCIAEoDSJnCglQcmljZXNQdXQSDAoEY2FyZBgBIAEoCRIQCghjdXJyZW5jeRgCIAEoCRIMCgRmcm9tGAMgASgNEiwKBGxpc3QYBCABKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlByaWNlTGlzdCLlAQoJUHJpY2VMaXN0EjoKBnByaWNlcxgBIAMoCzIqLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2VMaXN0LlByaWNlc0VudHJ5EhUKB21pbmltdW0YAiABKANCBKC1GAESDgoGaXNzdWVyGAMgASgJEhkKDHBheW1lbnRfZGF5cxgEIAEoDUgAiAEBGkkKC1ByaWNlc0VudHJ5EgsKA2tleRgBIAEoCRIpCgV2YWx1ZRgCIAEoCzIaLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2U6AjgBQg8KDV9wYXltZW50X2RheXMimwEKBVByaWNlEhEKCWRpbWVuc2lvbhgBIAEoCRIMCgR1bml0GAIgASgEEhAKCGluY2x1ZGVkGAMgASgEEjAKBnNjaGVtZRgEIAEoDjIgLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2VTY2hlbWUSLQoFdGllcnMYBSADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlByaWNlVGllciJDCglQcmljZVRpZXISEgoFdXBfdG8YASABKARIAIgBARIYCgp1bml0X3ByaWNlGAIgASgDQgSgtRgCQggKBl91cF90byIbCgtDYXJkRGVsZXRlZBIMCgRjYXJkGAEgASgJIlMKCFRlcm1zU2V0Eg4KBnRlbmFudBgBIAEoCRIMCgRmcm9tGAIgASgNEikKBXRlcm1zGAMgASgLMhoudGFrdC5jb250cm9sLmxvZy52MS5UZXJtcyLwAgoFVGVybXMSDAoEY2FyZBgBIAEoCRI8CglvdmVycmlkZXMYAiADKAsyKS50YWt0LmNvbnRyb2wubG9nLnYxLlRlcm1zLk92ZXJyaWRlc0VudHJ5EhoKB21pbmltdW0YAyABKANCBKC1GAFIAIgBARIVCgd0YXhfcHBtGAQgASgNQgSgtRgDEhIKBXNpbmNlGAUgASgGSAGIAQESEgoFdW50aWwYBiABKAZIAogBARIRCglyZWNpcGllbnQYByABKAkSEwoLY29zdF9jZW50cmUYCCABKAkSGQoMcGF5bWVudF9kYXlzGAkgASgNSAOIAQEaTAoOT3ZlcnJpZGVzRW50cnkSCwoDa2V5GAEgASgJEikKBXZhbHVlGAIgASgLMhoudGFrdC5jb250cm9sLmxvZy52MS5QcmljZToCOAFCCgoIX21pbmltdW1CCAoGX3NpbmNlQggKBl91bnRpbEIPCg1fcGF5bWVudF9kYXlzImAKDUNyZWRpdEdyYW50ZWQSDgoGdGVuYW50GAEgASgJEg4KBmNyZWRpdBgCIAEoDBIvCgVncmFudBgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQ3JlZGl0R3JhbnQimQEKC0NyZWRpdEdyYW50EhAKCGN1cnJlbmN5GAEgASgJEhQKBmFtb3VudBgCIAEoA0IEoLUYARIQCghwcmlvcml0eRgDIAEoDRIUCgdleHBpcmVzGAQgASgGSACIAQESDQoFc2NvcGUYBSADKAkSDwoHcHJlcGFpZBgGIAEoCBIOCgZyZWFzb24YByABKAlCCgoIX2V4cGlyZXMiPgoMQ3JlZGl0Vm9pZGVkEg4KBnRlbmFudBgBIAEoCRIOCgZjcmVkaXQYAiABKAwSDgoGcmVhc29uGAMgASgJIi8KDUNyZWRpdEV4cGlyZWQSDgoGdGVuYW50GAEgASgJEg4KBmNyZWRpdBgCIAEoDCIxCg9DcmVkaXRGb3Jnb3R0ZW4SDgoGdGVuYW50GAEgASgJEg4KBmNyZWRpdBgCIAEoDCJ/Cg5Db21taXRtZW50TWFkZRIOCgZ0ZW5hbnQYASABKAkSEgoKY29tbWl0bWVudBgCIAEoDBI3Cgdwcm9taXNlGAMgASgLMiYudGFrdC5jb250cm9sLmxvZy52MS5Db21taXRtZW50UHJvbWlzZRIQCgh1bmJpbGxlZBgEIAEoCCJqChFDb21taXRtZW50UHJvbWlzZRIQCghjdXJyZW5jeRgBIAEoCRIUCgZhbW91bnQYAiABKANCBKC1GAESDAoEZnJvbRgDIAEoDRIPCgd0aHJvdWdoGAQgASgNEg4KBnJlYXNvbhgFIAEoCSI2ChBDb21taXRtZW50TGFwc2VkEg4KBnRlbmFudBgBIAEoCRISCgpjb21taXRtZW50GAIgASgMIkYKEENvbW1pdG1lbnRWb2lkZWQSDgoGdGVuYW50GAEgASgJEhIKCmNvbW1pdG1lbnQYAiABKAwSDgoGcmVhc29uGAMgASgJIloKDkludm9pY2VEcmFmdGVkEg4KBnRlbmFudBgBIAEoCRIPCgdpbnZvaWNlGAIgASgMEicKBGJpbGwYAyABKAsyGS50YWt0LmNvbnRyb2wubG9nLnYxLkJpbGwi6wEKBEJpbGwSDgoGcGVyaW9kGAEgASgNEhAKCGN1cnJlbmN5GAIgASgJEgwKBGNhcmQYAyABKAkSDAoEbGlzdBgEIAEoDRIsCgVsaW5lcxgFIAMoCzIdLnRha3QuY29udHJvbC5sb2cudjEuQmlsbExpbmUSEwoFdG90YWwYBiABKANCBKC1GAESDgoGaXNzdWVyGAcgASgJEhEKCXJlY2lwaWVudBgIIAEoCRITCgtjb3N0X2NlbnRyZRgJIAEoCRIZCgxwYXltZW50X2RheXMYCiABKA1IAIgBAUIPCg1fcGF5bWVudF9kYXlzItYCCghCaWxsTGluZRIxCgV1c2FnZRgBIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQmlsbGVkVXNhZ2VIABI1CgdtaW5pbXVtGAIgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRNaW5pbXVtSAASMwoGY3JlZGl0GAMgASgLMiEudGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRDcmVkaXRIABI7Cgpjb21taXRtZW50GAQgASgLMiUudGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRDb21taXRtZW50SAASLQoDdGF4GAUgASgLMh4udGFrdC5jb250cm9sLmxvZy52MS5CaWxsZWRUYXhIABI3CghwdXJjaGFzZRgGIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuQmlsbGVkUHVyY2hhc2VIAEIGCgRsaW5lIqcBCgtCaWxsZWRVc2FnZRILCgNza3UYASABKAkSEQoJZGltZW5zaW9uGAIgASgJEgwKBHVuaXQYAyABKAQSDAoEdGllchgEIAEoDRIQCghxdWFudGl0eRgFIAEoBBIYCgp1bml0X3ByaWNlGAYgASgDQgSgtRgCEhQKBmFtb3VudBgHIAEoA0IEoLUYARIRCgRmcm9tGAggASgNSACIAQFCBwoFX2Zyb20iJQoNQmlsbGVkTWluaW11bRIUCgZhbW91bnQYASABKANCBKC1GAEiOgoOQmlsbGVkUHVyY2hhc2USEgoKY29tbWl0bWVudBgBIAEoDBIUCgZhbW91bnQYAiABKANCBKC1GAEiNAoMQmlsbGVkQ3JlZGl0Eg4KBmNyZWRpdBgBIAEoDBIUCgZhbW91bnQYAiABKANCBKC1GAEiPAoQQmlsbGVkQ29tbWl0bWVudBISCgpjb21taXRtZW50GAEgASgMEhQKBmFtb3VudBgCIAEoA0IEoLUYASJICglCaWxsZWRUYXgSEQoDcHBtGAEgASgNQgSgtRgDEhIKBGJhc2UYAiABKANCBKC1GAESFAoGYW1vdW50GAMgASgDQgSgtRgBIjMKEEludm9pY2VEaXNjYXJkZWQSDgoGdGVuYW50GAEgASgJEg8KB2ludm9pY2UYAiABKAwiQwoQSW52b2ljZUZpbmFsaXNlZBIOCgZ0ZW5hbnQYASABKAkSDwoHaW52b2ljZRgCIAEoDBIOCgZudW1iZXIYAyABKAQiQQoLSW52b2ljZVBhaWQSDgoGdGVuYW50GAEgASgJEg8KB2ludm9pY2UYAiABKAwSEQoJcmVmZXJlbmNlGAMgASgJIkQKEUludm9pY2VXcml0dGVuT2ZmEg4KBnRlbmFudBgBIAEoCRIPCgdpbnZvaWNlGAIgASgMEg4KBnJlYXNvbhgDIAEoCSJACg1JbnZvaWNlVm9pZGVkEg4KBnRlbmFudBgBIAEoCRIPCgdpbnZvaWNlGAIgASgMEg4KBnJlYXNvbhgDIAEoCSLbAQoGTGVkZ2VyEigKBWJvb2tzGAEgAygLMhkudGFrdC5jb250cm9sLmxvZy52MS5Cb29rEiwKBWNhcmRzGAIgAygLMh0udGFrdC5jb250cm9sLmxvZy52MS5SYXRlQ2FyZBIzCgdyZXRpcmVkGAMgAygLMiIudGFrdC5jb250cm9sLmxvZy52MS5Tb3VyY2VSZXRpcmVkEhQKDGxhc3RfaW52b2ljZRgEIAEoBBIbCg5jbG9zZWRfdGhyb3VnaBgFIAEoDUgAiAEBQhEKD19jbG9zZWRfdGhyb3VnaCJvCghSYXRlQ2FyZBIMCgRjYXJkGAEgASgJEhAKCGN1cnJlbmN5GAIgASgJEjIKBWxpc3RzGAMgAygLMiMudGFrdC5jb250cm9sLmxvZy52MS5EYXRlZFByaWNlTGlzdBIPCgd2ZXJzaW9uGAQgASgEIkwKDkRhdGVkUHJpY2VMaXN0EgwKBGZyb20YASABKA0SLAoEbGlzdBgCIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2VMaXN0Ip0GCgRCb29rEg4KBnRlbmFudBgBIAEoCRITCgtoZWFkX251bWJlchgCIAEoBBIRCgloZWFkX2hhc2gYAyABKAwSMAoIYmFsYW5jZXMYBCADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLkVudHJ5TGluZRIvCgV1c2FnZRgFIAMoCzIgLnRha3QuY29udHJvbC5sb2cudjEuUGVyaW9kVXNhZ2USLQoFbWFya3MYBiADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLlVzYWdlTWFyaxIbCg5jbG9zZWRfdGhyb3VnaBgHIAEoDUgAiAEBEh4KEWZvcmdvdHRlbl90aHJvdWdoGAggASgNSAGIAQESLgoFdGVybXMYCSADKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLkRhdGVkVGVybXMSLAoHY3JlZGl0cxgKIAMoCzIbLnRha3QuY29udHJvbC5sb2cudjEuQ3JlZGl0EjQKC2NvbW1pdG1lbnRzGAsgAygLMh8udGFrdC5jb250cm9sLmxvZy52MS5Db21taXRtZW50Ei4KCGludm9pY2VzGAwgAygLMhwudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlEi0KB2VudHJpZXMYDSADKAsyHC50YWt0LmNvbnRyb2wubG9nLnYxLlBvc3RpbmcSNAoIcmV2ZXJzZWQYDiADKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLlJldmVyc2VkRW50cnkSDwoHdmVyc2lvbhgPIAEoBBI4CgphdHRyaWJ1dGVkGBAgAygLMiQudGFrdC5jb250cm9sLmxvZy52MS5BdHRyaWJ1dGVkVXNhZ2USNAoIcmVwcmljZWQYESADKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLlJlcHJpY2VkVXNhZ2USOwoJdGltZWxpbmVzGBIgAygLMiIudGFrdC5jb250cm9sLmxvZy52MS5Vc2FnZVRpbWVsaW5lQgSItRgJQhEKD19jbG9zZWRfdGhyb3VnaEIUChJfZm9yZ290dGVuX3Rocm91Z2giYwoNVXNhZ2VUaW1lbGluZRIOCgZwZXJpb2QYASABKA0SEQoJZGltZW5zaW9uGAIgASgJEi8KBnNsaWNlcxgDIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuVXNhZ2VTbGljZSI6CgpVc2FnZVNsaWNlEg0KBXN0YXJ0GAEgASgGEgsKA2VuZBgCIAEoBhIQCghxdWFudGl0eRgDIAEoBCJDCg1SZXByaWNlZFVzYWdlEg0KBXNpbmNlGAEgASgNEhEKCWRpbWVuc2lvbhgCIAEoCRIQCghxdWFudGl0eRgDIAEoBCK3AQoPQXR0cmlidXRlZFVzYWdlEg4KBnBlcmlvZBgBIAEoDRIRCglkaW1lbnNpb24YAiABKAkSQAoGbGFiZWxzGAMgAygLMjAudGFrdC5jb250cm9sLmxvZy52MS5BdHRyaWJ1dGVkVXNhZ2UuTGFiZWxzRW50cnkSEAoIcXVhbnRpdHkYBCABKAQaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKWAQoLUGVyaW9kVXNhZ2USDgoGcGVyaW9kGAEgASgNEkQKCnF1YW50aXRpZXMYAiADKAsyMC50YWt0LmNvbnRyb2wubG9nLnYxLlBlcmlvZFVzYWdlLlF1YW50aXRpZXNFbnRyeRoxCg9RdWFudGl0aWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASJpCglVc2FnZU1hcmsSDgoGc291cmNlGAEgASgJEhEKCWRpbWVuc2lvbhgCIAEoCRINCgVlcG9jaBgDIAEoBBIMCgRmcm9tGAQgASgEEgoKAnRvGAUgASgEEhAKCHF1YW50aXR5GAYgASgEIkUKCkRhdGVkVGVybXMSDAoEZnJvbRgBIAEoDRIpCgV0ZXJtcxgCIAEoCzIaLnRha3QuY29udHJvbC5sb2cudjEuVGVybXMivgEKBkNyZWRpdBIOCgZjcmVkaXQYASABKAwSLwoFZ3JhbnQYAiABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdEdyYW50EhcKCXJlbWFpbmluZxgDIAEoA0IEoLUYARISCgpncmFudGVkX2F0GAQgASgGEjUKCHN0YW5kaW5nGAUgASgOMiMudGFrdC5jb250cm9sLmxvZy52MS5DcmVkaXRTdGFuZGluZxIPCgd2ZXJzaW9uGAYgASgEIpUBCgpDb21taXRtZW50EhIKCmNvbW1pdG1lbnQYASABKAwSNwoHcHJvbWlzZRgCIAEoCzImLnRha3QuY29udHJvbC5sb2cudjEuQ29tbWl0bWVudFByb21pc2USFwoJcmVtYWluaW5nGAMgASgDQgSgtRgBEg8KB3ZlcnNpb24YBCABKAQSEAoIdW5iaWxsZWQYBSABKAgipwIKB0ludm9pY2USDwoHaW52b2ljZRgBIAEoDBInCgRiaWxsGAIgASgLMhkudGFrdC5jb250cm9sLmxvZy52MS5CaWxsEjYKCHN0YW5kaW5nGAMgASgOMiQudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlU3RhbmRpbmcSEwoGbnVtYmVyGAQgASgESACIAQESEgoKZHJhZnRlZF9hdBgFIAEoBhIZCgxmaW5hbGlzZWRfYXQYBiABKAZIAYgBARIXCgpzZXR0bGVkX2F0GAcgASgGSAKIAQESEQoJcmVmZXJlbmNlGAggASgJEg8KB3ZlcnNpb24YCSABKARCCQoHX251bWJlckIPCg1fZmluYWxpc2VkX2F0Qg0KC19zZXR0bGVkX2F0IisKDVJldmVyc2VkRW50cnkSDgoGbnVtYmVyGAEgASgEEgoKAmJ5GAIgASgEKoYDCgpFbnRyeUNhdXNlEhsKF0VOVFJZX0NBVVNFX1VOU1BFQ0lGSUVEEAASHgoaRU5UUllfQ0FVU0VfQ1JFRElUX0dSQU5URUQQARIdChlFTlRSWV9DQVVTRV9DUkVESVRfVk9JREVEEAISHgoaRU5UUllfQ0FVU0VfQ1JFRElUX0VYUElSRUQQAxIfChtFTlRSWV9DQVVTRV9DT01NSVRNRU5UX01BREUQBBIhCh1FTlRSWV9DQVVTRV9DT01NSVRNRU5UX0xBUFNFRBAFEiEKHUVOVFJZX0NBVVNFX0lOVk9JQ0VfRklOQUxJU0VEEAYSHgoaRU5UUllfQ0FVU0VfSU5WT0lDRV9WT0lERUQQBxIcChhFTlRSWV9DQVVTRV9JTlZPSUNFX1BBSUQQCBIjCh9FTlRSWV9DQVVTRV9JTlZPSUNFX1dSSVRURU5fT0ZGEAkSGAoURU5UUllfQ0FVU0VfQURKVVNURUQQChIYChRFTlRSWV9DQVVTRV9SRVZFUlNFRBALKu0CCg1MZWRnZXJBY2NvdW50Eh4KGkxFREdFUl9BQ0NPVU5UX1VOU1BFQ0lGSUVEEAASHQoZTEVER0VSX0FDQ09VTlRfUkVDRUlWQUJMRRABEhoKFkxFREdFUl9BQ0NPVU5UX1JFVkVOVUUQAhIaChZMRURHRVJfQUNDT1VOVF9DUkVESVRTEAMSHgoaTEVER0VSX0FDQ09VTlRfQ09NTUlUTUVOVFMQBBIWChJMRURHRVJfQUNDT1VOVF9UQVgQBRIcChhMRURHRVJfQUNDT1VOVF9XUklURV9PRkYQBhIXChNMRURHRVJfQUNDT1VOVF9DQVNIEAcSHQoZTEVER0VSX0FDQ09VTlRfUFJPTU9USU9OUxAIEhsKF0xFREdFUl9BQ0NPVU5UX0JSRUFLQUdFEAkSHgoaTEVER0VSX0FDQ09VTlRfQURKVVNUTUVOVFMQChIaChZMRURHRVJfQUNDT1VOVF9NSU5JTVVNEAsqYAoLUHJpY2VTY2hlbWUSHAoYUFJJQ0VfU0NIRU1FX1VOU1BFQ0lGSUVEEAASGgoWUFJJQ0VfU0NIRU1FX0dSQURVQVRFRBABEhcKE1BSSUNFX1NDSEVNRV9WT0xVTUUQAiqGAQoOQ3JlZGl0U3RhbmRpbmcSHwobQ1JFRElUX1NUQU5ESU5HX1VOU1BFQ0lGSUVEEAASGgoWQ1JFRElUX1NUQU5ESU5HX0FDVElWRRABEhoKFkNSRURJVF9TVEFORElOR19WT0lERUQQAhIbChdDUkVESVRfU1RBTkRJTkdfRVhQSVJFRBADKsMBCg9JbnZvaWNlU3RhbmRpbmcSIAocSU5WT0lDRV9TVEFORElOR19VTlNQRUNJRklFRBAAEhoKFklOVk9JQ0VfU1RBTkRJTkdfRFJBRlQQARIaChZJTlZPSUNFX1NUQU5ESU5HX0ZJTkFMEAISGQoVSU5WT0lDRV9TVEFORElOR19QQUlEEAMSGQoVSU5WT0lDRV9TVEFORElOR19WT0lEEAQSIAocSU5WT0lDRV9TVEFORElOR19XUklUVEVOX09GRhAFYgZwcm90bzM", [file_takt_control_log_v1_billing_unit, file_takt_control_log_v1_level]);
 
 /**
  * @generated from message takt.control.log.v1.LedgerEvent
@@ -254,7 +256,7 @@ export type PostedUsage = Message<"takt.control.log.v1.PostedUsage"> & {
   epoch: bigint;
 
   /**
-   * The month (UTC) that the usage counts towards, and the day in that month on which its prices took effect.
+   * The month (UTC) that the usage counts towards. Without `time`, also the day on which its prices took effect.
    *
    * @generated from field: uint32 period = 3;
    */
@@ -273,6 +275,13 @@ export type PostedUsage = Message<"takt.control.log.v1.PostedUsage"> & {
    * @generated from field: repeated takt.control.log.v1.UsageLine lines = 5;
    */
   lines: UsageLine[];
+
+  /**
+   * When the usage occurred. Absent if it was posted before all processes had release 0.4.0.
+   *
+   * @generated from field: takt.control.log.v1.UsageTime time = 6;
+   */
+  time?: UsageTime | undefined;
 };
 
 /**
@@ -281,6 +290,34 @@ export type PostedUsage = Message<"takt.control.log.v1.PostedUsage"> & {
  */
 export const PostedUsageSchema: GenMessage<PostedUsage> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 3);
+
+/**
+ * The time in which usage occurred.
+ *
+ * @generated from message takt.control.log.v1.UsageTime
+ */
+export type UsageTime = Message<"takt.control.log.v1.UsageTime"> & {
+  /**
+   * Time of the first use, in Unix nanoseconds.
+   *
+   * @generated from field: fixed64 start = 1;
+   */
+  start: bigint;
+
+  /**
+   * Time of the last use, in Unix nanoseconds.
+   *
+   * @generated from field: fixed64 end = 2;
+   */
+  end: bigint;
+};
+
+/**
+ * Describes the message takt.control.log.v1.UsageTime.
+ * Use `create(UsageTimeSchema)` to create a new message.
+ */
+export const UsageTimeSchema: GenMessage<UsageTime> = /*@__PURE__*/
+  messageDesc(file_takt_control_log_v1_ledger, 4);
 
 /**
  * Usage measured over a range of offsets.
@@ -329,7 +366,7 @@ export type UsageLine = Message<"takt.control.log.v1.UsageLine"> & {
  * Use `create(UsageLineSchema)` to create a new message.
  */
 export const UsageLineSchema: GenMessage<UsageLine> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 4);
+  messageDesc(file_takt_control_log_v1_ledger, 5);
 
 /**
  * A ledger entry. Its debits equal its credits in each currency.
@@ -378,7 +415,7 @@ export type PostedEntry = Message<"takt.control.log.v1.PostedEntry"> & {
  * Use `create(PostedEntrySchema)` to create a new message.
  */
 export const PostedEntrySchema: GenMessage<PostedEntry> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 5);
+  messageDesc(file_takt_control_log_v1_ledger, 6);
 
 /**
  * An amount on one ledger account.
@@ -420,7 +457,7 @@ export type EntryLine = Message<"takt.control.log.v1.EntryLine"> & {
  * Use `create(EntryLineSchema)` to create a new message.
  */
 export const EntryLineSchema: GenMessage<EntryLine> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 6);
+  messageDesc(file_takt_control_log_v1_ledger, 7);
 
 /**
  * @generated from message takt.control.log.v1.SourceRetired
@@ -444,7 +481,7 @@ export type SourceRetired = Message<"takt.control.log.v1.SourceRetired"> & {
  * Use `create(SourceRetiredSchema)` to create a new message.
  */
 export const SourceRetiredSchema: GenMessage<SourceRetired> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 7);
+  messageDesc(file_takt_control_log_v1_ledger, 8);
 
 /**
  * @generated from message takt.control.log.v1.PeriodClosed
@@ -466,7 +503,7 @@ export type PeriodClosed = Message<"takt.control.log.v1.PeriodClosed"> & {
  * Use `create(PeriodClosedSchema)` to create a new message.
  */
 export const PeriodClosedSchema: GenMessage<PeriodClosed> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 8);
+  messageDesc(file_takt_control_log_v1_ledger, 9);
 
 /**
  * @generated from message takt.control.log.v1.PricesPut
@@ -500,7 +537,7 @@ export type PricesPut = Message<"takt.control.log.v1.PricesPut"> & {
  * Use `create(PricesPutSchema)` to create a new message.
  */
 export const PricesPutSchema: GenMessage<PricesPut> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 9);
+  messageDesc(file_takt_control_log_v1_ledger, 10);
 
 /**
  * A list of prices and a minimum fee.
@@ -542,7 +579,7 @@ export type PriceList = Message<"takt.control.log.v1.PriceList"> & {
  * Use `create(PriceListSchema)` to create a new message.
  */
 export const PriceListSchema: GenMessage<PriceList> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 10);
+  messageDesc(file_takt_control_log_v1_ledger, 11);
 
 /**
  * The price of one usage dimension.
@@ -591,7 +628,7 @@ export type Price = Message<"takt.control.log.v1.Price"> & {
  * Use `create(PriceSchema)` to create a new message.
  */
 export const PriceSchema: GenMessage<Price> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 11);
+  messageDesc(file_takt_control_log_v1_ledger, 12);
 
 /**
  * The price for one range of quantities.
@@ -619,7 +656,7 @@ export type PriceTier = Message<"takt.control.log.v1.PriceTier"> & {
  * Use `create(PriceTierSchema)` to create a new message.
  */
 export const PriceTierSchema: GenMessage<PriceTier> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 12);
+  messageDesc(file_takt_control_log_v1_ledger, 13);
 
 /**
  * @generated from message takt.control.log.v1.CardDeleted
@@ -636,7 +673,7 @@ export type CardDeleted = Message<"takt.control.log.v1.CardDeleted"> & {
  * Use `create(CardDeletedSchema)` to create a new message.
  */
 export const CardDeletedSchema: GenMessage<CardDeleted> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 13);
+  messageDesc(file_takt_control_log_v1_ledger, 14);
 
 /**
  * @generated from message takt.control.log.v1.TermsSet
@@ -665,7 +702,7 @@ export type TermsSet = Message<"takt.control.log.v1.TermsSet"> & {
  * Use `create(TermsSetSchema)` to create a new message.
  */
 export const TermsSetSchema: GenMessage<TermsSet> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 14);
+  messageDesc(file_takt_control_log_v1_ledger, 15);
 
 /**
  * The billing terms agreed with a tenant.
@@ -702,16 +739,16 @@ export type Terms = Message<"takt.control.log.v1.Terms"> & {
   taxPpm: number;
 
   /**
-   * Start of service in Unix nanoseconds, if it falls within the first period. That period's minimum fee and included
-   * quantities are prorated.
+   * Start of the terms in Unix nanoseconds, if it falls within the first period. Earlier usage is billed under the
+   * previous terms, or not at all. That period's minimum fee and included quantities are prorated.
    *
    * @generated from field: optional fixed64 since = 5;
    */
   since?: bigint | undefined;
 
   /**
-   * End of service, in Unix nanoseconds. No minimum fee or included quantities apply after it. Set when the tenant is
-   * deleted.
+   * End of service, in Unix nanoseconds. Later usage is not billed, and the minimum fee and included quantities are
+   * prorated. Set when the tenant is deleted.
    *
    * @generated from field: optional fixed64 until = 6;
    */
@@ -744,7 +781,7 @@ export type Terms = Message<"takt.control.log.v1.Terms"> & {
  * Use `create(TermsSchema)` to create a new message.
  */
 export const TermsSchema: GenMessage<Terms> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 15);
+  messageDesc(file_takt_control_log_v1_ledger, 16);
 
 /**
  * @generated from message takt.control.log.v1.CreditGranted
@@ -771,7 +808,7 @@ export type CreditGranted = Message<"takt.control.log.v1.CreditGranted"> & {
  * Use `create(CreditGrantedSchema)` to create a new message.
  */
 export const CreditGrantedSchema: GenMessage<CreditGranted> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 16);
+  messageDesc(file_takt_control_log_v1_ledger, 17);
 
 /**
  * The amount and conditions of a credit.
@@ -832,7 +869,7 @@ export type CreditGrant = Message<"takt.control.log.v1.CreditGrant"> & {
  * Use `create(CreditGrantSchema)` to create a new message.
  */
 export const CreditGrantSchema: GenMessage<CreditGrant> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 17);
+  messageDesc(file_takt_control_log_v1_ledger, 18);
 
 /**
  * @generated from message takt.control.log.v1.CreditVoided
@@ -859,7 +896,7 @@ export type CreditVoided = Message<"takt.control.log.v1.CreditVoided"> & {
  * Use `create(CreditVoidedSchema)` to create a new message.
  */
 export const CreditVoidedSchema: GenMessage<CreditVoided> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 18);
+  messageDesc(file_takt_control_log_v1_ledger, 19);
 
 /**
  * @generated from message takt.control.log.v1.CreditExpired
@@ -881,7 +918,7 @@ export type CreditExpired = Message<"takt.control.log.v1.CreditExpired"> & {
  * Use `create(CreditExpiredSchema)` to create a new message.
  */
 export const CreditExpiredSchema: GenMessage<CreditExpired> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 19);
+  messageDesc(file_takt_control_log_v1_ledger, 20);
 
 /**
  * A used-up or ended credit was removed to make space for another.
@@ -905,7 +942,7 @@ export type CreditForgotten = Message<"takt.control.log.v1.CreditForgotten"> & {
  * Use `create(CreditForgottenSchema)` to create a new message.
  */
 export const CreditForgottenSchema: GenMessage<CreditForgotten> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 20);
+  messageDesc(file_takt_control_log_v1_ledger, 21);
 
 /**
  * @generated from message takt.control.log.v1.CommitmentMade
@@ -939,7 +976,7 @@ export type CommitmentMade = Message<"takt.control.log.v1.CommitmentMade"> & {
  * Use `create(CommitmentMadeSchema)` to create a new message.
  */
 export const CommitmentMadeSchema: GenMessage<CommitmentMade> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 21);
+  messageDesc(file_takt_control_log_v1_ledger, 22);
 
 /**
  * @generated from message takt.control.log.v1.CommitmentPromise
@@ -978,7 +1015,7 @@ export type CommitmentPromise = Message<"takt.control.log.v1.CommitmentPromise">
  * Use `create(CommitmentPromiseSchema)` to create a new message.
  */
 export const CommitmentPromiseSchema: GenMessage<CommitmentPromise> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 22);
+  messageDesc(file_takt_control_log_v1_ledger, 23);
 
 /**
  * @generated from message takt.control.log.v1.CommitmentLapsed
@@ -1000,7 +1037,7 @@ export type CommitmentLapsed = Message<"takt.control.log.v1.CommitmentLapsed"> &
  * Use `create(CommitmentLapsedSchema)` to create a new message.
  */
 export const CommitmentLapsedSchema: GenMessage<CommitmentLapsed> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 23);
+  messageDesc(file_takt_control_log_v1_ledger, 24);
 
 /**
  * A commitment was voided before any invoice billed it.
@@ -1029,7 +1066,7 @@ export type CommitmentVoided = Message<"takt.control.log.v1.CommitmentVoided"> &
  * Use `create(CommitmentVoidedSchema)` to create a new message.
  */
 export const CommitmentVoidedSchema: GenMessage<CommitmentVoided> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 24);
+  messageDesc(file_takt_control_log_v1_ledger, 25);
 
 /**
  * @generated from message takt.control.log.v1.InvoiceDrafted
@@ -1056,7 +1093,7 @@ export type InvoiceDrafted = Message<"takt.control.log.v1.InvoiceDrafted"> & {
  * Use `create(InvoiceDraftedSchema)` to create a new message.
  */
 export const InvoiceDraftedSchema: GenMessage<InvoiceDrafted> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 25);
+  messageDesc(file_takt_control_log_v1_ledger, 26);
 
 /**
  * The amount owed for a period, with its line items.
@@ -1126,7 +1163,7 @@ export type Bill = Message<"takt.control.log.v1.Bill"> & {
  * Use `create(BillSchema)` to create a new message.
  */
 export const BillSchema: GenMessage<Bill> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 26);
+  messageDesc(file_takt_control_log_v1_ledger, 27);
 
 /**
  * @generated from message takt.control.log.v1.BillLine
@@ -1179,7 +1216,7 @@ export type BillLine = Message<"takt.control.log.v1.BillLine"> & {
  * Use `create(BillLineSchema)` to create a new message.
  */
 export const BillLineSchema: GenMessage<BillLine> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 27);
+  messageDesc(file_takt_control_log_v1_ledger, 28);
 
 /**
  * @generated from message takt.control.log.v1.BilledUsage
@@ -1239,7 +1276,7 @@ export type BilledUsage = Message<"takt.control.log.v1.BilledUsage"> & {
  * Use `create(BilledUsageSchema)` to create a new message.
  */
 export const BilledUsageSchema: GenMessage<BilledUsage> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 28);
+  messageDesc(file_takt_control_log_v1_ledger, 29);
 
 /**
  * The top-up from the usage charges to the minimum fee.
@@ -1258,7 +1295,7 @@ export type BilledMinimum = Message<"takt.control.log.v1.BilledMinimum"> & {
  * Use `create(BilledMinimumSchema)` to create a new message.
  */
 export const BilledMinimumSchema: GenMessage<BilledMinimum> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 29);
+  messageDesc(file_takt_control_log_v1_ledger, 30);
 
 /**
  * The charge for a commitment, billed on the first invoice that it covers.
@@ -1282,7 +1319,7 @@ export type BilledPurchase = Message<"takt.control.log.v1.BilledPurchase"> & {
  * Use `create(BilledPurchaseSchema)` to create a new message.
  */
 export const BilledPurchaseSchema: GenMessage<BilledPurchase> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 30);
+  messageDesc(file_takt_control_log_v1_ledger, 31);
 
 /**
  * A deduction paid from a credit.
@@ -1306,7 +1343,7 @@ export type BilledCredit = Message<"takt.control.log.v1.BilledCredit"> & {
  * Use `create(BilledCreditSchema)` to create a new message.
  */
 export const BilledCreditSchema: GenMessage<BilledCredit> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 31);
+  messageDesc(file_takt_control_log_v1_ledger, 32);
 
 /**
  * A deduction paid from a commitment.
@@ -1330,7 +1367,7 @@ export type BilledCommitment = Message<"takt.control.log.v1.BilledCommitment"> &
  * Use `create(BilledCommitmentSchema)` to create a new message.
  */
 export const BilledCommitmentSchema: GenMessage<BilledCommitment> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 32);
+  messageDesc(file_takt_control_log_v1_ledger, 33);
 
 /**
  * Tax on the usage charges, less promotional credits.
@@ -1359,7 +1396,7 @@ export type BilledTax = Message<"takt.control.log.v1.BilledTax"> & {
  * Use `create(BilledTaxSchema)` to create a new message.
  */
 export const BilledTaxSchema: GenMessage<BilledTax> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 33);
+  messageDesc(file_takt_control_log_v1_ledger, 34);
 
 /**
  * A draft was discarded, or a settled invoice was removed to make space for another.
@@ -1383,7 +1420,7 @@ export type InvoiceDiscarded = Message<"takt.control.log.v1.InvoiceDiscarded"> &
  * Use `create(InvoiceDiscardedSchema)` to create a new message.
  */
 export const InvoiceDiscardedSchema: GenMessage<InvoiceDiscarded> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 34);
+  messageDesc(file_takt_control_log_v1_ledger, 35);
 
 /**
  * @generated from message takt.control.log.v1.InvoiceFinalised
@@ -1412,7 +1449,7 @@ export type InvoiceFinalised = Message<"takt.control.log.v1.InvoiceFinalised"> &
  * Use `create(InvoiceFinalisedSchema)` to create a new message.
  */
 export const InvoiceFinalisedSchema: GenMessage<InvoiceFinalised> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 35);
+  messageDesc(file_takt_control_log_v1_ledger, 36);
 
 /**
  * @generated from message takt.control.log.v1.InvoicePaid
@@ -1441,7 +1478,7 @@ export type InvoicePaid = Message<"takt.control.log.v1.InvoicePaid"> & {
  * Use `create(InvoicePaidSchema)` to create a new message.
  */
 export const InvoicePaidSchema: GenMessage<InvoicePaid> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 36);
+  messageDesc(file_takt_control_log_v1_ledger, 37);
 
 /**
  * @generated from message takt.control.log.v1.InvoiceWrittenOff
@@ -1468,7 +1505,7 @@ export type InvoiceWrittenOff = Message<"takt.control.log.v1.InvoiceWrittenOff">
  * Use `create(InvoiceWrittenOffSchema)` to create a new message.
  */
 export const InvoiceWrittenOffSchema: GenMessage<InvoiceWrittenOff> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 37);
+  messageDesc(file_takt_control_log_v1_ledger, 38);
 
 /**
  * An invoice was voided. A voided draft has no invoice number and no ledger entries.
@@ -1497,7 +1534,7 @@ export type InvoiceVoided = Message<"takt.control.log.v1.InvoiceVoided"> & {
  * Use `create(InvoiceVoidedSchema)` to create a new message.
  */
 export const InvoiceVoidedSchema: GenMessage<InvoiceVoided> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 38);
+  messageDesc(file_takt_control_log_v1_ledger, 39);
 
 /**
  * @generated from message takt.control.log.v1.Ledger
@@ -1538,7 +1575,7 @@ export type Ledger = Message<"takt.control.log.v1.Ledger"> & {
  * Use `create(LedgerSchema)` to create a new message.
  */
 export const LedgerSchema: GenMessage<Ledger> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 39);
+  messageDesc(file_takt_control_log_v1_ledger, 40);
 
 /**
  * @generated from message takt.control.log.v1.RateCard
@@ -1570,7 +1607,7 @@ export type RateCard = Message<"takt.control.log.v1.RateCard"> & {
  * Use `create(RateCardSchema)` to create a new message.
  */
 export const RateCardSchema: GenMessage<RateCard> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 40);
+  messageDesc(file_takt_control_log_v1_ledger, 41);
 
 /**
  * @generated from message takt.control.log.v1.DatedPriceList
@@ -1592,7 +1629,7 @@ export type DatedPriceList = Message<"takt.control.log.v1.DatedPriceList"> & {
  * Use `create(DatedPriceListSchema)` to create a new message.
  */
 export const DatedPriceListSchema: GenMessage<DatedPriceList> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 41);
+  messageDesc(file_takt_control_log_v1_ledger, 42);
 
 /**
  * What is kept of one tenant.
@@ -1689,11 +1726,18 @@ export type Book = Message<"takt.control.log.v1.Book"> & {
   attributed: AttributedUsage[];
 
   /**
-   * What of the usage was used after prices began within its period.
+   * The usage without a time that occurred after prices began within its period.
    *
    * @generated from field: repeated takt.control.log.v1.RepricedUsage repriced = 17;
    */
   repriced: RepricedUsage[];
+
+  /**
+   * The usage whose time is known.
+   *
+   * @generated from field: repeated takt.control.log.v1.UsageTimeline timelines = 18;
+   */
+  timelines: UsageTimeline[];
 };
 
 /**
@@ -1701,7 +1745,67 @@ export type Book = Message<"takt.control.log.v1.Book"> & {
  * Use `create(BookSchema)` to create a new message.
  */
 export const BookSchema: GenMessage<Book> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 42);
+  messageDesc(file_takt_control_log_v1_ledger, 43);
+
+/**
+ * One dimension's usage in one period, by time.
+ *
+ * @generated from message takt.control.log.v1.UsageTimeline
+ */
+export type UsageTimeline = Message<"takt.control.log.v1.UsageTimeline"> & {
+  /**
+   * @generated from field: uint32 period = 1;
+   */
+  period: number;
+
+  /**
+   * @generated from field: string dimension = 2;
+   */
+  dimension: string;
+
+  /**
+   * Sorted by their start.
+   *
+   * @generated from field: repeated takt.control.log.v1.UsageSlice slices = 3;
+   */
+  slices: UsageSlice[];
+};
+
+/**
+ * Describes the message takt.control.log.v1.UsageTimeline.
+ * Use `create(UsageTimelineSchema)` to create a new message.
+ */
+export const UsageTimelineSchema: GenMessage<UsageTimeline> = /*@__PURE__*/
+  messageDesc(file_takt_control_log_v1_ledger, 44);
+
+/**
+ * A quantity, and the times of its first and last use.
+ *
+ * @generated from message takt.control.log.v1.UsageSlice
+ */
+export type UsageSlice = Message<"takt.control.log.v1.UsageSlice"> & {
+  /**
+   * @generated from field: fixed64 start = 1;
+   */
+  start: bigint;
+
+  /**
+   * @generated from field: fixed64 end = 2;
+   */
+  end: bigint;
+
+  /**
+   * @generated from field: uint64 quantity = 3;
+   */
+  quantity: bigint;
+};
+
+/**
+ * Describes the message takt.control.log.v1.UsageSlice.
+ * Use `create(UsageSliceSchema)` to create a new message.
+ */
+export const UsageSliceSchema: GenMessage<UsageSlice> = /*@__PURE__*/
+  messageDesc(file_takt_control_log_v1_ledger, 45);
 
 /**
  * @generated from message takt.control.log.v1.RepricedUsage
@@ -1730,7 +1834,7 @@ export type RepricedUsage = Message<"takt.control.log.v1.RepricedUsage"> & {
  * Use `create(RepricedUsageSchema)` to create a new message.
  */
 export const RepricedUsageSchema: GenMessage<RepricedUsage> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 43);
+  messageDesc(file_takt_control_log_v1_ledger, 46);
 
 /**
  * @generated from message takt.control.log.v1.AttributedUsage
@@ -1762,7 +1866,7 @@ export type AttributedUsage = Message<"takt.control.log.v1.AttributedUsage"> & {
  * Use `create(AttributedUsageSchema)` to create a new message.
  */
 export const AttributedUsageSchema: GenMessage<AttributedUsage> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 44);
+  messageDesc(file_takt_control_log_v1_ledger, 47);
 
 /**
  * @generated from message takt.control.log.v1.PeriodUsage
@@ -1786,7 +1890,7 @@ export type PeriodUsage = Message<"takt.control.log.v1.PeriodUsage"> & {
  * Use `create(PeriodUsageSchema)` to create a new message.
  */
 export const PeriodUsageSchema: GenMessage<PeriodUsage> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 45);
+  messageDesc(file_takt_control_log_v1_ledger, 48);
 
 /**
  * How far a source has come with a dimension.
@@ -1832,7 +1936,7 @@ export type UsageMark = Message<"takt.control.log.v1.UsageMark"> & {
  * Use `create(UsageMarkSchema)` to create a new message.
  */
 export const UsageMarkSchema: GenMessage<UsageMark> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 46);
+  messageDesc(file_takt_control_log_v1_ledger, 49);
 
 /**
  * @generated from message takt.control.log.v1.DatedTerms
@@ -1854,7 +1958,7 @@ export type DatedTerms = Message<"takt.control.log.v1.DatedTerms"> & {
  * Use `create(DatedTermsSchema)` to create a new message.
  */
 export const DatedTermsSchema: GenMessage<DatedTerms> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 47);
+  messageDesc(file_takt_control_log_v1_ledger, 50);
 
 /**
  * @generated from message takt.control.log.v1.Credit
@@ -1896,7 +2000,7 @@ export type Credit = Message<"takt.control.log.v1.Credit"> & {
  * Use `create(CreditSchema)` to create a new message.
  */
 export const CreditSchema: GenMessage<Credit> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 48);
+  messageDesc(file_takt_control_log_v1_ledger, 51);
 
 /**
  * @generated from message takt.control.log.v1.Commitment
@@ -1935,7 +2039,7 @@ export type Commitment = Message<"takt.control.log.v1.Commitment"> & {
  * Use `create(CommitmentSchema)` to create a new message.
  */
 export const CommitmentSchema: GenMessage<Commitment> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 49);
+  messageDesc(file_takt_control_log_v1_ledger, 52);
 
 /**
  * @generated from message takt.control.log.v1.Invoice
@@ -1996,7 +2100,7 @@ export type Invoice = Message<"takt.control.log.v1.Invoice"> & {
  * Use `create(InvoiceSchema)` to create a new message.
  */
 export const InvoiceSchema: GenMessage<Invoice> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 50);
+  messageDesc(file_takt_control_log_v1_ledger, 53);
 
 /**
  * @generated from message takt.control.log.v1.ReversedEntry
@@ -2020,7 +2124,7 @@ export type ReversedEntry = Message<"takt.control.log.v1.ReversedEntry"> & {
  * Use `create(ReversedEntrySchema)` to create a new message.
  */
 export const ReversedEntrySchema: GenMessage<ReversedEntry> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_ledger, 51);
+  messageDesc(file_takt_control_log_v1_ledger, 54);
 
 /**
  * The cause of a ledger entry.
