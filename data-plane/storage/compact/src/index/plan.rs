@@ -23,8 +23,10 @@ const FULL_BYTES: u64 = 1 << 30;
 const SPLIT_TRACE_BYTES: u64 = 22;
 /// A large partition is merged only if its blocks end at least this long before the newest block. Later blocks may still be merged.
 const MIN_LARGE_MERGE_AGE: Duration = Duration::from_hours(1);
-/// Age at which a partition is rewritten if it has entries of removed blocks, or was not compared with all other partitions.
+/// Age at which a partition is rewritten if it has entries of removed blocks, or no lists of split traces.
 const MAX_STALE: Duration = Duration::from_hours(24);
+/// Age at which a partition that has only followed its hints is compared with all other partitions.
+const MAX_UNCOMPARED: Duration = Duration::from_hours(1);
 /// Maximum number of blocks that one step indexes. Limits the step's duration, and the size of the partition's catalogue entry.
 const MAX_BLOCKS: usize = 256;
 
@@ -65,7 +67,7 @@ pub fn next_step(
 ) -> Option<IndexStep> {
     plan_partition_removal(blocks)
         .or_else(|| plan_indexing(candidates, policy))
-        .or_else(|| plan_partition_merge(blocks, &policy.sizes))
+        .or_else(|| plan_partition_merge(blocks, policy))
         .or_else(|| plan_stale_partition_rewrite(blocks, policy.now))
 }
 
@@ -129,10 +131,58 @@ pub(super) fn is_partition_full(traces: u64, sizes: &SizeLimits) -> bool {
 
 /// Whether a partition is due for a full check for split traces, which looks up each of its traces in all other partitions.
 pub(super) fn is_due_for_full_comparison(partition: &IndexPartition, now: UnixNano) -> bool {
-    partition.compared != ComparisonCoverage::All && now.since(partition.created_at()) >= MAX_STALE
+    let age = now.since(partition.created_at());
+    match partition.compared {
+        ComparisonCoverage::All => false,
+        ComparisonCoverage::Overlapping => age >= MAX_UNCOMPARED,
+        ComparisonCoverage::Nothing => age >= MAX_STALE,
+    }
 }
 
-pub(crate) fn plan_partition_merge(blocks: &TenantBlocks, sizes: &SizeLimits) -> Option<IndexStep> {
+/// Returns the most urgent merge of partitions, if one is due.
+pub(crate) fn plan_partition_merge(
+    blocks: &TenantBlocks,
+    policy: &MergePolicy,
+) -> Option<IndexStep> {
+    // Any merge of a partition that is due makes a full comparison, so the largest one comes first.
+    plan_full_comparison(blocks, policy).or_else(|| plan_merge_by_size(blocks, &policy.sizes))
+}
+
+/// Merges the partitions that have only followed their hints, once the oldest is due. They then
+/// share one full comparison, which reads all of the tenant's trace IDs (ADR 132).
+fn plan_full_comparison(blocks: &TenantBlocks, policy: &MergePolicy) -> Option<IndexStep> {
+    let mut uncompared = blocks.partitions.all().to_vec();
+    uncompared.retain(|it| it.compared == ComparisonCoverage::Overlapping);
+    uncompared.sort_by_key(|it| it.id);
+    if !is_due_for_full_comparison(uncompared.first()?, policy.now) {
+        return None;
+    }
+
+    let sizes = &policy.sizes;
+    let max_bytes = MERGED_AT_ONCE as u64 * FULL_BYTES;
+    let max_splits = (sizes.max_split_traces() / 2) as u64;
+    let mut chosen = Vec::new();
+    let (mut traces, mut bytes, mut splits) = (0, 0, 0);
+    for partition in uncompared {
+        bytes += partition.size;
+        splits += estimate_split_traces(&partition);
+        let fits = !is_partition_full(traces, sizes) && bytes <= max_bytes && splits <= max_splits;
+        if !fits && !chosen.is_empty() {
+            break;
+        }
+        let live = blocks.partitions.live_blocks(&partition);
+        traces += live.map(|it| it.traces).sum::<u64>();
+        chosen.push(partition);
+    }
+    Some(IndexStep::Merge(chosen))
+}
+
+fn estimate_split_traces(partition: &IndexPartition) -> u64 {
+    let bytes: u64 = partition.splits.iter().map(|it| it.all.length).sum();
+    bytes / SPLIT_TRACE_BYTES
+}
+
+fn plan_merge_by_size(blocks: &TenantBlocks, sizes: &SizeLimits) -> Option<IndexStep> {
     let ends = blocks.metas.iter().map(|meta| (meta.block, meta.end));
     let ends: HashMap<BlockId, UnixNano> = ends.collect();
     let settled = blocks.metas.first()?.end.minus(MIN_LARGE_MERGE_AGE);
@@ -141,12 +191,11 @@ pub(crate) fn plan_partition_merge(blocks: &TenantBlocks, sizes: &SizeLimits) ->
         let live = || blocks.partitions.live_blocks(partition);
         let traces: u64 = live().map(|it| it.traces).sum();
         let end = live().map(|it| ends[&it.block]).max().unwrap_or_default();
-        let lists: u64 = partition.splits.iter().map(|it| it.all.length).sum();
         let max_splits = (sizes.max_split_traces() / MERGED_AT_ONCE / 2) as u64;
         let is_mergeable = !is_partition_full(traces, sizes)
             && partition.size < FULL_BYTES
             && partition.compared != ComparisonCoverage::Nothing
-            && lists / SPLIT_TRACE_BYTES <= max_splits
+            && estimate_split_traces(partition) <= max_splits
             && (traces < sizes.block_spans / 8 || end <= settled);
         if is_mergeable {
             let units = traces / (sizes.target_stripe_spans() / 2);

@@ -13,7 +13,7 @@ use takt_trace::{SpanColumns, services};
 
 use super::snapshot::distinct;
 use super::{COLLIDING, HOUR, Tenant, spans, trace_id};
-use crate::index::IndexStep;
+use crate::index::{IndexStep, next_step};
 use crate::plan::plan_merges;
 use crate::split_traces::read_parts_within;
 
@@ -135,7 +135,7 @@ async fn different_traces_with_the_same_hash_are_not_listed_as_split() {
 }
 
 #[tokio::test]
-async fn a_distant_part_is_found_at_once_if_it_is_rootless_and_otherwise_after_a_day() {
+async fn a_distant_part_is_found_at_once_if_it_is_rootless_and_otherwise_after_an_hour() {
     let tenant = Tenant::new();
     tenant.put_indexed(0, &spans(0..400, 1)).await;
     // Trace 0 gets a span without its parent, and trace 1 a second root.
@@ -153,7 +153,7 @@ async fn a_distant_part_is_found_at_once_if_it_is_rootless_and_otherwise_after_a
         stored.listed_fingerprints().await,
         BTreeSet::from([fingerprint])
     );
-    tenant.clock.advance(25 * HOUR);
+    tenant.clock.advance(HOUR + HOUR / 60);
     assert_eq!(tenant.settle().await, 1);
     let stored = tenant.checked().await;
     assert!(stored.is_complete());
@@ -161,6 +161,43 @@ async fn a_distant_part_is_found_at_once_if_it_is_rootless_and_otherwise_after_a
         stored.split_traces(),
         BTreeMap::from([(0, false), (1, false)])
     );
+}
+
+/// Returns a tenant in which five partitions each have a distant second root. Only the first is an hour old.
+async fn tenant_with_second_roots() -> Tenant {
+    let tenant = Tenant::new();
+    tenant.put_indexed(0, &spans(0..400, 1)).await;
+    tenant.put_indexed(50, &spans(0..1, 0)).await;
+    tenant.clock.advance(HOUR + HOUR / 60);
+    for (hour, trace) in (51..).zip(1..5) {
+        tenant.put_indexed(hour, &spans(trace..trace + 1, 0)).await;
+    }
+    tenant
+}
+
+#[tokio::test]
+async fn younger_partitions_share_the_full_comparison_of_one_that_is_due() {
+    let tenant = tenant_with_second_roots().await;
+    let before = tenant.checked().await;
+    assert!(before.listed_fingerprints().await.is_empty());
+
+    assert_eq!(tenant.settle().await, 1);
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(stored.partitions().len(), 2);
+    assert_eq!(stored.listed_fingerprints().await.len(), 5);
+}
+
+#[tokio::test]
+async fn a_full_comparison_takes_the_oldest_partitions_until_the_result_is_full() {
+    let mut tenant = tenant_with_second_roots().await;
+    // A partition is then full at four traces.
+    tenant.sizes.block_spans = 1;
+    let blocks = tenant.blocks().await;
+    let Some(IndexStep::Merge(chosen)) = next_step(&blocks, &[], &tenant.policy(None)) else {
+        panic!("no merge is due");
+    };
+    assert_eq!(chosen, blocks.partitions.all()[1..5]);
 }
 
 #[tokio::test]

@@ -89,8 +89,8 @@ async fn a_partition_counts_as_sampled_until_its_full_comparison() {
     tenant.sizes.memory_bytes = 80_000;
     let block = tenant.put_indexed(LATER, &spans(5000..5060, 2)).await.block;
     for (wait, coverage) in [
-        (HOUR, RootlessCoverage::Sampled),
-        (24 * HOUR, RootlessCoverage::All),
+        (HOUR / 2, RootlessCoverage::Sampled),
+        (HOUR, RootlessCoverage::All),
     ] {
         tenant.clock.advance(wait);
         tenant.settle().await;

@@ -89,7 +89,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             };
             let candidates = unindexed_blocks(&blocks, catalogue.store(), &policy);
             // A large tenant always has new blocks, so indexing them takes turns with merging.
-            let merge = has_just_indexed.then(|| plan_partition_merge(&blocks, &policy.sizes));
+            let merge = has_just_indexed.then(|| plan_partition_merge(&blocks, &policy));
             let most_urgent = || next_step(&blocks, &candidates, &policy);
             let Some(step) = merge.flatten().or_else(most_urgent) else {
                 return Ok(taken);
