@@ -2,6 +2,7 @@
 
 mod builder;
 mod compare;
+mod copies;
 mod corrections;
 mod marks;
 mod plan;
@@ -51,7 +52,7 @@ impl TenantCompactor<'_> {
             IndexStep::Remove(partitions) => {
                 Ok(remove_partitions(self.catalogue, self.tenant, partitions.clone()).await?)
             }
-            IndexStep::Index(blocks) => Box::pin(self.index_blocks(blocks)).await,
+            IndexStep::Index(blocks) => Box::pin(self.rewrite_or_index(blocks)).await,
             IndexStep::Merge(partitions) => Box::pin(self.merge_partitions(partitions)).await,
             IndexStep::RebuildRollups(partition) => Box::pin(self.rebuild_rollups(partition)).await,
         }
@@ -76,7 +77,22 @@ impl TenantCompactor<'_> {
         verified
     }
 
-    async fn index_blocks(&self, blocks: &[Arc<BlockMeta>]) -> Result<(), RewriteError> {
+    /// Rewrites the blocks that have a span twice, and indexes the others as they are.
+    async fn rewrite_or_index(&self, blocks: &[Arc<BlockMeta>]) -> Result<(), RewriteError> {
+        let mut unchanged = Vec::new();
+        for meta in blocks {
+            if !self.rewrite_if_it_has_copies(meta).await? {
+                unchanged.push(Arc::clone(meta));
+            }
+        }
+        if unchanged.is_empty() {
+            return Ok(());
+        }
+        Box::pin(self.index_blocks(&unchanged)).await
+    }
+
+    /// Writes a new partition for `blocks`.
+    pub(crate) async fn index_blocks(&self, blocks: &[Arc<BlockMeta>]) -> Result<(), RewriteError> {
         let mut builder = IndexPartitionBuilder::new(*self);
         if let Err(error) = Box::pin(self.add_blocks(blocks, &mut builder)).await {
             builder.delete_spilled_partitions().await;
@@ -119,11 +135,18 @@ impl TenantCompactor<'_> {
                 break;
             }
             spans_read += meta.takt.spans;
+            if self.rewrite_if_it_has_copies(meta).await? {
+                continue;
+            }
             rebuilt.push((
                 meta.block,
                 Box::pin(self.build_rollups(meta, &attributes)).await?,
             ));
         }
+        if rebuilt.is_empty() {
+            return Ok(());
+        }
+
         // Blocks may have been removed during the long read.
         let blocks = self.catalogue.refresh(self.tenant).await?;
         let mut builder = IndexPartitionBuilder::new(*self);

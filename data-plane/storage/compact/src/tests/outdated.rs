@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use object_store::ObjectStoreExt as _;
-use takt_block::{BlockMeta, TraceFilter};
+use takt_block::{BlockMeta, BlockSpec, TraceFilter};
 use takt_model::RollupAttributes;
 use takt_store::BlockDisposal;
 
@@ -20,18 +20,21 @@ const OUTDATED_ROLLUPS: [(&str, &str); 2] =
     [(r#""revision":2,"#, ""), (r#""rollups":"#, r#""rollup":"#)];
 
 /// Returns a tenant with two indexed blocks that share two traces. Replaces a text in the catalogue.
-async fn upgraded_tenant((current, earlier): (&str, &str)) -> Tenant {
+async fn upgraded_tenant(replacement: (&str, &str)) -> Tenant {
     let tenant = Tenant::new();
     tenant.put_indexed(0, &spans(0..12, 1)).await;
     tenant.put_indexed(0, &spans(10..22, 2)).await;
+    replace_in_catalogue(&tenant, replacement).await;
+    tenant
+}
 
+async fn replace_in_catalogue(tenant: &Tenant, (current, earlier): (&str, &str)) {
     for name in tenant.names("takt/changes").await {
         let change = String::from_utf8(tenant.object(&name).await).unwrap();
         assert!(change.contains(current), "{change}");
         let (path, change) = (tenant.path(&name), change.replace(current, earlier));
         tenant.objects.put(&path, change.into()).await.unwrap();
     }
-    tenant
 }
 
 /// Checks that the index is complete and current, and that none of the `old` objects is left.
@@ -81,6 +84,47 @@ async fn outdated_rollups_are_ignored_and_replaced() {
         assert_eq!(usable_rollups().await, 2);
         assert_rebuilt(&tenant, &old).await;
     }
+}
+
+/// Stores traces 0 to 4 in a merged block that has kept two of the first release's copies.
+async fn put_block_with_copies(tenant: &Tenant) -> Arc<BlockMeta> {
+    let id = takt_kit::ids::new_block_id(&tenant.clock);
+    let spec = BlockSpec {
+        compaction_level: 1,
+        ..BlockSpec::new(id, tenant.id.clone())
+    };
+    let keys = [spans(0..5, 1), spans(3..5, 1)].concat();
+    let meta = tenant.put_as(&spec, 0, &keys).await;
+    assert_eq!(meta.takt.spans, 7);
+    meta
+}
+
+#[tokio::test]
+async fn indexing_rewrites_only_the_blocks_that_have_a_span_twice() {
+    let tenant = Tenant::new();
+    put_block_with_copies(&tenant).await;
+    let intact = tenant.put(50, &spans(5..8, 1)).await.block;
+    assert_eq!(tenant.settle().await, 1);
+
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete() && stored.is_indexed(intact));
+    assert_eq!(stored.spans(), spans(0..8, 1));
+}
+
+#[tokio::test]
+async fn the_rebuild_of_rollups_removes_the_copies_within_a_block() {
+    let tenant = Tenant::new();
+    let blocks = [put_block_with_copies(&tenant).await];
+    let catalogue = tenant.catalogue();
+    let job = tenant.job(&catalogue);
+    Box::pin(job.index_blocks(&blocks)).await.unwrap();
+    replace_in_catalogue(&tenant, OUTDATED_ROLLUPS[0]).await;
+    tenant.run_index_job().await;
+
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(stored.spans(), spans(0..5, 1));
+    assert!(plan_rollup_rebuild(&stored.blocks, &RollupAttributes::default()).is_none());
 }
 
 #[tokio::test]
