@@ -1,7 +1,8 @@
 //! Compares two traces: matches their spans, lists the changes, and summarizes them.
 //!
 //! Spans match by service, name and kind. Among several candidates, one whose parent also matches is preferred, then
-//! the first in tree order. The output has the keys and vocabulary of Tempo's `POST /api/v2/traces/diff`.
+//! the first in tree order. The remaining spans then match if their names differ only in numbers or IDs. The output has
+//! the keys and vocabulary of Tempo's `POST /api/v2/traces/diff`.
 //!
 //! Reading order: [`document`] (the output types), [`normalize`] (a trace as a tree of comparable spans), [`matching`]
 //! (the patch), [`summary`] (the summary of the patch).

@@ -101,6 +101,7 @@ impl ChangeTarget {
     pub(super) const DURATION: Self = Self::Field {
         name: "duration_nanos",
     };
+    pub(super) const NAME: Self = Self::Field { name: "name" };
     pub(super) const STATUS: Self = Self::Field { name: "status" };
 
     pub(super) fn attribute(key: &str) -> Self {

@@ -1,12 +1,12 @@
 //! Matches the spans of two traces, and lists the changes in matched spans.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use serde_json::Value as Json;
 
 use super::document::{
-    ChangeOp, ChangeTarget, DiffFormat, DiffWarning, ModifiedSpan, PatchStats, SpanChange,
-    SpanLocation, SpanSnapshot, TracePatch, UnmatchedSpan,
+    ChangeOp, ChangeTarget, DiffFormat, ModifiedSpan, PatchStats, SpanChange, SpanLocation,
+    SpanSnapshot, TracePatch, UnmatchedSpan,
 };
 use super::normalize::{NormalizedSpan, NormalizedTrace, SpanMatchKey};
 use super::tolerance;
@@ -57,7 +57,7 @@ pub(super) fn build_patch(base: &NormalizedTrace<'_>, compare: &NormalizedTrace<
         modified,
         added,
         removed,
-        warnings: merge_warnings(&base.warnings, &compare.warnings),
+        warnings: [&base.warnings[..], &compare.warnings[..]].concat(),
     }
 }
 
@@ -67,20 +67,36 @@ fn count_changes(modified: &[ModifiedSpan], counts: impl Fn(&ChangeTarget) -> bo
 }
 
 /// Returns, for each span of `compare`, the index of the matching span of `base`.
-fn match_spans<'a>(
-    base: &NormalizedTrace<'a>,
-    compare: &NormalizedTrace<'a>,
-) -> Vec<Option<usize>> {
+fn match_spans(base: &NormalizedTrace<'_>, compare: &NormalizedTrace<'_>) -> Vec<Option<usize>> {
+    let mut partners = vec![None; compare.spans.len()];
+    match_remaining(base, compare, &mut partners, |span| span.identity);
+    match_remaining(base, compare, &mut partners, NormalizedSpan::operation);
+    partners
+}
+
+/// Pairs the spans that have no partner yet, and for which `key` returns the same value.
+fn match_remaining<'a>(
+    base: &'a NormalizedTrace<'a>,
+    compare: &'a NormalizedTrace<'a>,
+    partners: &mut [Option<usize>],
+    key: impl Fn(&'a NormalizedSpan<'a>) -> SpanMatchKey<'a>,
+) {
+    let taken: HashSet<usize> = partners.iter().flatten().copied().collect();
     let mut candidates = HashMap::<SpanMatchKey<'a>, SpanMatchCandidates<'a>>::new();
     for (at, span) in base.spans.iter().enumerate() {
-        let candidates = candidates.entry(span.identity).or_default();
-        candidates.push(base.parent_key(span), at);
+        if !taken.contains(&at) {
+            let candidates = candidates.entry(key(span)).or_default();
+            candidates.push(base.parent_key(span), at);
+        }
     }
-    let find = |span: &NormalizedSpan<'a>| {
-        let candidates = candidates.get_mut(&span.identity)?;
-        candidates.take_match(compare.parent_key(span))
-    };
-    compare.spans.iter().map(find).collect()
+
+    for (span, partner) in compare.spans.iter().zip(partners) {
+        if partner.is_none()
+            && let Some(candidates) = candidates.get_mut(&key(span))
+        {
+            *partner = candidates.take_match(compare.parent_key(span));
+        }
+    }
 }
 
 /// The spans of the base trace that share one [`SpanMatchKey`], in tree order.
@@ -162,6 +178,13 @@ fn span_snapshot(trace: &NormalizedTrace<'_>, at: usize) -> SpanSnapshot {
 
 fn span_changes(base: &NormalizedSpan<'_>, compare: &NormalizedSpan<'_>) -> Vec<SpanChange> {
     let mut changes = Vec::new();
+    if base.identity.name != compare.identity.name {
+        changes.push(modified_value_change(
+            ChangeTarget::NAME,
+            base.identity.name,
+            compare.identity.name,
+        ));
+    }
     let differs = match (base.duration, compare.duration) {
         (Some(a), Some(b)) => tolerance::duration_differs(a, b),
         (a, b) => a != b,
@@ -233,18 +256,4 @@ fn attribute_change(
 fn base64(bytes: &[u8]) -> String {
     use base64::Engine as _;
     base64::engine::general_purpose::STANDARD.encode(bytes)
-}
-
-/// Concatenates the warnings of both traces. `high_cardinality_span_name` is included only once, because that warning
-/// does not say which trace it is about.
-fn merge_warnings(base: &[DiffWarning], compare: &[DiffWarning]) -> Vec<DiffWarning> {
-    let mut all: Vec<DiffWarning> = Vec::new();
-    for warning in base.iter().chain(compare) {
-        let names_its_side = warning.code != "high_cardinality_span_name";
-        let is_reported = all.iter().any(|known| known.code == warning.code);
-        if names_its_side || !is_reported {
-            all.push(warning.clone());
-        }
-    }
-    all
 }

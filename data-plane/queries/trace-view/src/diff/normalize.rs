@@ -1,14 +1,23 @@
 //! Converts a trace to a tree of comparable spans, in an order that does not depend on the order of arrival.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::LazyLock;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
+use regex::Regex;
 use takt_trace::{SpanKind, SpanStatusCode};
 use takt_wire::tempopb::Trace;
 
 use super::DiffError;
 use super::document::{DiffWarning, SpanRef, TraceMeta};
 use crate::value::{self, AttributeValue, hex, service_name};
+
+/// Matches a UUID, or a word that contains a digit.
+static ID_IN_NAME: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?i-u)[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[a-z]*[0-9][0-9a-z]*")
+        .expect("the pattern is a constant")
+});
 
 takt_model::named! {
     /// One of the two compared traces, as warnings name it.
@@ -31,6 +40,8 @@ pub(super) struct NormalizedTrace<'a> {
 #[derive(Debug)]
 pub(super) struct NormalizedSpan<'a> {
     pub(super) identity: SpanMatchKey<'a>,
+    /// The name, with a placeholder for each number or ID.
+    name_pattern: Cow<'a, str>,
     /// The parent's index in [`NormalizedTrace::spans`].
     pub(super) parent: Option<usize>,
     /// The span's position among its siblings, or among the roots.
@@ -51,9 +62,21 @@ pub(super) struct SpanMatchKey<'a> {
     pub(super) kind: &'static str,
 }
 
-impl<'a> NormalizedTrace<'a> {
-    pub(super) fn parent_key(&self, span: &NormalizedSpan<'a>) -> Option<SpanMatchKey<'a>> {
-        span.parent.map(|parent| self.spans[parent].identity)
+impl NormalizedSpan<'_> {
+    /// Returns a key that is equal for spans whose names differ only in numbers or IDs.
+    pub(super) fn operation(&self) -> SpanMatchKey<'_> {
+        SpanMatchKey {
+            service: self.identity.service,
+            name: &self.name_pattern,
+            kind: self.identity.kind,
+        }
+    }
+}
+
+impl NormalizedTrace<'_> {
+    /// Returns the [operation](NormalizedSpan::operation) of the span's parent.
+    pub(super) fn parent_key(&self, span: &NormalizedSpan<'_>) -> Option<SpanMatchKey<'_>> {
+        span.parent.map(|parent| self.spans[parent].operation())
     }
 
     /// Returns the child index at each level, from the root down to the span at `at`.
@@ -84,6 +107,8 @@ const MAX_PATH_STEPS: usize = 16 << 20;
 #[derive(Clone, Copy)]
 struct SpanWithMatchKey<'a> {
     span: &'a Span,
+    /// The span's position in the OTLP trace. Its ID may not be unique.
+    position: usize,
     identity: SpanMatchKey<'a>,
 }
 
@@ -106,16 +131,6 @@ pub(super) fn normalize_trace(
         warnings: collect_warnings(&spans, side),
     };
     add_spans_depth_first(&spans, &mut normal)?;
-    let dropped = normal.meta.span_count - normal.spans.len();
-    if dropped > 0 {
-        normal.warnings.push(DiffWarning {
-            code: "duplicate_span_id",
-            message: format!(
-                "{} trace has {dropped} span(s) with a duplicate span id; they are ignored, so counts may differ",
-                side.name()
-            ),
-        });
-    }
     Ok(normal)
 }
 
@@ -133,7 +148,11 @@ fn collect_keyed_spans(trace: &Trace) -> Vec<SpanWithMatchKey<'_>> {
                 name: &span.name,
                 kind: enum_name(&SpanKind::NAMES, span.kind),
             };
-            spans.push(SpanWithMatchKey { span, identity });
+            spans.push(SpanWithMatchKey {
+                span,
+                position: spans.len(),
+                identity,
+            });
         }
     }
     spans
@@ -148,7 +167,7 @@ fn enum_name<const N: usize>(names: &[&'static str; N], number: i32) -> &'static
 }
 
 /// Adds the spans to `normal` in depth-first order. A span whose parent is missing is a root. Spans that are reachable
-/// only through a cycle come last, under further roots. If spans share an ID, only the first one reached is added.
+/// only through a cycle come last, under further roots. If spans share an ID, the first one reached gets the children.
 fn add_spans_depth_first<'a>(
     spans: &[SpanWithMatchKey<'a>],
     normal: &mut NormalizedTrace<'a>,
@@ -169,7 +188,7 @@ fn add_spans_depth_first<'a>(
     let roots = children.remove([].as_slice()).unwrap_or_default();
     let mut layout = TreeBuilder {
         children,
-        placed: HashMap::new(),
+        is_placed: vec![false; spans.len()],
         steps: 0,
     };
     let mut next_root = 0;
@@ -188,7 +207,8 @@ fn span_id<'a>(raw: &SpanWithMatchKey<'a>) -> &'a [u8] {
 struct TreeBuilder<'a> {
     /// The ordered children of each span, keyed by that span's ID.
     children: HashMap<&'a [u8], Vec<SpanWithMatchKey<'a>>>,
-    placed: HashMap<&'a [u8], ()>,
+    /// Whether the span at each position has been added.
+    is_placed: Vec<bool>,
     /// The summed length of the root-to-span paths of all spans added so far. [`MAX_PATH_STEPS`] limits it.
     steps: usize,
 }
@@ -202,7 +222,7 @@ struct ParentStackFrame<'a> {
 }
 
 impl<'a> TreeBuilder<'a> {
-    /// Adds `root` and its descendants. Returns false if a span with its ID was already added.
+    /// Adds `root` and its descendants. Returns false if it was already added.
     fn add_subtree(
         &mut self,
         root: SpanWithMatchKey<'a>,
@@ -235,7 +255,7 @@ impl<'a> TreeBuilder<'a> {
         depth: usize,
         normal: &mut NormalizedTrace<'a>,
     ) -> Result<Option<ParentStackFrame<'a>>, DiffError> {
-        if self.placed.insert(span_id(&raw), ()).is_some() {
+        if std::mem::replace(&mut self.is_placed[raw.position], true) {
             return Ok(None);
         }
         self.steps += depth;
@@ -245,6 +265,7 @@ impl<'a> TreeBuilder<'a> {
         let at = normal.spans.len();
         normal.spans.push(NormalizedSpan {
             identity: raw.identity,
+            name_pattern: ID_IN_NAME.replace_all(raw.identity.name, "{id}"),
             parent,
             index,
             start: raw.span.start_time_unix_nano,
@@ -279,19 +300,6 @@ fn duration(span: &Span) -> Option<i64> {
 fn collect_warnings(spans: &[SpanWithMatchKey<'_>], side: DiffSide) -> Vec<DiffWarning> {
     let side = side.name();
     let mut warnings = Vec::new();
-    // A span name that contains an ID will not match any span of the other trace.
-    let token = regex::Regex::new(r"(?i-u)\b(?:[0-9]{6,}|[0-9a-f][0-9a-f-]{7,})\b")
-        .expect("the pattern is a constant");
-    if let Some(SpanWithMatchKey { identity, .. }) =
-        spans.iter().find(|raw| token.is_match(raw.identity.name))
-    {
-        warnings.push(DiffWarning {
-            code: "high_cardinality_span_name",
-            message: format!(
-                "the name of {identity} seems to contain an id; spans are matched by name, so the same operation may appear as both added and removed. Put ids in attributes instead."
-            ),
-        });
-    }
     let mut invalid: Vec<SpanMatchKey<'_>> = spans
         .iter()
         .filter(|raw| duration(raw.span).is_none())

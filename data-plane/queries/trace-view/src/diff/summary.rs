@@ -172,17 +172,17 @@ fn services_with_changed_edges(
         .collect()
 }
 
-/// The number of spans for each pair of span identity and parent identity.
+/// The number of spans for each pair of a span's operation and its parent's.
 type EdgeCounts<'a> = BTreeMap<(SpanMatchKey<'a>, Option<SpanMatchKey<'a>>), usize>;
 
-fn edges_by_service<'a>(trace: &NormalizedTrace<'a>) -> BTreeMap<String, EdgeCounts<'a>> {
+fn edges_by_service<'a>(trace: &'a NormalizedTrace<'_>) -> BTreeMap<String, EdgeCounts<'a>> {
     let mut services = BTreeMap::<String, EdgeCounts<'a>>::new();
     for span in &trace.spans {
         let rows = services
             .entry(service_or_unknown(span.identity.service))
             .or_default();
         *rows
-            .entry((span.identity, trace.parent_key(span)))
+            .entry((span.operation(), trace.parent_key(span)))
             .or_default() += 1;
     }
     services

@@ -166,27 +166,54 @@ fn caveats_are_warnings() {
         invalid["modified"][0]["changes"][0],
         json!({"op": "modify", "target": {"type": "field", "name": "duration_nanos"}, "before": MS, "after": null})
     );
-    let with_id = || vec![server_span(1, 0, "GET /users/12345678", 0, 1)];
-    assert_eq!(
-        codes(&patch(with_id(), with_id())),
-        ["high_cardinality_span_name"]
-    );
-    assert_eq!(
-        codes(&patch(
-            vec![server_span(1, 0, "GET /v1/accede", 0, 1)],
-            fine()
-        )),
-        [] as [&str; 0]
-    );
-    let twice = vec![
-        server_span(1, 0, "root", 0, 1),
-        server_span(1, 0, "again", 1, 1),
-    ];
-    assert_eq!(
-        codes(&patch(twice.clone(), twice)),
-        ["duplicate_span_id", "duplicate_span_id"]
-    );
     assert_eq!(codes(&patch(fine(), Vec::new())), ["zero_span_trace"]);
+}
+
+#[test]
+fn names_that_differ_in_an_id_match_after_the_equal_names() {
+    let named = |names: [&str; 4]| {
+        let spans = (1..)
+            .zip(names)
+            .map(|(id, name)| server_span(id, u8::from(id > 1), name, id.into(), 1));
+        trace(&[("shop", spans.collect())])
+    };
+    let base = named([
+        "GET /users/17",
+        "load item_1",
+        "load item_2",
+        "lock 123e4567-e89b-42d3-a456-426614174000",
+    ]);
+    let compare = named([
+        "GET /users/2048",
+        "load item_3",
+        "load item_1",
+        "lock aaaaaaaa-bbbb-4ccc-addd-eeeeeeeeeeee",
+    ]);
+
+    let document = compared(&base, &compare, DiffFormat::Composed);
+    assert_eq!(document["summary"]["signals"]["structure"], "unchanged");
+    let patch = &document["patch"];
+    assert_eq!(patch["stats"]["matchedSpans"], 4);
+    assert_eq!(patch["stats"]["modifiedSpans"], 3);
+    assert_eq!(
+        patch["modified"][1]["changes"],
+        json!([{"op": "modify", "target": {"type": "field", "name": "name"}, "before": "load item_2", "after": "load item_3"}])
+    );
+}
+
+#[test]
+fn spans_that_share_an_id_are_all_compared() {
+    // Zipkin's clients and servers share the ID of a call.
+    let call = |server_ms| {
+        vec![
+            server_span(1, 0, "call", 0, 900).with_kind(SpanKind::Client),
+            server_span(1, 0, "serve", 1, server_ms),
+        ]
+    };
+    let document = patch(call(10), call(800));
+    assert_eq!(document["stats"]["matchedSpans"], 2);
+    assert_eq!(document["modified"][0]["span"]["name"], "serve");
+    assert_eq!(document["warnings"], json!([]));
 }
 
 #[test]
