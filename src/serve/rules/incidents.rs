@@ -17,7 +17,7 @@ use takt_rules::{
 /// How much of the time before an incident its link shows.
 const SECONDS_BEFORE: u64 = 30 * 60;
 
-/// Returns a report with the incidents that `query` selects. `alerting` has the IDs of those for
+/// Returns a report with the incidents that `query` selects. `alerting` identifies those for
 /// which the rule already has alerts.
 pub(super) async fn find(
     context: &RequestContext,

@@ -44,7 +44,7 @@ pub(super) struct RuleQuery {
     pub(super) expr: String,
     pub(super) start: UnixNano,
     pub(super) end: UnixNano,
-    /// The IDs of the incidents for which the rule has alerts. A ruler of release 0.3.0 sends none.
+    /// The IDs or starts of the incidents for which the rule has alerts. A ruler of release 0.3.0 sends none.
     #[serde(default)]
     pub(super) alerting_incidents: Vec<String>,
     /// How long the query waits for a lagging live store.

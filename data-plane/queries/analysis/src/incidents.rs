@@ -40,6 +40,7 @@ mod symptoms;
 #[cfg(test)]
 mod tests;
 mod text;
+mod unrecorded;
 
 use takt_model::TenantId;
 use takt_query::scan::ReportContent;
@@ -54,6 +55,7 @@ pub use self::report::{
     Acceptance, AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Incident,
     IncidentReport, Symptom, SymptomChart, SymptomKind,
 };
+pub use self::unrecorded::continue_unrecorded;
 use crate::status_and_message;
 use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
 

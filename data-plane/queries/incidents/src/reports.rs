@@ -3,9 +3,11 @@
 //! Records describe all spans of one tenant. Every other report is computed on request, and takes
 //! from them only what it cannot know. A reader with a label policy never learns that they exist.
 
+use std::collections::BTreeSet;
+
 use takt_analysis::{
     AcceptError, Acceptance, Incident, IncidentRecords, IncidentReport, MinorChanges,
-    TimelineRequest, find_incidents,
+    TimelineRequest, continue_unrecorded, find_incidents,
 };
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::{TenantId, UnixNano};
@@ -39,8 +41,9 @@ impl Incidents {
     /// Returns a report for an alerting rule, which must consider all spans of its time range.
     /// Call [`examine_until`](Self::examine_until) first, so that the records do.
     ///
-    /// `alerting` has the IDs of the incidents for which the rule has alerts. They concern the
-    /// rule's filter, so they stay in the report until their records end.
+    /// `alerting` identifies the incidents for which the rule has alerts: by the ID of the record,
+    /// or else by the start in Unix seconds. They concern the rule's filter, so they stay in the
+    /// report until their records end, or their symptoms recover.
     ///
     /// # Errors
     /// As [`find_incidents`].
@@ -82,6 +85,13 @@ impl Incidents {
         if selects_spans {
             let computed = find_incidents(context, tenants, request, minor_changes);
             let mut response = Box::pin(computed).await?;
+            let starts: BTreeSet<u64> = alerting.iter().filter_map(|it| it.parse().ok()).collect();
+            for start in starts {
+                let continued =
+                    continue_unrecorded(context, tenants, request, start, &mut response);
+                Box::pin(continued).await?;
+            }
+
             let has_incidents = !(response.message.incidents.is_empty() && alerting.is_empty());
             if request.filter.is_none() || has_incidents {
                 match self.0.store.load(tenant).await {

@@ -30,7 +30,7 @@ pub trait QueryEvaluator: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Duration, RuleQueryError>> + Send;
 
     /// Evaluates `query` on the spans in `window`, including both ends. `alerting` has the IDs of
-    /// the recorded incidents for which the rule has alerts.
+    /// the incidents for which the rule has alerts, or their starts if they have no records.
     ///
     /// # Errors
     /// Fails if the query fails or its result is partial.

@@ -9,7 +9,7 @@ use takt_model::{UnixNano, format_duration};
 
 use crate::alert::{Alert, AlertNotification, AlertPhase, AlertSeries, Alerts, ResendPolicy};
 use crate::evaluator::{InstantSample, RuleQueryError};
-use crate::incidents::INCIDENT_ID;
+use crate::incidents::{INCIDENT_ID, INCIDENT_START};
 use crate::labels::Labels;
 use crate::record::{RecordedSample, RecordedSeries};
 
@@ -247,15 +247,18 @@ impl RuleStatus {
         }
     }
 
-    /// Returns the IDs of the recorded incidents for which the rule has unresolved alerts.
+    /// Returns the ID of each incident for which the rule has an unresolved alert, or its start if it has no record.
     pub(crate) fn alerting_incidents(&self) -> Vec<String> {
         let RuleState::Alerts(alerts) = &self.state else {
             return Vec::new();
         };
         let is_active = |alert: &&Alert| !matches!(alert.phase, AlertPhase::Resolved { .. });
         let active = alerts.0.values().filter(is_active);
-        let ids = active.filter_map(|alert| alert.annotations.get(INCIDENT_ID));
-        ids.cloned().collect()
+        let identities = active.filter_map(|alert| {
+            let id = alert.annotations.get(INCIDENT_ID);
+            id.or_else(|| alert.annotations.get(INCIDENT_START))
+        });
+        identities.cloned().collect()
     }
 }
 

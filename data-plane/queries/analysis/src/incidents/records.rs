@@ -18,7 +18,7 @@ use crate::timeline::Timeline;
 /// Maximum number of a tenant's records. The oldest closed ones are removed first.
 const MAX_RECORDS: usize = 1000;
 /// Two detections of one incident can have starts this far apart, or a pause this long between them.
-const MAX_SHIFT: u64 = 10 * 60;
+pub(super) const MAX_SHIFT: u64 = 10 * 60;
 /// A record is revised for this long after its end, while late spans arrive.
 const REVISED_AFTER_END: u64 = 10 * 60;
 /// The age beyond which detection no longer reads an incident's whole baseline.
@@ -220,11 +220,16 @@ impl IncidentRecord {
         self.baselines.iter().any(|it| it.has_same_series(symptom))
     }
 
-    fn persists(&self, timeline: &Timeline<'_>) -> bool {
+    /// Whether a detected incident has this record's cause or symptoms.
+    pub(super) fn describes(&self, detected: &Incident) -> bool {
+        has_same_cause(&self.incident, detected) || has_same_symptom(&self.incident, detected)
+    }
+
+    pub(super) fn persists(&self, timeline: &Timeline<'_>) -> bool {
         self.baselines.iter().any(|it| it.persists(timeline))
     }
 
-    fn recovery_time(&self, timeline: &Timeline<'_>) -> Option<u64> {
+    pub(super) fn recovery_time(&self, timeline: &Timeline<'_>) -> Option<u64> {
         if self.persists(timeline) {
             return None;
         }

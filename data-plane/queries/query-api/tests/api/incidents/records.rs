@@ -141,7 +141,8 @@ impl Frontend {
         response.json()["incidents"].as_array().unwrap().clone()
     }
 
-    /// Returns the IDs of the ongoing incidents that a rule with a filter finds in the last hour.
+    /// Returns the IDs, or else the starts, of the ongoing incidents that a rule with a filter
+    /// finds in the last hour.
     async fn ids_for_filtered_rule(&self, alerting: &[String]) -> Vec<String> {
         let end = self.context.executor().now();
         let request = TimelineRequest {
@@ -158,7 +159,9 @@ impl Frontend {
             .report_for_rule(&self.context, &tenants, &request, alerting);
         let incidents = report.await.unwrap().message.incidents;
         let ongoing = incidents.into_iter().filter(|it| it.end.is_none());
-        ongoing.map(|it| it.id.unwrap()).collect()
+        ongoing
+            .map(|it| it.id.unwrap_or_else(|| it.start.to_string()))
+            .collect()
     }
 
     async fn record(&self, id: &str) -> Value {
@@ -253,6 +256,29 @@ async fn a_rule_with_a_filter_keeps_its_incident_until_the_record_ends() {
     world.step(&frontend, 4, Health::Healthy).await;
     assert!(frontend.ids_for_filtered_rule(&alerting).await.is_empty());
     world.fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_rule_with_a_filter_keeps_an_unrecorded_incident_until_it_recovers() {
+    for fault in [Health::Failing, Health::Slow] {
+        // No round runs, so the tenant has no records.
+        let world = World::new().await;
+        let frontend = world.start_frontend();
+        world.pass(5, fault).await;
+        let alerting = frontend.ids_for_filtered_rule(&[]).await;
+        assert_eq!(alerting, [(60 * ONSET).to_string()], "{fault:?}");
+
+        for _ in 0..7 {
+            world.pass(55, fault).await;
+            let ongoing = frontend.ids_for_filtered_rule(&alerting).await;
+            assert_eq!(ongoing, alerting, "{fault:?} at {}", world.minute());
+        }
+        assert!(frontend.ids_for_filtered_rule(&[]).await.is_empty());
+
+        world.pass(4, Health::Healthy).await;
+        assert!(frontend.ids_for_filtered_rule(&alerting).await.is_empty());
+        world.fixture.close().await;
+    }
 }
 
 #[tokio::test]
