@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 use takt_query::scan::ServiceMapNodeId;
+use takt_trace::rollup::tally;
 use takt_trace::services::NodeKind;
 
 use super::episodes::{Episode, EpisodeSymptom};
@@ -150,12 +151,86 @@ impl FrozenBaseline {
             | Signal::CallsPerRequest => {
                 let calls = timeline.calls.iter();
                 let own = calls.filter(|((caller, callee), _)| (*caller, callee.name) == part);
-                Series::sum(own.map(|it| it.1))
+                let own = Series::sum(own.map(|it| it.1));
+                // A service that stopped before the timeline appears in it as an external host.
+                if self.signal == Signal::UnansweredCalls && own.first_step().is_none() {
+                    calls_to_unreachable_hosts(timeline, service)
+                } else {
+                    own
+                }
             }
             Signal::ServiceErrors | Signal::ErrorGroup | Signal::Traffic => {
                 return timeline.work_of(service);
             }
         };
         series.by_step(timeline.steps)
+    }
+}
+
+/// Returns the calls of `service` to the external hosts that leave most of them unanswered.
+fn calls_to_unreachable_hosts<'a>(
+    timeline: &Timeline<'a>,
+    service: ServiceMapNodeId<'_>,
+) -> Series<'a> {
+    let mut found = Series::default();
+    for ((caller, callee), calls) in &timeline.calls {
+        if *caller != service || callee.kind != NodeKind::External {
+            continue;
+        }
+        let steps = calls.by_step(timeline.steps);
+        let total: f64 = steps.iter().map(|it| it.total).sum();
+        let unanswered: f64 = steps.iter().map(|it| it.tallies[tally::UNANSWERED]).sum();
+        if 2.0 * unanswered > total {
+            found.add(calls);
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_model::{TimeRange, UnixNano};
+    use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT};
+
+    use super::*;
+    use crate::timeline::Steps;
+
+    /// Returns the counts of 72 steps with ten calls each.
+    fn calls(unanswered: f64) -> Vec<(u32, f64)> {
+        let tally = FIRST_TALLY + u32::try_from(tally::UNANSWERED).unwrap();
+        let cells = [(0, 10.0), (tally, unanswered), (STORED_COUNT, 10.0)];
+        let step = |slot: u32| cells.map(|(at, count)| (slot * CELLS_PER_SLOT + at, count));
+        (1..=72).flat_map(step).collect()
+    }
+
+    #[test]
+    fn a_stopped_callee_does_not_recover_by_becoming_an_external_host() {
+        let baseline = FrozenBaseline {
+            signal: Signal::UnansweredCalls,
+            service: "shop".to_owned(),
+            namespace: String::new(),
+            part: "stock".to_owned(),
+            dependency_kind: None,
+            tolerance: Tolerance::Failures { fraction: 0.1 },
+        };
+        let [start, end] = [36_000, 39_600].map(UnixNano::from_secs);
+        let steps = Steps::new(TimeRange { start, end }, 0, end).unwrap();
+        let node = |kind, name| ServiceMapNodeId {
+            kind,
+            name,
+            namespace: "",
+            server: "",
+        };
+        let shop = node(NodeKind::Service, "shop");
+        let (failing, healthy) = (calls(10.0), calls(0.0));
+
+        let mut timeline = Timeline::empty(steps);
+        let to_host = (shop, node(NodeKind::External, "10.0.0.1:81"));
+        timeline.calls.insert(to_host, Series::new(&failing));
+        assert_eq!(baseline.recovery_step(&timeline, 0), None);
+
+        let to_service = (shop, node(NodeKind::Service, "stock"));
+        timeline.calls.insert(to_service, Series::new(&healthy));
+        assert_eq!(baseline.recovery_step(&timeline, 0), Some(0));
     }
 }
