@@ -1,7 +1,9 @@
 //! `takt block export`: writes the spans of blocks as OTLP, JSON or CSV.
 
+mod earlier_files;
 mod unique;
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -115,6 +117,7 @@ async fn export_to_directory(
     missing.retain(|meta| !path_of(meta).exists());
     let mut reader = UniqueSpanReader::new(store, missing);
 
+    let current: HashSet<PathBuf> = selected.metas.iter().map(|meta| path_of(meta)).collect();
     let mut existing = 0;
     let export = async |meta: &Arc<BlockMeta>, bar: &ProgressBar| {
         let path = path_of(meta);
@@ -123,18 +126,32 @@ async fn export_to_directory(
             existing += 1;
             return Ok(());
         }
+
+        let directory = dir.join(meta.tenant.as_str());
+        for file in earlier_files::list(&directory, format, meta, &current)? {
+            let excluded = reader.exclude(meta, |visit| earlier_files::read(&file, format, visit));
+            Box::pin(excluded).await?;
+        }
+
         let partial = path.with_extension(format!("{}.partial", std::process::id()));
         let mut out = create_file(&partial)?;
         let written = async {
             format.write_header(&mut out)?;
-            export_block(&mut reader, meta, format, &mut out, bar).await?;
+            let spans = export_block(&mut reader, meta, format, &mut out, bar).await?;
             out.into_inner()?.sync_all()?;
-            Ok(std::fs::rename(&partial, path)?)
+            // `takt send` would reject a file without spans.
+            match spans {
+                0 => std::fs::remove_file(&partial)?,
+                _ => std::fs::rename(&partial, path)?,
+            }
+            anyhow::Ok(spans)
         };
         // Report the write error even if the partial file cannot be removed.
-        written
+        let spans = written
             .await
-            .inspect_err(|_| drop(std::fs::remove_file(&partial)))
+            .inspect_err(|_| drop(std::fs::remove_file(&partial)))?;
+        existing += usize::from(spans == 0);
+        anyhow::Ok(())
     };
     let outcome = selected.for_each_block(export).await;
 
@@ -164,21 +181,25 @@ fn create_file(path: &Path) -> Result<BufWriter<File>> {
     Ok(BufWriter::new(file))
 }
 
+/// Writes the spans of a block that are not exported yet, and returns their number.
 async fn export_block(
     reader: &mut UniqueSpanReader<'_>,
     meta: &Arc<BlockMeta>,
     format: ExportFormat,
     out: &mut impl Write,
     bar: &ProgressBar,
-) -> Result<()> {
+) -> Result<usize> {
+    let mut spans = 0;
     let read = reader.read(meta, |group, rows| {
         for rows in rows.chunks(BATCH) {
             out.write_all(&format.encode(meta, &group.spans, rows)?)?;
         }
+        spans += rows.len();
         bar.inc(group.bytes);
         Ok(())
     });
-    Box::pin(read).await
+    Box::pin(read).await?;
+    Ok(spans)
 }
 
 impl ExportFormat {

@@ -18,12 +18,12 @@ const MAX_REMEMBERED_SPANS: usize = 4_000_000;
 
 /// The fields in which the copies of a span are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct SpanIdentity {
-    trace: TraceId,
-    span: SpanId,
-    kind: u8,
-    start: u64,
-    duration: u64,
+pub(super) struct SpanIdentity {
+    pub(super) trace: TraceId,
+    pub(super) span: SpanId,
+    pub(super) kind: u8,
+    pub(super) start: u64,
+    pub(super) duration: u64,
 }
 
 impl SpanIdentity {
@@ -83,16 +83,10 @@ impl<'a> UniqueSpanReader<'a> {
         let store = self.store;
         let overlapping = self.later_overlapping_blocks(meta);
         for other in &overlapping {
-            if let Entry::Vacant(entry) = self.later.entry(other.key()) {
-                entry.insert(LaterBlock {
-                    traces: Box::pin(read_traces(store, other)).await,
-                    exported: HashSet::new(),
-                });
-            }
+            Box::pin(self.expect_block(other)).await;
         }
 
-        let remembered: usize = self.later.values().map(|it| it.exported.len()).sum();
-        let mut capacity = MAX_REMEMBERED_SPANS.saturating_sub(remembered);
+        let mut capacity = self.remaining_capacity();
         let mut shared = vec![Vec::<SpanIdentity>::new(); overlapping.len()];
         let mut groups = store.stream_row_groups(meta).await?;
         while let Some(group) = Box::pin(groups.next()).await? {
@@ -125,6 +119,50 @@ impl<'a> UniqueSpanReader<'a> {
             return Ok(());
         }
         Box::pin(self.read(meta, |_, _| Ok(()))).await
+    }
+
+    /// Leaves spans that are exported already out of a block. `list` must pass each of them to its argument.
+    pub(super) async fn exclude(
+        &mut self,
+        meta: &Arc<BlockMeta>,
+        list: impl FnOnce(&mut dyn FnMut(SpanIdentity)) -> Result<()>,
+    ) -> Result<()> {
+        Box::pin(self.expect_block(meta)).await;
+        let mut capacity = self.remaining_capacity();
+        // If the block's traces are unreadable, `read` reports that.
+        let Some(LaterBlock {
+            traces: Ok(traces),
+            exported,
+        }) = self.later.get_mut(&meta.key())
+        else {
+            return Ok(());
+        };
+
+        let has_exceeded_limit = &mut self.has_exceeded_limit;
+        list(&mut |span: SpanIdentity| {
+            if !traces.may_contain(span.trace) {
+                return;
+            }
+            match capacity {
+                0 => *has_exceeded_limit = true,
+                _ => capacity -= usize::from(exported.insert(span)),
+            }
+        })
+    }
+
+    /// Reads the traces of a block that is not exported yet, unless they are known.
+    async fn expect_block(&mut self, meta: &Arc<BlockMeta>) {
+        if let Entry::Vacant(entry) = self.later.entry(meta.key()) {
+            entry.insert(LaterBlock {
+                traces: Box::pin(read_traces(self.store, meta)).await,
+                exported: HashSet::new(),
+            });
+        }
+    }
+
+    fn remaining_capacity(&self) -> usize {
+        let remembered: usize = self.later.values().map(|it| it.exported.len()).sum();
+        MAX_REMEMBERED_SPANS.saturating_sub(remembered)
     }
 
     fn later_overlapping_blocks(&self, meta: &BlockMeta) -> Vec<Arc<BlockMeta>> {
@@ -183,6 +221,8 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+    use crate::block::SelectedBlocks;
+    use crate::block::export::{ExportFormat, earlier_files, export_to_directory};
 
     /// Stores a block with spans of one trace. Blocks arrive in the order of their numbers.
     async fn put_block(store: &Store, tenant: &str, number: u128, ids: &[u64]) -> Arc<BlockMeta> {
@@ -240,5 +280,46 @@ mod tests {
             Box::pin(resumed.skip(meta)).await.unwrap();
         }
         assert_eq!(Box::pin(read_span_ids(&mut resumed, &all[2])).await, [4]);
+    }
+
+    #[tokio::test]
+    async fn a_merged_block_adds_only_its_new_spans_to_a_directory() {
+        let metrics = takt_store::Metrics::default();
+        let store =
+            Store::from_client(Arc::new(InMemory::new()), Path::default(), 1 << 20, metrics);
+        let merged = |meta: Arc<BlockMeta>| {
+            Arc::new(BlockMeta {
+                compaction_level: 1,
+                ..Arc::unwrap_or_clone(meta)
+            })
+        };
+        let generations = [
+            Box::pin(put_block(&store, "shop", 1, &[1, 2])).await,
+            merged(Box::pin(put_block(&store, "shop", 2, &[1, 2, 3])).await),
+            merged(Box::pin(put_block(&store, "shop", 3, &[1, 2, 3])).await),
+        ];
+
+        for format in [ExportFormat::Otlp, ExportFormat::Json, ExportFormat::Csv] {
+            let dir = tempfile::tempdir().unwrap();
+            for meta in &generations {
+                let selected = SelectedBlocks {
+                    metas: vec![Arc::clone(meta)],
+                    ..SelectedBlocks::default()
+                };
+                let export = export_to_directory(&store, &selected, format, dir.path());
+                Box::pin(export).await.unwrap();
+            }
+
+            let mut files = Vec::new();
+            for entry in std::fs::read_dir(dir.path().join("shop")).unwrap() {
+                let mut ids = Vec::new();
+                let mut add = |it: SpanIdentity| ids.push(u64::from_be_bytes(it.span.0));
+                earlier_files::read(&entry.unwrap().path(), format, &mut add).unwrap();
+                ids.sort_unstable();
+                files.push(ids);
+            }
+            files.sort();
+            assert_eq!(files, [vec![1, 2], vec![3]], "{format:?}");
+        }
     }
 }
