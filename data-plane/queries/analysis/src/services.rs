@@ -79,8 +79,7 @@ pub async fn service_report(
 
     let counts = Box::pin(count_spans_by_service(context, tenants, query)).await?;
     let (report, counts) = Box::pin(counts.map_and_keep(context, build(None))).await?;
-    // A restricted user cannot use rollups, and a scan of a whole day would be too slow.
-    if !report.message.has_unreachable_host || !context.has_full_access(tenants) {
+    if !report.message.has_unreachable_host {
         return Ok(report);
     }
 

@@ -11,7 +11,8 @@ use takt_query::{QueryResponse, RequestContext};
 
 const MINUTES_PER_HOUR: u32 = 60;
 const MINUTES_PER_DAY: u32 = 24 * MINUTES_PER_HOUR;
-/// The count of the day before may take the request's timeout divided by this number. It is slow if blocks lack rollups.
+/// The count of the day before may take the request's timeout divided by this number. It is slow if blocks lack rollups,
+/// or if a label policy prevents their use.
 const TIMEOUT_DIVISOR: u32 = 4;
 
 /// The keys of an additional count, which show the environments, services and addresses that exist.

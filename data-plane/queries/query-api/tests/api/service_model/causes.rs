@@ -1,12 +1,19 @@
 //! Which service or peer the report names as the cause of failures.
 
+use std::sync::Arc;
+
+use axum::Extension;
 use serde_json::json;
+use takt_model::TenantId;
+use takt_policy::access_filter::{AccessFilter, Redaction, VisibilityRule};
+use takt_policy::selector::Selector;
+use takt_query::Settings;
 
 use super::{
     BEFORE, CLIENT, CONSUMER, INTERNAL, NOW, PRODUCER, SERVER, call, case, edges, failed_if,
     report, reports, services, step,
 };
-use crate::fixture::{Span, encode};
+use crate::fixture::{Fixture, Span, ask_of, encode, pages_of};
 use crate::queries::escaped;
 
 #[tokio::test]
@@ -50,6 +57,36 @@ async fn a_callee_that_stopped_before_both_periods_is_still_a_service() {
         ["stock 0 0 unreachable", "app 5 4 failing because of stock"]
     );
     assert_eq!(services(&of_stock), ["stock 0 0 unreachable"]);
+}
+
+#[tokio::test]
+async fn a_restricted_user_sees_a_stopped_callee_unless_it_is_hidden() {
+    const LONG_AGO: u64 = 130;
+    let mut spans = vec![step(0, 1, 0, "app", SERVER).failed("failed")];
+    for (id, host, service) in [(2, "10.0.0.1:81", "stock"), (3, "10.0.0.2:81", "vault")] {
+        spans.push(call(1, id, host).at(LONG_AGO, 100));
+        spans.push(step(1, id + 2, id, service, SERVER).at(LONG_AGO, 100));
+        spans.push(call(0, id, host).failed("refused"));
+    }
+    let fixture = Fixture::open(Settings::default());
+    fixture.send_request(encode(&spans)).await;
+
+    let rule = VisibilityRule {
+        allow: Vec::new(),
+        deny: vec![Selector::parse(r#"{ resource.service.name = "vault" }"#).unwrap()],
+    };
+    let filter = Arc::new(AccessFilter {
+        rules: [(TenantId::for_single_tenant_mode(), vec![rule])].into(),
+        redaction: Redaction::default(),
+    });
+    let pages = pages_of(&fixture.another(Settings::default())).layer(Extension(filter));
+
+    let report = ask_of(&pages, "/api/services?start=600&end=720").await;
+    assert_eq!(
+        edges(&report.json()),
+        ["app > external:10.0.0.2:81 1 1", "app > stock 1 1"]
+    );
+    fixture.close().await;
 }
 
 #[tokio::test]
