@@ -19,6 +19,7 @@ mod copy;
 mod handle;
 mod metrics;
 mod reading;
+mod repeats;
 mod round;
 mod standby;
 mod stats_file;
@@ -51,6 +52,7 @@ use checkpoints::{DecisionRecordEncoder, LatestStatsCheckpoints};
 use copy::{SpanCopier, SpanCopyPass};
 pub use handle::{CompletedOffsets, SamplerHandle};
 pub use metrics::Metrics;
+use repeats::RepeatedArrivals;
 use round::Handoff;
 pub use standby::StandbySampler;
 use time_budgets::PolicyTimeBudgets;
@@ -112,6 +114,7 @@ pub struct Sampler {
     read: watch::Sender<Offset>,
     copied: watch::Sender<SpanCopyOffsets>,
     backlog: Mutex<Backlog>,
+    repeats: RepeatedArrivals,
     admission: Arc<Admission>,
     /// One permit for each unused byte of `MAX_ROUNDS_BYTES`.
     round_memory: Semaphore,
@@ -177,6 +180,7 @@ impl Sampler {
             lag: watch::Sender::new(SamplerLag::new(backlog.lag())),
             uncopied: watch::Sender::new(backlog.uncopied_records()),
             backlog: Mutex::new(backlog),
+            repeats: RepeatedArrivals::default(),
             admission: Arc::new(admission),
             round_memory: Semaphore::new(MAX_ROUNDS_BYTES),
             saved_rounds: watch::Sender::new(0),

@@ -149,7 +149,7 @@ impl LiveStore {
                     self.append(tenant, &live, record, decode, max_bytes);
                 }
                 if let Some(meter) = &self.inner.deps.meter {
-                    meter.record(log, record, &view);
+                    _ = meter.record(log, record, &view);
                     // Every reader of a partition drops these spans, but only the block builder has a meter.
                     if dropped > 0 {
                         self.inner.deps.metrics.count_dropped_spans(tenant, dropped);

@@ -83,7 +83,7 @@ fn main() -> ExitCode {
         let started = Instant::now();
         for records in records.chunks(RECORDS_A_SAVE) {
             for record in records {
-                meter.record(log, record, &view);
+                _ = meter.record(log, record, &view);
             }
             meter.save_if_file_backed().unwrap();
         }

@@ -277,14 +277,18 @@ impl Meter {
     /// Counts the usage of a record of `log`, unless the record was already counted. Records must be passed in log
     /// order. Spans that repeat recent ones are not counted. A record that a sampler copied adds only to the kept bytes,
     /// because the original record was already counted as received.
-    pub fn record(&self, log: LogId, record: &Record, view: &View) {
+    ///
+    /// Returns for each span whether it is a repeat, which the caller may discard. Returns an empty list for a record
+    /// that was already counted, because its spans could pass for repeats of themselves.
+    #[must_use]
+    pub fn record(&self, log: LogId, record: &Record, view: &View) -> Vec<bool> {
         let Some(next_offset) = self.0.counts.lock().next_offset_mut(log).copied() else {
-            return;
+            return Vec::new();
         };
         // A record that is replayed after a restart is remembered too, because its retry may follow.
         let (_recent, is_repeat) = self.remember_spans(record);
         if record.offset.0 < next_offset {
-            return;
+            return Vec::new();
         }
 
         let request = without_repeats(&record.body, &is_repeat);
@@ -295,6 +299,7 @@ impl Meter {
                 self.count_received(log, record, &request, spans as u64, view);
             }
         }
+        is_repeat
     }
 
     /// Counts `request`, the new spans of a record that a sampler copied from `origin`.

@@ -48,11 +48,11 @@ fn only_the_new_spans_of_a_request_are_billed() {
     let (meter, view) = (open_in(&dir, log), View::default());
     let size = request(0..4).len() as u64;
 
-    meter.record(log, &record_of(0, 0, request(0..4)), &view);
-    meter.record(log, &record_of(1, 5, request(0..4)), &view);
+    _ = meter.record(log, &record_of(0, 0, request(0..4)), &view);
+    _ = meter.record(log, &record_of(1, 5, request(0..4)), &view);
     assert_eq!(billed(&meter), [size, 4, size]);
 
-    meter.record(log, &record_of(2, 300, request(2..6)), &view);
+    _ = meter.record(log, &record_of(2, 300, request(2..6)), &view);
     let size = size + size / 2;
     assert_eq!(billed(&meter), [size, 6, size]);
 
@@ -60,10 +60,10 @@ fn only_the_new_spans_of_a_request_are_billed() {
         tenant: TenantId::new("bank").unwrap(),
         ..record_of(3, 300, request(0..4))
     };
-    meter.record(log, &of_other_tenant, &view);
+    _ = meter.record(log, &of_other_tenant, &view);
     assert_eq!(billed(&meter)[1], 10);
 
-    meter.record(log, &record_of(4, 900, request(0..4)), &view);
+    _ = meter.record(log, &record_of(4, 900, request(0..4)), &view);
     assert_eq!(billed(&meter)[1], 14);
 }
 
@@ -76,7 +76,7 @@ fn a_sampled_span_is_received_once_and_kept_once() {
 
     for attempt in 0..2 {
         let arrival = record_of(attempt, attempt, ten_bytes(0));
-        meter.record(arrivals, &arrival, &View::default());
+        _ = meter.record(arrivals, &arrival, &View::default());
         let origin = RecordOrigin {
             log: arrivals,
             offset: arrival.offset,
@@ -85,7 +85,7 @@ fn a_sampled_span_is_received_once_and_kept_once() {
             origin: Some(origin),
             ..arrival
         };
-        meter.record(spans, &copy, &View::default());
+        _ = meter.record(spans, &copy, &View::default());
         assert_eq!(billed(&meter), [10, 1, 10]);
     }
 }
@@ -94,21 +94,35 @@ fn a_sampled_span_is_received_once_and_kept_once() {
 async fn a_restart_neither_bills_a_retry_nor_loses_a_replayed_record() {
     let (dir, log) = (tempfile::tempdir().unwrap(), LogId(Uuid::from_u128(1)));
     let (meter, view) = (open_in(&dir, log), View::default());
-    meter.record(log, &record_of(0, 0, ten_bytes(0)), &view);
+    _ = meter.record(log, &record_of(0, 0, ten_bytes(0)), &view);
     meter.save_for_restart().await;
-    meter.record(log, &record_of(1, 0, ten_bytes(1)), &view);
+    _ = meter.record(log, &record_of(1, 0, ten_bytes(1)), &view);
 
     let meter = open_in(&dir, log);
-    meter.record(log, &record_of(1, 0, ten_bytes(1)), &view);
-    meter.record(log, &record_of(2, 60, ten_bytes(0)), &view);
+    _ = meter.record(log, &record_of(1, 0, ten_bytes(1)), &view);
+    _ = meter.record(log, &record_of(2, 60, ten_bytes(0)), &view);
     assert_eq!(billed(&meter), [20, 2, 20]);
 
     // After a crash, the meter knows the spans that are still in the journal.
     meter.save_if_file_backed().unwrap();
     let meter = open_in(&dir, log);
-    meter.record(log, &record_of(1, 0, ten_bytes(1)), &view);
-    meter.record(log, &record_of(3, 90, ten_bytes(1)), &view);
+    _ = meter.record(log, &record_of(1, 0, ten_bytes(1)), &view);
+    _ = meter.record(log, &record_of(3, 90, ten_bytes(1)), &view);
     assert_eq!(billed(&meter), [20, 2, 20]);
+}
+
+#[tokio::test]
+async fn a_replayed_span_is_not_reported_as_a_repeat_of_itself() {
+    let (dir, log) = (tempfile::tempdir().unwrap(), LogId(Uuid::from_u128(1)));
+    let (meter, view) = (open_in(&dir, log), View::default());
+    let first = record_of(0, 0, request(0..2));
+    assert_eq!(meter.record(log, &first, &view), [false, false]);
+    meter.save_for_restart().await;
+
+    let meter = open_in(&dir, log);
+    assert!(!meter.record(log, &first, &view).contains(&true));
+    let retry = record_of(1, 9, request(1..3));
+    assert_eq!(meter.record(log, &retry, &view), [true, false]);
 }
 
 #[test]
@@ -143,7 +157,7 @@ fn what_a_tenant_tells_apart_sums_to_what_it_sent() {
         origin: None,
         body: body.clone(),
     };
-    meter.record(log, &record, &view);
+    _ = meter.record(log, &record, &view);
     let (_, ranges) = meter.0.counts.lock().next.next_report_batch();
     let received = ranges
         .iter()
@@ -212,7 +226,7 @@ fn what_a_sampler_copies_again_is_billed_once() {
             }),
             body: ten_bytes(offset),
         };
-        meter.record(log, &record, &View::default());
+        _ = meter.record(log, &record, &View::default());
         meter.save_if_file_backed().unwrap();
         billed += 10 * u64::from(counts);
         let (_, ranges) = meter.0.counts.lock().next.next_report_batch();
@@ -261,7 +275,7 @@ fn a_record_that_is_read_again_is_not_counted_again() {
                 origin,
                 body: ten_bytes(100 * u64::try_from(log).unwrap() + offset),
             };
-            meter.record(LogId(Uuid::from_u128(log)), &record, &View::default());
+            _ = meter.record(LogId(Uuid::from_u128(log)), &record, &View::default());
         }
         let (_, ranges) = meter.0.counts.lock().next.next_report_batch();
         let quantities: Vec<u64> = ranges.iter().map(|range| range.quantity).collect();

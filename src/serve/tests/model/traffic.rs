@@ -1,7 +1,8 @@
 //! Draws traces, and the requests that send and retry their spans.
 //!
 //! No outcome depends on the exact time of a sampling decision. A span is either sent within five
-//! seconds of its trace's first span, or at least 40 seconds later, when that span's retries are over.
+//! seconds of its trace's first span, or at least 40 seconds later. Some early spans are retried after
+//! their trace's late span, which must not give them another weight.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -135,7 +136,7 @@ fn draw_requests(random: &mut Random, traces: &[Trace]) -> Vec<ExportRequest> {
         }
     }
 
-    let mut requests = Vec::new();
+    let mut requests = retries_after_late_spans(traces);
     while let Some((sent_at, spans)) = batches.pop_first() {
         let retry_at = sent_at.plus(seconds(random, 2..15));
         let mut first_attempt = Attempt::Succeeds;
@@ -164,6 +165,26 @@ fn draw_requests(random: &mut Random, traces: &[Trace]) -> Vec<ExportRequest> {
     }
     requests.sort_by_key(|request| request.sent_at);
     requests
+}
+
+/// Returns requests that repeat the early spans of every second trace with a late span, a moment
+/// after that span. A late error has changed the trace's sampling decision by then.
+fn retries_after_late_spans(traces: &[Trace]) -> Vec<ExportRequest> {
+    let mut batches = BTreeMap::<UnixNano, Vec<TestSpan>>::new();
+    for trace in traces.iter().step_by(2) {
+        if let Some(late) = &trace.late {
+            let retry_at = late.sent_at.plus(Duration::from_millis(3250));
+            let batch = batches.entry(retry_at).or_default();
+            batch.extend_from_slice(&trace.on_time);
+        }
+    }
+
+    let to_request = |(sent_at, spans)| ExportRequest {
+        sent_at,
+        spans,
+        first_attempt: Attempt::Succeeds,
+    };
+    batches.into_iter().map(to_request).collect()
 }
 
 impl Trace {

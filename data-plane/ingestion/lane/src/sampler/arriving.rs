@@ -12,6 +12,7 @@ use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::filter::original_size;
 use takt_trace::scan::memory_budget;
 
+use super::repeats::RepeatedArrivals;
 use super::time_budgets::PolicyTimeBudgets;
 use super::{Metrics, SamplerGroup};
 
@@ -22,6 +23,7 @@ pub(super) struct IncomingSpanDecoder {
     pub(super) window: Arc<Mutex<SamplingWindow>>,
     pub(super) view: ViewHandle,
     pub(super) meter: Option<(LogId, Meter)>,
+    pub(super) repeats: RepeatedArrivals,
     pub(super) metrics: Metrics,
     pub(super) samplers: SamplerGroup,
     pub(super) max_record_bytes: usize,
@@ -32,6 +34,14 @@ impl IncomingSpanDecoder {
     /// This is CPU-intensive. Returns the records that have spans which are already certain to be kept.
     pub(super) fn decode_into_window(&self, mut records: Vec<Record>) -> Vec<Record> {
         let (view, mut ahead) = (self.view.load(), Vec::new());
+        if let Some((log, meter)) = &self.meter {
+            for record in &records {
+                let is_repeat = meter.record(*log, record, &view);
+                self.repeats.insert(record.offset, is_repeat);
+            }
+            self.repeats.remove_from(&mut records);
+        }
+
         for records in records.chunk_by(|one, next| one.tenant == next.tenant) {
             let Some(tenant) = records.first().map(|record| &record.tenant) else {
                 continue;
@@ -69,9 +79,6 @@ impl IncomingSpanDecoder {
                     bytes: original_size(&record.body),
                 });
                 self.metrics.count_received(tenant, count);
-                if let Some((log, meter)) = &self.meter {
-                    meter.record(*log, record, &view);
-                }
             }
             let truncated = takt_sampling::truncate_strings(&mut columns);
             if policies.is_some_and(|policies| policies.may_read(&truncated)) {

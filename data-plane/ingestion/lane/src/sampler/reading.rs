@@ -115,6 +115,7 @@ impl Sampler {
             window: Arc::clone(&self.window),
             view: self.deps.view.clone(),
             meter: self.deps.meter.clone().map(|meter| (log.id(), meter)),
+            repeats: self.repeats.clone(),
             metrics: self.deps.metrics.clone(),
             samplers: self.deps.samplers.clone(),
             max_record_bytes: self.deps.arrivals.appender.max_record_bytes(),

@@ -133,7 +133,11 @@ impl Sampler {
         let next = next.min(range.end);
         records.retain(|record| record.offset < next);
         let copier = self.new_span_copier(pass);
-        let copies = takt_kit::spawn_blocking(move || copier.copy_decided_spans(&records));
+        let repeats = self.repeats.clone();
+        let copies = takt_kit::spawn_blocking(move || {
+            repeats.remove_from(&mut records);
+            copier.copy_decided_spans(&records)
+        });
         Ok((copies.await?, next))
     }
 
@@ -166,6 +170,7 @@ impl Sampler {
             }
 
             self.copied.send_replace(batch.copied);
+            self.repeats.forget_before(Offset(batch.copied.held));
             self.admission.record_copied(Offset(batch.copied.due));
             self.update_backlog(|backlog| backlog.record_copied(batch.copied));
             if let Some(round) = batch.completes {
