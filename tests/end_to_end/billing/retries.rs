@@ -155,12 +155,17 @@ async fn a_zipkin_span_without_a_timestamp_counts_once() {
     let untimed = r#"{"traceId":"a","id":"1","name":"brew"}"#;
     let more_tags = r#"{"traceId":"a","id":"1","tags":{"cups":"2"}}"#;
     let timed = r#"{"traceId":"a","id":"2","timestamp":1700000000000000}"#;
-    for (spans, expected) in [
-        (format!("[{untimed}]"), 1),
-        (format!("[{untimed}]"), 1),
-        (format!("[{timed},{untimed}]"), 2),
-        (format!("[{more_tags}]"), 3),
+    for (spans, is_after_restart, expected) in [
+        (format!("[{untimed}]"), false, 1),
+        (format!("[{untimed}]"), false, 1),
+        (format!("[{timed},{untimed}]"), false, 2),
+        (format!("[{more_tags}]"), false, 3),
+        (format!("[{more_tags},{untimed}]"), true, 3),
     ] {
+        if is_after_restart {
+            server.stop().await.unwrap();
+            server.run().await.unwrap();
+        }
         let request = plain_http_client()
             .post(format!("http://127.0.0.1:{port}/api/v2/spans"))
             .header("content-type", "application/json")

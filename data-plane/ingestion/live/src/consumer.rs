@@ -140,20 +140,20 @@ impl LiveStore {
                     Some(limited) => (&limited.record, limited.dropped_spans),
                     None => (record, 0),
                 };
+                let meter = self.inner.deps.meter.as_ref();
+                let is_billed = meter.map_or_else(Vec::new, |it| it.record(log, record, &view));
+                // Every reader of a partition drops these spans, but only the block builder has a meter.
+                if meter.is_some() && dropped > 0 {
+                    self.inner.deps.metrics.count_dropped_spans(tenant, dropped);
+                }
+
                 let max_bytes = limits.max_bytes_per_trace.0;
-                if let Some((reduced, repeats)) = untimed.remove_repeats(record) {
+                if let Some((reduced, repeats)) = untimed.remove_repeats(record, &is_billed) {
                     let counters = self.inner.deps.metrics.for_tenant(tenant);
                     counters.duplicates.inc_by(repeats as u64);
                     self.append(tenant, &live, &reduced, decode, max_bytes);
                 } else {
                     self.append(tenant, &live, record, decode, max_bytes);
-                }
-                if let Some(meter) = &self.inner.deps.meter {
-                    _ = meter.record(log, record, &view);
-                    // Every reader of a partition drops these spans, but only the block builder has a meter.
-                    if dropped > 0 {
-                        self.inner.deps.metrics.count_dropped_spans(tenant, dropped);
-                    }
                 }
             }
             live.finish_append();

@@ -20,22 +20,34 @@ impl UntimedSpans {
     }
 
     /// Remembers a record's spans. Returns the record without its repeats and their number, or `None` if it has none.
-    pub(crate) fn remove_repeats(&mut self, record: &Record) -> Option<(Record, usize)> {
+    ///
+    /// `is_billed` says which spans the meter knows from earlier records, including those from before a restart. It is
+    /// empty if the meter cannot tell.
+    pub(crate) fn remove_repeats(
+        &mut self,
+        record: &Record,
+        is_billed: &[bool],
+    ) -> Option<(Record, usize)> {
         let spans = || walk::resource_spans(&record.body).flat_map(walk::spans);
         let is_untimed = |span: &[u8]| span.starts_with(&ASSIGNED_TIMES_MARK);
 
         let fingerprinter = self.0.fingerprinter(record.tenant.as_str());
         let untimed = spans().filter(|span| is_untimed(span));
         let fingerprints = Vec::from_iter(untimed.map(|span| fingerprinter.of_span(span)));
-        let found = self.0.insert(&fingerprints, record.received);
-        let repeats = found.iter().filter(|is_repeat| **is_repeat).count();
+        let mut found = self.0.insert(&fingerprints, record.received).into_iter();
+        if fingerprints.is_empty() {
+            return None;
+        }
+
+        let is_repeat = Vec::from_iter(spans().enumerate().map(|(index, span)| {
+            is_untimed(span) && (found.next() == Some(true) || is_billed.get(index) == Some(&true))
+        }));
+        let repeats = is_repeat.iter().filter(|is_repeat| **is_repeat).count();
         if repeats == 0 {
             return None;
         }
 
-        let mut found = found.into_iter();
-        let is_repeat = spans().map(|span| is_untimed(span) && found.next() == Some(true));
-        let body = without_repeats(&record.body, &Vec::from_iter(is_repeat));
+        let body = without_repeats(&record.body, &is_repeat);
         let reduced = Record {
             body: body.into_owned().into(),
             ..record.clone()
