@@ -111,6 +111,33 @@ async fn a_member_of_a_cluster_recognizes_a_retry_after_its_restart() {
     assert_eq!(billed(&[&server]).await, once);
 }
 
+/// The traces of the stopped process move to the others, and then back to its new journal.
+#[tokio::test(flavor = "multi_thread")]
+async fn retries_during_a_rolling_restart_are_billed_once() {
+    let fixture = Fixture::new(FREQUENT_REPORTS).await;
+    let [first, second, mut third] = fixture.start(["a", "b", "c"]).await;
+    first.admin().create_tenant(TENANT).await.unwrap();
+    settle(&[&first, &second, &third]).await.unwrap();
+    send_with_retries(&first, encode_traces(&test_traces(0..40))).await;
+    let once = billed(&[&first, &second, &third]).await;
+    assert_eq!(once["received_spans"], 40 * SPANS_PER_TRACE);
+
+    third.stop().await.unwrap();
+    send_with_retries(&first, encode_traces(&test_traces(0..40))).await;
+    assert_eq!(billed(&[&first, &second]).await, once);
+
+    let while_stopped = encode_traces(&test_traces(40..80));
+    send_with_retries(&first, while_stopped.clone()).await;
+    let once = billed(&[&first, &second]).await;
+    assert_eq!(once["received_spans"], 80 * SPANS_PER_TRACE);
+
+    third.run().await.unwrap();
+    settle(&[&first, &second, &third]).await.unwrap();
+    send_with_retries(&third, while_stopped).await;
+    assert_eq!(billed(&[&first, &second, &third]).await, once);
+    assert_eq!(complete_count(&first, "").await, 80 * SPANS_PER_TRACE);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kafka; run by `make test-all`"]
 async fn the_next_owners_of_a_kafka_partition_recognize_a_retry() {

@@ -141,6 +141,17 @@ impl BucketJournals {
     }
 
     #[must_use]
+    pub fn store(&self) -> Arc<dyn ObjectStore> {
+        Arc::clone(&self.store)
+    }
+
+    /// Returns the directory of the journals in the [store](Self::store).
+    #[must_use]
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    #[must_use]
     pub fn latency(&self) -> &BucketLatency {
         &self.latency
     }

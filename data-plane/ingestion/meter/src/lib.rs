@@ -6,6 +6,7 @@
 //! records, so a crash can then lose their counts too.
 //!
 //! A span that a client sends again is billed once. The meter recognizes it by its fingerprint (see the module `recent`).
+//! In a cluster, it also compares its spans with those of the other journals (see the module `claims`).
 //!
 //! A report is saved before it is sent, and is retried until the ledger responds. The ledger ignores usage that it has
 //! already accepted (ADR 46). If a journal can outlive its process, the counts are saved in the journal, and the
@@ -14,6 +15,7 @@
 //! The binary and `placement` create meters, and the live store and the sampler pass records to them. Start reading at
 //! [`Meter::record`], then `report.rs`.
 
+mod claims;
 mod costs;
 mod recent;
 mod report;
@@ -43,6 +45,7 @@ use uuid::Uuid;
 pub use recent::RECENT_SPANS_FILE;
 pub use usage::Dimension;
 
+use claims::{Claims, CountedRecord};
 use costs::CostAttribution;
 use times::UsageTimes;
 use usage::{Usage, UsageKey};
@@ -67,6 +70,8 @@ struct Inner {
     recent: Mutex<RecentSpans>,
     /// The file in which `recent` outlasts a restart.
     recent_path: OnceLock<PathBuf>,
+    /// The usage that waits until its spans are claimed. Only the journals of a cluster have it.
+    claims: OnceLock<Claims>,
     metrics: Metrics,
 }
 
@@ -231,6 +236,7 @@ impl Meter {
             counts: Mutex::new(counts),
             recent: Mutex::new(recent),
             recent_path: OnceLock::new(),
+            claims: OnceLock::new(),
             metrics,
         }))
     }
@@ -314,7 +320,8 @@ impl Meter {
         let made = record.received;
         let is_first = self.0.counts.lock().is_first_sampler_copy(origin, made);
         let kept = if is_first { original_size(request) } else { 0 };
-        self.add_record_usage(log, record, view, [(Dimension::KeptBytes.into(), kept)]);
+        let used = [(Dimension::KeptBytes.into(), kept)];
+        self.add_record_usage(log, record, request, view, used);
     }
 
     /// Counts `request`, which has the `spans` new spans of a record that a client has sent.
@@ -355,7 +362,8 @@ impl Meter {
             (Dimension::ReceivedSpans.into(), spans),
             (Dimension::KeptBytes.into(), kept),
         ];
-        self.add_record_usage(log, record, view, used.into_iter().chain(attributed));
+        let used = used.into_iter().chain(attributed);
+        self.add_record_usage(log, record, request, view, used);
 
         if !parts.is_empty() {
             let mut costs = self.0.metrics.costs.lock();
@@ -363,22 +371,24 @@ impl Meter {
         }
     }
 
+    /// Adds `used`, the usage of the record's spans in `request`.
     fn add_record_usage(
         &self,
         log: LogId,
         record: &Record,
+        request: &[u8],
         view: &View,
         used: impl IntoIterator<Item = (UsageKey, u64)>,
     ) {
-        let is_known = view.tenants.contains_key(&record.tenant);
+        let to_claim = self.0.claims.get().map(|_| request);
+        let counted = CountedRecord::new(record, view, used, to_claim.unwrap_or_default());
+
         let mut counts = self.0.counts.lock();
         if let Some(counted_to) = counts.next_offset_mut(log) {
             *counted_to = record.offset.0 + 1;
         }
         counts.counted_at = record.received.0;
-        if !counts.add(&record.tenant, is_known, record.received, used) {
-            self.0.metrics.unkept.inc();
-        }
+        self.bill_or_defer(&mut counts, counted);
     }
 
     /// Renders the counters of received bytes, by tenant and cost attribution labels, in the Prometheus text format.
@@ -432,7 +442,7 @@ impl Meter {
             return takt_kit::blocking(move || meter.save_if_file_backed()).await;
         };
         let _writing = writing.lock().await;
-        let json = serde_json::to_string(&*self.0.counts.lock())?;
+        let json = serde_json::to_string(&self.counts_to_save())?;
         let noted = log
             .write_checkpoints(vec![Checkpoint::Usage(json.into())])
             .await;
@@ -448,7 +458,7 @@ impl Meter {
             return Ok(());
         };
         let _writing = writing.lock();
-        let json = serde_json::to_vec(&*self.0.counts.lock())?;
+        let json = serde_json::to_vec(&self.counts_to_save())?;
         takt_kit::file::replace_atomically(path, |file| file.write_all(&json))
     }
 }

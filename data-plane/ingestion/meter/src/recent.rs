@@ -23,6 +23,12 @@ const REREAD_TIMEOUT: Duration = Duration::from_secs(5);
 const REREAD_STEP: Duration = Duration::from_mins(1);
 const REREAD_BATCH_BYTES: usize = 8 << 20;
 
+/// Returns the scope within which spans repeat each other. A sampler's copy is billed as kept, which does not repeat
+/// the span's arrival.
+pub(crate) fn billing_scope(record: &Record) -> (&str, bool) {
+    (record.tenant.as_str(), record.origin.is_some())
+}
+
 impl Meter {
     /// Sets the memory limit for recognizing spans that are sent again.
     pub fn set_max_recent_bytes(&self, max_bytes: usize) {
@@ -90,9 +96,7 @@ impl Meter {
         &self,
         record: &Record,
     ) -> (MutexGuard<'_, RecentSpans>, Vec<bool>) {
-        // A sampler's copy is billed as kept, which does not repeat the span's arrival.
-        let scope = (record.tenant.as_str(), record.origin.is_some());
-        let fingerprinter = self.0.recent.lock().fingerprinter(scope);
+        let fingerprinter = self.0.recent.lock().fingerprinter(billing_scope(record));
         let fingerprints = fingerprinter.of_request(&record.body);
 
         let mut recent = self.0.recent.lock();

@@ -35,6 +35,11 @@ impl Meter {
             tokio::select! {
                 () = tasks.stopped() => break,
                 () = tokio::time::sleep(pause) => {}
+                never = self.claim_periodically() => match never {},
+            }
+            tokio::select! {
+                () = tasks.stopped() => break,
+                () = self.claim_or_warn() => {}
             }
             let reported = tokio::select! {
                 () = tasks.stopped() => break,
@@ -51,6 +56,7 @@ impl Meter {
                 }
             };
         }
+        self.claim_or_warn().await;
         self.save_for_restart().await;
         Ok(())
     }
@@ -65,6 +71,9 @@ impl Meter {
         replicas: &ReplicaSelector<S>,
         clock: &dyn Clock,
     ) -> Result<(), Status> {
+        let claimed = self.claim_waiting_spans().await;
+        claimed.map_err(|error| Status::unavailable(error.to_string()))?;
+
         if !self.0.counts.lock().reported.is_empty() {
             self.send_report(0, replicas, clock).await?;
         }
@@ -79,10 +88,12 @@ impl Meter {
     #[must_use]
     pub fn has_unreported_usage(&self, view: &View) -> bool {
         let counts = self.0.counts.lock();
+        let claims = self.0.claims.get();
         view.tenants.iter().any(|(id, tenant)| {
             tenant.state != TenantState::Deleted
                 && (counts.reported.contains_tenant(id.as_str())
-                    || counts.next.contains_tenant(id.as_str()))
+                    || counts.next.contains_tenant(id.as_str())
+                    || claims.is_some_and(|claims| claims.has_usage_of(id)))
         })
     }
 

@@ -5,7 +5,7 @@ use takt_trace::filter::record_original_size;
 use super::*;
 
 /// Returns a request with one span for each number. Spans with different numbers have the same size.
-fn request(numbers: impl IntoIterator<Item = u64>) -> Bytes {
+pub(crate) fn request(numbers: impl IntoIterator<Item = u64>) -> Bytes {
     let spans = numbers.into_iter().map(|number| span(1, number + 1));
     encode([service("web", spans)]).into()
 }
@@ -17,7 +17,7 @@ fn ten_bytes(number: u64) -> Bytes {
     body.into()
 }
 
-fn record_of(offset: u64, second: u64, body: Bytes) -> Record {
+pub(crate) fn record_of(offset: u64, second: u64, body: Bytes) -> Record {
     Record {
         offset: Offset(offset),
         tenant: TenantId::for_single_tenant_mode(),
@@ -28,13 +28,13 @@ fn record_of(offset: u64, second: u64, body: Bytes) -> Record {
     }
 }
 
-fn open_in(dir: &tempfile::TempDir, log: LogId) -> Meter {
+pub(crate) fn open_in(dir: &tempfile::TempDir, log: LogId) -> Meter {
     let path = dir.path().join("usage.json");
     Meter::open(&path, log, Offset(0), &mut Registry::default())
 }
 
 /// Returns the received bytes, the received spans and the kept bytes.
-fn billed(meter: &Meter) -> [u64; 3] {
+pub(crate) fn billed(meter: &Meter) -> [u64; 3] {
     let (_, ranges) = meter.0.counts.lock().next.next_report_batch();
     ["received_bytes", "received_spans", "kept_bytes"].map(|dimension| {
         let ranges = ranges.iter().filter(|range| range.dimension == dimension);

@@ -241,6 +241,7 @@ impl BucketCluster {
         let (source, meters) = (format!("{}/{}", log.node, log.slot), &self.deps.meters);
         let meter =
             Meter::open_in_journal(&topics.spans, &topics.arrivals, &source, meters.clone());
+        meter.claim_spans_in(self.deps.bucket.store(), self.deps.bucket.root());
         self.claim_journal(&log);
         let cx = tasks.lane_context(parts, JournalEpoch { log, term });
         Ok(RunningJournal {

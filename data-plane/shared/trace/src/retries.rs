@@ -40,6 +40,25 @@ const MIN_REQUESTS: usize = 100;
 pub struct Fingerprinter(DefaultHasher);
 
 impl Fingerprinter {
+    fn new(secret: u64, scope: impl Hash) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (secret, scope).hash(&mut hasher);
+        Self(hasher)
+    }
+
+    /// Returns a fingerprinter whose results are the same in every process. A client can compute them too, so a hash
+    /// table must hash them again.
+    #[must_use]
+    pub fn without_secret(scope: impl Hash) -> Self {
+        Self::new(0, scope)
+    }
+
+    /// Returns a number that identifies the scope and the secret.
+    #[must_use]
+    pub fn scope_id(&self) -> u64 {
+        self.0.finish()
+    }
+
     /// Returns the fingerprint of each span of an encoded `ExportTraceServiceRequest`.
     #[must_use]
     pub fn of_request(&self, request: &[u8]) -> Vec<u64> {
@@ -127,9 +146,7 @@ impl RecentSpans {
     /// Returns the fingerprinter for a scope, such as a tenant. Spans in different scopes do not repeat each other.
     #[must_use]
     pub fn fingerprinter(&self, scope: impl Hash) -> Fingerprinter {
-        let mut hasher = DefaultHasher::new();
-        (self.secret, scope).hash(&mut hasher);
-        Fingerprinter(hasher)
+        Fingerprinter::new(self.secret, scope)
     }
 
     /// Remembers the spans of a request that arrived at `now`, and returns for each whether it is a repeat.

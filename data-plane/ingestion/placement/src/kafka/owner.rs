@@ -167,6 +167,7 @@ impl KafkaCluster {
         let spans = self.open_partition(name, Topic::SPANS, checkpoints, source);
         let (spans, metrics) = (spans.await?, self.deps.meter.metrics());
         let meter = Meter::open_in_journal(&spans, &spans, &name.to_string(), metrics);
+        meter.claim_spans_in(self.deps.checkpoints.store(), self.deps.checkpoints.root());
         meter.reread_recent_spans(&spans).await;
         let settings = self.settings.lane.kept.clone();
         let cx = tasks.lane_context(&self.deps.lane, random_epoch(name));
@@ -196,6 +197,7 @@ impl KafkaCluster {
         let metrics = self.deps.meter.metrics();
         let meter =
             Meter::open_in_journal(&topics.spans, &topics.arrivals, &name.to_string(), metrics);
+        meter.claim_spans_in(self.deps.checkpoints.store(), self.deps.checkpoints.root());
         meter.reread_recent_spans(&topics.arrivals).await;
         let mut settings = self.settings.lane.clone();
         let extension = format!("{partition}.json");
