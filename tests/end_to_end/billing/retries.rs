@@ -66,6 +66,23 @@ async fn sampled_spans_are_billed_once_after_a_flush_and_a_restart() {
     assert_eq!(attributed, once["received_bytes"]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn turning_on_sampling_between_two_copies_changes_no_bill_and_no_estimate() {
+    let dir = directory();
+    let ingest = format!("ingest: {{ decision_wait: 10ms{FLUSH_AT_ONCE} }}\n");
+    let server = start(&dir, &format!("{FREQUENT_REPORTS}{ingest}")).await;
+    server.admin().create_tenant(TENANT).await.unwrap();
+    let traces = test_traces(0..20);
+    send_traces(&server, &traces).await;
+    let once = billed(&[&server]).await;
+
+    keep_errors_and_half(&server).await;
+    server.settle().await.unwrap();
+    send_traces(&server, &traces).await;
+    assert_eq!(billed(&[&server]).await, once);
+    assert_eq!(complete_count(&server, "").await, 20 * SPANS_PER_TRACE);
+}
+
 /// The request has one trace, so only its owner's journal stalls. The other processes would accept the retries.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_fails_during_a_bucket_outage_is_billed_once() {

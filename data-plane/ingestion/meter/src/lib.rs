@@ -19,6 +19,7 @@ mod claims;
 mod costs;
 mod recent;
 mod report;
+mod saved_repeats;
 mod times;
 mod usage;
 
@@ -47,6 +48,7 @@ pub use usage::Dimension;
 
 use claims::{Claims, CountedRecord};
 use costs::CostAttribution;
+use saved_repeats::SavedRepeats;
 use times::UsageTimes;
 use usage::{Usage, UsageKey};
 
@@ -127,6 +129,9 @@ struct MeterState {
     /// of the last record copied from it, and the time of that copy.
     #[serde(default)]
     copies: BTreeMap<Uuid, (u64, u64)>,
+    /// The latest repeats in the log in which spans wait for a sampler.
+    #[serde(default, skip_serializing_if = "SavedRepeats::is_empty")]
+    repeated_arrivals: SavedRepeats,
     /// The sequence number of the last report. It increases with each report, but not in steps of one.
     epoch: u64,
     /// The part of the last report that the ledger has not yet acknowledged.
@@ -284,8 +289,8 @@ impl Meter {
     /// order. Spans that repeat recent ones are not counted. A record that a sampler copied adds only to the kept bytes,
     /// because the original record was already counted as received.
     ///
-    /// Returns for each span whether it is a repeat, which the caller may discard. Returns an empty list for a record
-    /// that was already counted, because its spans could pass for repeats of themselves.
+    /// Returns for each span whether it is a repeat, which the caller may discard. For a record that was already
+    /// counted, the list has only the saved repeats and may end early: its spans could pass for repeats of themselves.
     #[must_use]
     pub fn record(&self, log: LogId, record: &Record, view: &View) -> Vec<bool> {
         let Some(next_offset) = self.0.counts.lock().next_offset_mut(log).copied() else {
@@ -293,9 +298,15 @@ impl Meter {
         };
         // A record that is replayed after a restart is remembered too, because its retry may follow.
         let (_recent, is_repeat) = self.remember_spans(record);
-        if record.offset.0 < next_offset {
-            return Vec::new();
+        let mut counts = self.0.counts.lock();
+        let awaits_sampling = counts.log != log.0;
+        match (record.offset.0 < next_offset, awaits_sampling) {
+            (true, true) => return counts.repeated_arrivals.of_record(record),
+            (true, false) => return Vec::new(),
+            (false, true) => counts.repeated_arrivals.add(record, &is_repeat),
+            (false, false) => {}
         }
+        drop(counts);
 
         let request = without_repeats(&record.body, &is_repeat);
         match record.origin {

@@ -125,6 +125,29 @@ async fn a_replayed_span_is_not_reported_as_a_repeat_of_itself() {
     assert_eq!(meter.record(log, &retry, &view), [true, false]);
 }
 
+#[tokio::test]
+async fn a_replayed_arrival_has_the_same_repeats_as_before_the_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let [spans, arrivals] = [1, 2].map(|number| LogId(Uuid::from_u128(number)));
+    let records = [
+        record_of(0, 0, request([1, 3])),
+        record_of(1, 5, request(0..4)),
+    ];
+    let read_all = |meter: &Meter| {
+        meter.track_sampler_input_log(arrivals, Offset(0));
+        let read = |record: &Record| meter.record(arrivals, record, &View::default());
+        records.each_ref().map(read)
+    };
+
+    let meter = open_in(&dir, spans);
+    assert_eq!(read_all(&meter)[1], [false, true, false, true]);
+    meter.save_for_restart().await;
+
+    let [original, retry] = read_all(&open_in(&dir, spans));
+    assert!(!original.contains(&true));
+    assert_eq!(retry, [false, true, false, true]);
+}
+
 #[test]
 fn what_a_tenant_tells_apart_sums_to_what_it_sent() {
     let body = Bytes::from(encode([
