@@ -53,6 +53,7 @@ const DATA_FILES: &[&str] = &[
     "data-plane/ingestion/lane/src/quarantine.rs",
     "data-plane/ingestion/lane/src/sampler/stats_file.rs",
     "data-plane/ingestion/meter/src/lib.rs",
+    "data-plane/ingestion/meter/src/recent.rs",
     "data-plane/ingestion/placement/src/leftovers.rs",
     "data-plane/queries/recent/src/rejections.rs",
     "data-plane/queries/rules/src/state_file.rs",

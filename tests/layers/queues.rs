@@ -192,10 +192,10 @@ const OTHER_USES: &[(&str, usize)] = &[
     ("control-plane/server/src/auth/rejected_requests.rs", 1),
     ("control-plane/views/src/recent.rs", 1),
     ("data-plane/ingestion/distributor/src/traffic.rs", 2),
-    ("data-plane/ingestion/generator/src/tenant.rs", 1),
     ("data-plane/sampling/sampling/src/traffic/anomaly.rs", 2),
     ("data-plane/shared/follower/src/leases.rs", 1),
     ("data-plane/shared/peers/src/partitions.rs", 1),
+    ("data-plane/shared/trace/src/retries/generations.rs", 1),
     ("data-plane/storage/compact/src/planner.rs", 1),
     ("data-plane/storage/store-reader/src/catalogue.rs", 1),
 ];

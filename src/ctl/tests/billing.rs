@@ -160,7 +160,9 @@ async fn a_whole_number_is_judged_in_the_currency_of_the_rate_card() {
         server.ctl(&format!("tenant create {name}")).await;
         let card = format!("billing update-rate-card {name} --from 2023-11");
         let terms = format!("billing set-terms {name} --from 2023-11");
-        server.ctl(&format!("{card} --currency {currency}")).await;
+        server
+            .ctl(&format!("{card} --currency {currency} --minimum 1.0"))
+            .await;
 
         let budget = format!("overrides change --tenant {name} --set budget.amount=5000000");
         let assign = format!("{terms} --card {name}");

@@ -47,8 +47,8 @@ pub use hit::{NEWEST_FIRST, SearchOptions, SpanHit, SpansetHit, TraceHit};
 pub use metrics::referenced_fields::for_each_field;
 pub use metrics::{
     CompensatedSum, ConfidenceBound, Exemplar, ExemplarCandidate, GroupStepValues, MetricsGroup,
-    MetricsOptions, MetricsPlan, PartialMetrics, SamplingStats, Series, SeriesSource,
-    SteppedTimeRange, WeightedSum, cmp_texts, compute_partial_metrics, evaluate,
+    MetricsOptions, MetricsPlan, PartialMetrics, SamplingStats, Series, SteppedTimeRange,
+    WeightedSum, cmp_texts, compute_partial_metrics, evaluate,
 };
 pub use projection::{predicate_columns, tag_columns};
 pub use search::{

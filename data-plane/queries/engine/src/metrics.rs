@@ -54,7 +54,7 @@ pub use compare::{
 pub use confidence::ConfidenceBound;
 pub use divided_cells::DividedCells;
 pub use evaluate::evaluate;
-pub use from_series::{SeriesSource, to_mergeable_queries};
+pub use from_series::to_mergeable_queries;
 pub use interval::SteppedTimeRange;
 pub use minute_counts::resource_attributes;
 pub use narrow::narrow_interval;

@@ -9,8 +9,8 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use prost::Message as _;
 use serde::Serialize;
 use takt_query::{
-    EncodedTrace, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryError, QueryResponse,
-    WARNING_HEADER,
+    EncodedTrace, FINE_BUCKETS_HEADER, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER,
+    QueryError, QueryResponse, WARNING_HEADER,
 };
 use takt_trace_view::llm;
 use takt_trace_view::outline::TraceOutline;
@@ -76,6 +76,14 @@ pub(crate) fn encode_message<T: NamedMessage>(
         }
     };
     Ok(with_headers(written, metadata_headers(response)))
+}
+
+/// Encodes the result of a metrics query, and tells another cell that it does not come from Tempo.
+pub(crate) fn encode_series(result: &impl NamedMessage) -> Result<EncodedResponse, QueryError> {
+    let mut response = encode_json(result)?;
+    let headers = response.headers_mut();
+    headers.insert(FINE_BUCKETS_HEADER, HeaderValue::from_static("true"));
+    Ok(response)
 }
 
 /// Returns the HTTP headers or gRPC trailers for a result: why it is partial, its warnings, and its next page.

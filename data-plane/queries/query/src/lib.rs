@@ -27,8 +27,8 @@ pub use base::error::{InvalidRequest, QueryError, TraceDiffError};
 pub use base::limits::QueryLimits;
 pub use base::metrics::Metrics;
 pub use base::response::{
-    EncodedTrace, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse,
-    WARNING_HEADER,
+    EncodedTrace, FINE_BUCKETS_HEADER, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER,
+    QueryResponse, WARNING_HEADER,
 };
 pub use base::settings::{
     Metrics as MetricsSettings, Search as SearchSettings, Settings, TraceById as TraceByIdSettings,

@@ -26,14 +26,6 @@ use super::sum::CompensatedSum;
 /// Exemplar label that has the trace ID.
 pub(super) const TRACE_ID: &str = "trace:id";
 
-/// The kind of server from which series come.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SeriesSource {
-    Takt,
-    /// Has buckets only at powers of two.
-    Tempo,
-}
-
 /// Returns the queries whose series [`MetricsPlan::partial_from_series`] needs, in the order in
 /// which it reads them. If the plan [has fine buckets](MetricsPlan::has_fine_buckets), they need the
 /// hint `precise=true`.
@@ -87,7 +79,6 @@ impl MetricsPlan {
     pub fn partial_from_series(
         &self,
         parts: &mut impl Iterator<Item = Vec<Series>>,
-        source: SeriesSource,
     ) -> (PartialMetrics, bool) {
         let series = &parts.next().unwrap_or_default();
         let mut partial = self.empty_partial();
@@ -129,17 +120,34 @@ impl MetricsPlan {
                 self.groups_from_series(series, GroupStepValues::Counts)
             }
         };
-        if source == SeriesSource::Tempo && self.has_fine_buckets() {
-            for group in &mut partial.groups {
-                group.cells = self.spread_over_fine_buckets(float_step_values(&group.cells));
-            }
-        }
         partial.enforce_limits();
         partial.exemplars = self.exemplars_from_series(series);
         (
             partial.into_in_memory_form(),
             series.iter().any(Series::is_overflow_marker),
         )
+    }
+
+    /// If the plan has fine buckets, but all of those in `partial` end at powers of two as Tempo's do,
+    /// spreads their counts over the fine buckets and returns true.
+    pub fn spread_tempo_buckets(&self, partial: &mut PartialMetrics) -> bool {
+        let is_power_of_two = |(index, _): &(u32, f64)| {
+            let layout = self.bucket_layout();
+            let bucket = index % layout.width();
+            let nearest = layout.upper_bound(bucket).log2().round().exp2();
+            layout.bucket_ending_at(nearest) == Some(bucket)
+        };
+        let is_coarse =
+            |it: &MetricsGroup| float_step_values(&it.cells).iter().all(is_power_of_two);
+        let groups = &mut partial.groups;
+        if !self.has_fine_buckets() || groups.is_empty() || !groups.iter().all(is_coarse) {
+            return false;
+        }
+
+        for group in groups {
+            group.cells = self.spread_over_fine_buckets(float_step_values(&group.cells));
+        }
+        true
     }
 
     /// Divides each count evenly among the fine buckets of the power of two that ends with its own.

@@ -273,8 +273,7 @@ fn told(
             let scope = EvalContext::new(TimeRange::ALL, &|| true);
             evaluate(&expr, &plans, &partials, &scope).unwrap()
         });
-    plan.partial_from_series(&mut series, takt_engine::SeriesSource::Takt)
-        .0
+    plan.partial_from_series(&mut series).0
 }
 
 #[test]

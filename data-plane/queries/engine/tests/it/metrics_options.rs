@@ -636,8 +636,9 @@ fn the_buckets_of_a_cell_that_runs_tempo_are_spread_over_their_powers_of_two() {
     let histogram = run_like_tempo(&query("{ } | histogram_over_time(duration)"));
 
     let plan = plan(&median, OPTIONS);
-    let source = takt_engine::SeriesSource::Tempo;
-    let (partial, _) = plan.partial_from_series(&mut [histogram].into_iter(), source);
+    assert!(!plan.spread_tempo_buckets(&mut partial(&SHOP, &plan)));
+    let (mut partial, _) = plan.partial_from_series(&mut [histogram].into_iter());
+    assert!(plan.spread_tempo_buckets(&mut partial));
 
     let found = series_of(&median, plan, partial).remove(0).samples;
     let expected = run_like_tempo(&median).remove(0).samples;

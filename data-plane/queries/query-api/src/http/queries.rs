@@ -427,7 +427,7 @@ async fn query_range(query: IncomingQuery) -> Response {
             let found = takt_query::query_range(&call.context, &call.tenants, request).await?;
             // Metrics are JSON whatever a client accepts, as in Tempo.
             let size = found.encoded_len();
-            call.encode_response(size, move |_| response::encode_json(&found))
+            call.encode_response(size, move |_| response::encode_series(&found))
                 .await
         })
         .await
@@ -445,7 +445,7 @@ async fn query_instant(query: IncomingQuery) -> Response {
             )?;
             let found = takt_query::query_instant(&call.context, &call.tenants, request).await?;
             let size = found.encoded_len();
-            call.encode_response(size, move |_| response::encode_json(&found))
+            call.encode_response(size, move |_| response::encode_series(&found))
                 .await
         })
         .await

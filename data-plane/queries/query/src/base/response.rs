@@ -13,6 +13,8 @@ pub const LIMIT_ONLY_HEADER: &str = "x-takt-limit-only";
 pub const WARNING_HEADER: &str = "x-takt-warning";
 /// Response header with the token of the next page, which the client sends as the `page` parameter.
 pub const NEXT_PAGE_HEADER: &str = "x-takt-next-page";
+/// Response header of a metrics query. It tells another cell that this server understands `precise=true`.
+pub const FINE_BUCKETS_HEADER: &str = "x-takt-fine-buckets";
 
 /// A response message with its metadata.
 #[derive(Debug, Clone, PartialEq)]

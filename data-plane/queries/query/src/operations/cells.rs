@@ -16,7 +16,6 @@ use futures::future::{BoxFuture, join_all, try_join_all};
 use http::StatusCode;
 use serde::de::DeserializeOwned;
 use takt_cells::{CellClient, TenantsByCell};
-use takt_engine::SeriesSource;
 use takt_http::{BodyError, read_body};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::{RequestCategory, TenantId};
@@ -24,7 +23,8 @@ use takt_model::{RequestCategory, TenantId};
 use crate::base::error::QueryError;
 use crate::base::request::parameters::Parameters;
 use crate::base::response::{
-    LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse, WARNING_HEADER,
+    FINE_BUCKETS_HEADER, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse,
+    WARNING_HEADER,
 };
 use crate::executor::context::{CellScope, RequestContext};
 
@@ -34,6 +34,8 @@ const ACCEPTED: &str = "application/protobuf";
 /// A response of Tempo's API that can be parsed from an HTTP body.
 pub(crate) trait CellResponse: Sized + Send + 'static {
     fn parse_body(body: Bytes, is_json: bool) -> Result<Self, String>;
+
+    fn read_headers(&mut self, _headers: &http::HeaderMap) {}
 
     /// Returns the value that stands for status 404, or `None` if 404 is an error.
     fn for_not_found() -> Option<Self> {
@@ -54,18 +56,20 @@ impl<M: prost::Message + Default + DeserializeOwned + 'static> CellResponse for 
 #[derive(Debug)]
 pub(crate) struct CellSeries<M> {
     pub(crate) response: M,
-    pub(crate) source: SeriesSource,
+    /// Whether the cell says that it has fine buckets. Tempo and release 0.3.0 do not.
+    pub(crate) has_fine_buckets: bool,
 }
 
 impl<M: CellResponse> CellResponse for CellSeries<M> {
     fn parse_body(body: Bytes, is_json: bool) -> Result<Self, String> {
         Ok(Self {
             response: M::parse_body(body, is_json)?,
-            source: match is_json {
-                true => SeriesSource::Tempo,
-                false => SeriesSource::Takt,
-            },
+            has_fine_buckets: false,
         })
+    }
+
+    fn read_headers(&mut self, headers: &http::HeaderMap) {
+        self.has_fine_buckets = headers.contains_key(FINE_BUCKETS_HEADER);
     }
 }
 
@@ -275,7 +279,7 @@ impl CellRequest {
             false => (reasons, Vec::new()),
         };
         let is_json = header("content-type").is_some_and(|it| it.starts_with("application/json"));
-        let message = match head.status {
+        let mut message = match head.status {
             StatusCode::OK => T::parse_body(body, is_json).map_err(unavailable)?,
             status => {
                 let absent = T::for_not_found().filter(|_| status == StatusCode::NOT_FOUND);
@@ -285,6 +289,7 @@ impl CellRequest {
                 })?
             }
         };
+        message.read_headers(&head.headers);
         Ok(QueryResponse {
             limit_notices,
             warnings: header(WARNING_HEADER).into_iter().collect(),

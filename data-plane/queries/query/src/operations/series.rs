@@ -10,8 +10,7 @@ use std::sync::Arc;
 
 use takt_cells::TenantsByCell;
 use takt_engine::{
-    ConfidenceBound, MetricsPlan, PartialMetrics, Series, SeriesSource, SteppedTimeRange, Value,
-    evaluate,
+    ConfidenceBound, MetricsPlan, PartialMetrics, Series, SteppedTimeRange, Value, evaluate,
 };
 use takt_model::{RequestCategory, TenantId, TimeRange, UnixNano};
 use takt_traceql::{Hint, MetricsExpr, MetricsFunction, Query, QueryBody, Static};
@@ -158,7 +157,7 @@ pub async fn plan_metrics(
         let end = nanos_to_millis(window.end.0);
         let to_range = move |part: CellSeries<QueryInstantResponse>| CellSeries {
             response: merge::instant_to_range(end, part.response),
-            source: part.source,
+            has_fine_buckets: part.has_fine_buckets,
         };
         query_other_cells_batch(context, &routes, "/api/metrics/query", parts, to_range)
     } else {
@@ -297,23 +296,13 @@ impl MetricsRun {
             }
         }
         let question = Arc::clone(self.run.query_plan());
-        let plans = question.metrics_plans();
-        if plans.iter().any(MetricsPlan::has_fine_buckets)
-            && answers
-                .iter()
-                .flatten()
-                .any(|it| it.source == SeriesSource::Tempo)
-        {
-            self.warnings.push(TEMPO_CELL_WARNING.to_owned());
-        }
-
         let read = move |handle: &QueryHandle| {
             let metrics = require_metrics(&question)?;
             let (mut partial_result, mut lease) =
                 (PartialResult::empty(&question), handle.new_memory_lease());
-            let (mut bytes, mut is_cut) = (0, false);
+            let (mut bytes, mut is_cut, mut is_rough) = (0, false, false);
             for parts in answers {
-                let source = parts.first().map_or(SeriesSource::Takt, |it| it.source);
+                let has_fine_buckets = parts.iter().all(|it| it.has_fine_buckets);
                 let mut parts = parts.into_iter().map(|part| {
                     let series = part.response.series.into_iter();
                     let series =
@@ -322,7 +311,8 @@ impl MetricsRun {
                 });
                 let mut partials = Vec::new();
                 for plan in &metrics.plans {
-                    let (partial, cut) = plan.partial_from_series(&mut parts, source);
+                    let (mut partial, cut) = plan.partial_from_series(&mut parts);
+                    is_rough |= !has_fine_buckets && plan.spread_tempo_buckets(&mut partial);
                     bytes += partial.memory();
                     is_cut |= cut;
                     lease.resize(bytes)?;
@@ -330,10 +320,14 @@ impl MetricsRun {
                 }
                 partial_result.merge(PartialResult::Metrics(partials));
             }
-            Ok((partial_result, is_cut, lease))
+            Ok((partial_result, is_cut, is_rough, lease))
         };
         let handle = self.run.handle();
-        let (partial_result, is_cut, lease) = self.context.workers().run(handle, read).await?;
+        let (partial_result, is_cut, is_rough, lease) =
+            self.context.workers().run(handle, read).await?;
+        if is_rough {
+            self.warnings.push(TEMPO_CELL_WARNING.to_owned());
+        }
         if is_cut {
             missing.push("some attributes have many distinct values, and another cell returned only the most frequent ones, so the counts of less frequent values may be too low".to_owned());
         }

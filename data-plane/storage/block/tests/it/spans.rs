@@ -164,7 +164,7 @@ fn verify_scan_parts(
     let buckets = fetch(&block.index, &scan.key_name_extents())?;
     let coarse = ScanRequest {
         is_start_coarse: true,
-        duration_precision: takt_trace::rollup::DurationPrecision::PowerOfTwo,
+        duration_precision: takt_trace::rollup::DurationPrecision::FineBucket,
         ..ScanRequest::new(Projection::All)
     };
     let roots = ScanRequest::new(Projection::only([Column::IsRoot]));
