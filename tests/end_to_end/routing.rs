@@ -5,6 +5,8 @@ use std::ops::Range;
 
 use anyhow::ensure;
 use serde_json::{Value, json};
+use takt_kit::{Clock as _, SystemClock};
+use takt_test_spans::{SpanExt as _, WithAttributes as _, encode, service, span};
 use takt_testkit::{
     Client, Corpus, ReplayOptions, Server, TIMEOUT, Work, eventually, free_ports,
     plain_http_client, v1,
@@ -403,6 +405,39 @@ async fn metrics_do_not_silently_count_copies_after_a_move_to_the_mirror() {
     first.settle().await.unwrap();
     let message = count_spans(&first, "shop").await["message"].to_string();
     assert!(message.contains("are counted twice"), "{message}");
+}
+
+#[tokio::test]
+async fn infinite_values_in_another_cell_count_in_metrics() {
+    let (first, second, _dirs) = start_cells().await;
+    create_tenant(&first, "shop", "second").await;
+    create_tenant(&second, "shop", "").await;
+    let began = SystemClock.now().0 - 60_000_000_000;
+    let spans = [(1_u64, 0.25), (2, f64::INFINITY)].map(|(id, ratio)| {
+        span([7_u8; 16], id)
+            .starting_at(began)
+            .with_attribute("ratio", ratio)
+    });
+    let request = encode([service("shop", spans)]);
+    assert_eq!(try_send(&second, "shop", request.into()).await, Ok(()));
+    second.settle().await.unwrap();
+
+    for query in [
+        "{} | quantile_over_time(span.ratio, .5, 1)",
+        "{} | histogram_over_time(span.ratio)",
+        "{} | count_over_time() by (span.ratio)",
+    ] {
+        let series_from = async |server: &Server| {
+            let client = server.client().with_tenant("shop");
+            let parameters = [("q", query), ("since", "1h")];
+            let response = client.get_with("/api/metrics/query", &parameters).await;
+            let result: Value = response.expect("a response").json().expect("JSON");
+            result["series"].clone()
+        };
+        let expected = series_from(&second).await;
+        assert_eq!(expected.as_array().map(Vec::len), Some(2), "{query}");
+        assert_eq!(series_from(&first).await, expected, "{query}");
+    }
 }
 
 #[tokio::test]

@@ -9,8 +9,8 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use prost::Message as _;
 use serde::Serialize;
 use takt_query::{
-    EncodedTrace, FINE_BUCKETS_HEADER, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER, PARTIAL_HEADER,
-    QueryError, QueryResponse, WARNING_HEADER,
+    CellScope, EncodedTrace, FINE_BUCKETS_HEADER, LIMIT_ONLY_HEADER, NEXT_PAGE_HEADER,
+    PARTIAL_HEADER, QueryError, QueryResponse, WARNING_HEADER,
 };
 use takt_trace_view::llm;
 use takt_trace_view::outline::TraceOutline;
@@ -79,8 +79,20 @@ pub(crate) fn encode_message<T: NamedMessage>(
 }
 
 /// Encodes the result of a metrics query, and tells another cell that it does not come from Tempo.
-pub(crate) fn encode_series(result: &impl NamedMessage) -> Result<EncodedResponse, QueryError> {
-    let mut response = encode_json(result)?;
+///
+/// As in Tempo, the result is JSON whatever a client accepts. Only another cell gets protobuf,
+/// because it cannot parse the JSON form of a label that is infinite or NaN.
+pub(crate) fn encode_series(
+    form: ResponseFormat,
+    scope: CellScope,
+    result: &impl NamedMessage,
+) -> Result<EncodedResponse, QueryError> {
+    let mut response = match (form, scope) {
+        (ResponseFormat::Protobuf, CellScope::Local) => {
+            with_content_type(form, result.encode_to_vec())
+        }
+        _ => encode_json(result)?,
+    };
     let headers = response.headers_mut();
     headers.insert(FINE_BUCKETS_HEADER, HeaderValue::from_static("true"));
     Ok(response)

@@ -425,10 +425,10 @@ async fn query_range(query: IncomingQuery) -> Response {
             let request =
                 request::metrics::parse_range(&call.params, call.settings(), call.now(), longest)?;
             let found = takt_query::query_range(&call.context, &call.tenants, request).await?;
-            // Metrics are JSON whatever a client accepts, as in Tempo.
             let size = found.encoded_len();
-            call.encode_response(size, move |_| response::encode_series(&found))
-                .await
+            let scope = call.context.cell_scope();
+            let encode = move |form| response::encode_series(form, scope, &found);
+            call.encode_response(size, encode).await
         })
         .await
 }
@@ -445,8 +445,9 @@ async fn query_instant(query: IncomingQuery) -> Response {
             )?;
             let found = takt_query::query_instant(&call.context, &call.tenants, request).await?;
             let size = found.encoded_len();
-            call.encode_response(size, move |_| response::encode_series(&found))
-                .await
+            let scope = call.context.cell_scope();
+            let encode = move |form| response::encode_series(form, scope, &found);
+            call.encode_response(size, encode).await
         })
         .await
 }

@@ -245,7 +245,9 @@ impl RequestContext {
         self.dataset
     }
 
-    pub(crate) fn cell_scope(&self) -> CellScope {
+    /// Returns the cells that this context reads.
+    #[must_use]
+    pub fn cell_scope(&self) -> CellScope {
         self.cell_scope
     }
 

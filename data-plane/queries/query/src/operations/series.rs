@@ -40,7 +40,7 @@ const BOUND: &str = "bound";
 const WEIGHTED_WARNING: &str = "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
 const SALTED_WARNING: &str = "a sampling policy sets `hash_salt`, so Takt cannot estimate how many traces that policy dropped; the counts do not include those dropped traces";
 const NO_BASE_RATE_WARNING: &str = "no sampling policy keeps a fraction of all traces, so Takt cannot estimate how many traces match no policy; those traces are missing from the counts and the confidence intervals";
-const GAPS_WARNING: &str = "some steps have no value, because they have too few kept traces to compute a confidence interval for the quantile: use a longer step";
+const GAPS_WARNING: &str = "a step has no value if it has too few kept traces for a confidence interval of the quantile; if values are missing, use a longer step";
 const TWO_CELLS_WARNING: &str = "these values include the cell in `routing.read_also`; spans that were mirrored between the two cells are counted twice";
 const TEMPO_CELL_WARNING: &str = "another cell runs Tempo, which counts only integers and durations, by powers of two, so its part of these values is a rough estimate";
 /// Memory reserved per byte of samples. An 8-byte sample also takes 16 bytes in the message and
