@@ -465,6 +465,13 @@ groups: [{ name: errors, limit: 1e+03 }]
     }
 
     #[test]
+    fn an_annotation_without_a_value_is_empty() {
+        let file = |text: &str| FILE.replace("'{{ $labels.resource.service.name }}'", text);
+        let expected = parse_rule_file(&file("''")).unwrap();
+        assert_eq!(parse_rule_file(&file("null")).unwrap(), expected);
+    }
+
+    #[test]
     fn labels_and_annotations_may_be_left_empty() {
         let file = "
 groups:

@@ -57,12 +57,15 @@ struct RawRule {
     annotations: BTreeMap<String, String>,
 }
 
-/// Reads labels or annotations. As in Prometheus, a key without a value means that there are none.
+/// Reads labels or annotations. As in Prometheus, a missing map or a missing text is empty.
 fn null_as_empty<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<String, String>, D::Error> {
-    let texts: Option<BTreeMap<String, String>> = Deserialize::deserialize(deserializer)?;
-    Ok(texts.unwrap_or_default())
+    let texts: Option<BTreeMap<String, Option<String>>> = Deserialize::deserialize(deserializer)?;
+    let texts = texts.into_iter().flatten();
+    Ok(texts
+        .map(|(name, text)| (name, text.unwrap_or_default()))
+        .collect())
 }
 
 impl TryFrom<Vec<Group>> for RuleGroups {
