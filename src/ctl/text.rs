@@ -166,6 +166,11 @@ pub(super) fn expand_shorthands(message: &MessageDescriptor, document: &mut Valu
             (Kind::Enum(_) | Kind::Fixed64, Value::String(text)) => {
                 *value = parse(kind, text).with_context(|| format!("`{name}`"))?;
             }
+            (Kind::Fixed64, Value::Number(number)) => {
+                if let Some(nanos) = number.as_u64() {
+                    validate_unix_nanos(nanos).with_context(|| format!("`{name}`"))?;
+                }
+            }
             (Kind::String, Value::String(text)) if is_overrides_map(field) => {
                 *value = scalar::normalize_override(name, text).into();
             }
@@ -254,8 +259,18 @@ fn validate_number(text: &str) -> Result<&str> {
     Ok(text)
 }
 
+/// Rejects a number that looks like Unix seconds, milliseconds or microseconds.
+fn validate_unix_nanos(nanos: u64) -> Result<()> {
+    ensure!(
+        !(1_000_000_000..10_000_000_000_000_000).contains(&nanos),
+        "{nanos} would be read as Unix nanoseconds, which is a time in 1970; write a time such as `2026-01-31T00:00:00Z`"
+    );
+    Ok(())
+}
+
 fn parse_time(text: &str) -> Result<Value> {
     if let Ok(nanos) = text.parse::<u64>() {
+        validate_unix_nanos(nanos)?;
         return Ok(Value::from(nanos));
     }
     let time = DateTime::parse_from_rfc3339(text).with_context(|| {
@@ -330,14 +345,18 @@ mod tests {
 
     #[test]
     fn times_are_read_as_people_and_as_programs_write_them() {
-        let both = ["1970-01-01T00:00:01.5Z", "1500000000"];
+        let both = ["2023-11-14T22:13:20.5Z", "1700000000500000000"];
         for text in both {
             assert_eq!(
                 parse(&Kind::Fixed64, text).unwrap(),
-                Value::from(1_500_000_000_u64)
+                Value::from(1_700_000_000_500_000_000_u64)
             );
         }
         assert_eq!(format_time(1_500_000_000), "1970-01-01T00:00:01.500Z");
+        for other_unit in ["1700000000", "1700000000000", "1700000000000000"] {
+            let error = parse(&Kind::Fixed64, other_unit).unwrap_err().to_string();
+            assert!(error.contains("a time in 1970"), "{error}");
+        }
         assert!(parse(&Kind::Fixed64, "yesterday").is_err());
         assert!(parse(&Kind::Uint64, "many").is_err());
         assert!(parse(&Kind::Int64, "2.50").is_err());

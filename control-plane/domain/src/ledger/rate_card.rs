@@ -143,11 +143,8 @@ impl BillingTerms {
         {
             return Err(LedgerError::SinceOutsidePeriod(from));
         }
-        if self
-            .since
-            .zip(self.until)
-            .is_some_and(|(since, until)| until < since)
-        {
+        let start = self.since.unwrap_or_else(|| from.start());
+        if self.until.is_some_and(|until| until < start) {
             return Err(LedgerError::UntilBeforeSince);
         }
         check_address("terms.recipient", &self.recipient)?;

@@ -119,7 +119,9 @@ rejections! {
     TaxTooHigh(u32) => Invalid.into_field_details("tax_ppm", "TAX_TOO_HIGH"),
     #[error("`since` must be within `{0}`, the first billing period of the terms")]
     SinceOutsidePeriod(BillingPeriod) => Invalid.into_field_details("since", "TERMS_SINCE_OUTSIDE_PERIOD"),
-    #[error("the billed service period would end before it starts; correct `since` or `until`")]
+    #[error(
+        "the terms would end before they start; correct `from`, `since` or `until` (a time given as a number counts nanoseconds)"
+    )]
     UntilBeforeSince => Invalid.into_field_details("until", "TERMS_UNTIL_BEFORE_SINCE"),
     #[error(
         "this change would affect the final invoice `{invoice}` of tenant `{tenant}` for `{period}`; void \

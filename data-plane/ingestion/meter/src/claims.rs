@@ -210,13 +210,11 @@ impl Meter {
     }
 
     pub(crate) async fn claim_periodically(&self) -> Infallible {
-        let Some(claims) = self.0.claims.get() else {
-            return std::future::pending().await;
-        };
-        loop {
+        while let Some(claims) = self.0.claims.get() {
             let _either_way = timeout(CLAIM_EVERY, claims.half_full.notified()).await;
             self.claim_or_warn().await;
         }
+        std::future::pending().await
     }
 
     pub(crate) async fn claim_or_warn(&self) {

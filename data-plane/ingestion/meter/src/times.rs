@@ -4,16 +4,16 @@
 //! The times are saved beside the counts, whose format release 0.3.0 must be able to read. Counts without times, such
 //! as those that it saved, are reported for their whole day.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::control::v1::UsageRange;
 
 use crate::MeterState;
-use crate::usage::{DAY, UsageByDay, UsageKey};
+use crate::usage::{DAY, Dimension, UsageByDay, UsageKey};
 
-/// The times of a tenant's first and last use.
+/// The times of a tenant's first and last use of one dimension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UsageTime {
     first: UnixNano,
@@ -32,8 +32,12 @@ impl UsageTime {
     }
 }
 
+/// One tenant's times of use, by the name of the dimension. They are separate so that a query does not change the time
+/// at which spans are billed.
+pub(crate) type DimensionTimes = BTreeMap<String, UsageTime>;
+
 /// Times of use by tenant.
-pub(crate) type UsageTimes = BTreeMap<String, UsageTime>;
+pub(crate) type UsageTimes = BTreeMap<String, DimensionTimes>;
 
 impl MeterState {
     /// Adds usage to the next report. Returns `false` if it is discarded, because there are too many unknown tenants.
@@ -45,21 +49,30 @@ impl MeterState {
         used: impl IntoIterator<Item = (UsageKey, u64)>,
     ) -> bool {
         let is_first = !self.next.contains_tenant(tenant.as_str());
+        let mut dimensions = BTreeSet::new();
+        let used = used.into_iter().inspect(|(key, quantity)| {
+            if *quantity > 0 {
+                dimensions.insert(key.dimension);
+            }
+        });
         let is_kept = self.next.add(tenant, is_known, at, used);
+
         let time = UsageTime {
             first: at,
             last: at,
         };
-        self.add_time(tenant.as_str(), is_first, time);
+        self.add_times(tenant.as_str(), is_first, same_time_for(dimensions, time));
         is_kept
     }
 
-    /// Records the time of usage that was just added to the next report. `is_first` says whether the tenant had none.
-    fn add_time(&mut self, tenant: &str, is_first: bool, time: UsageTime) {
+    /// Records the times of usage that was just added to the next report. `is_first` says whether the tenant had none.
+    fn add_times(&mut self, tenant: &str, is_first: bool, times: DimensionTimes) {
         if let Some(known) = self.next_times.get_mut(tenant) {
-            known.include(time);
+            for (dimension, time) in times {
+                known.entry(dimension).or_insert(time).include(time);
+            }
         } else if is_first && self.next.contains_tenant(tenant) {
-            self.next_times.insert(tenant.to_owned(), time);
+            self.next_times.insert(tenant.to_owned(), times);
         }
     }
 
@@ -68,9 +81,9 @@ impl MeterState {
         self.reported = self.next.take_due_for_report(report);
 
         self.reported_times.clear();
-        self.next_times.retain(|tenant, time| {
+        self.next_times.retain(|tenant, times| {
             if self.reported.contains_tenant(tenant) {
-                self.reported_times.insert(tenant.clone(), *time);
+                self.reported_times.insert(tenant.clone(), times.clone());
             }
             self.next.contains_tenant(tenant)
         });
@@ -80,7 +93,8 @@ impl MeterState {
     pub(crate) fn next_report_batch(&self, now: UnixNano) -> (Vec<String>, Vec<UsageRange>) {
         let (tenants, mut ranges) = self.reported.next_report_batch();
         for range in &mut ranges {
-            let time = self.reported_times.get(&range.tenant);
+            let times = self.reported_times.get(&range.tenant);
+            let time = times.and_then(|times| times.get(&range.dimension));
             let time = time.copied().unwrap_or(UsageTime::UNKNOWN);
 
             let midnight = UnixNano(range.used_at);
@@ -96,19 +110,30 @@ impl MeterState {
         &mut self,
         tenant: &str,
         days: UsageByDay,
-        time: Option<UsageTime>,
+        times: Option<DimensionTimes>,
         now: UnixNano,
     ) {
         let is_first = !self.next.contains_tenant(tenant);
         self.next.requeue(tenant, days, now);
-        self.add_time(tenant, is_first, time.unwrap_or(UsageTime::UNKNOWN));
+        let times = times.unwrap_or_else(|| same_time_for(Dimension::ALL, UsageTime::UNKNOWN));
+        self.add_times(tenant, is_first, times);
     }
+}
+
+/// Assigns `time` to each of the `dimensions`.
+fn same_time_for(
+    dimensions: impl IntoIterator<Item = Dimension>,
+    time: UsageTime,
+) -> DimensionTimes {
+    dimensions
+        .into_iter()
+        .map(|dimension| (dimension.name().to_owned(), time))
+        .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Dimension;
 
     fn add(state: &mut MeterState, seconds: u64) {
         let used = [(Dimension::ReceivedSpans.into(), 1)];
@@ -138,6 +163,20 @@ mod tests {
 
         add(&mut state, DAY + 30);
         assert_eq!(report(&mut state), [(DAY + 30, DAY + 30)]);
+    }
+
+    #[test]
+    fn a_query_does_not_change_the_time_of_earlier_spans() {
+        let mut state = MeterState::default();
+        add(&mut state, 10);
+
+        let used = [
+            (Dimension::ReceivedSpans.into(), 0),
+            (Dimension::QueriedBytes.into(), 1),
+        ];
+        let tenant = TenantId::new("a").unwrap();
+        assert!(state.add(&tenant, true, UnixNano::from_secs(50), used));
+        assert_eq!(report(&mut state), [(10, 10), (50, 50)]);
     }
 
     #[test]

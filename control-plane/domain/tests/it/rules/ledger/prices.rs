@@ -206,6 +206,11 @@ fn terms_that_make_no_sense_are_refused() {
         ..agreed()
     };
     office.refused(terms("2026-12", backwards), "TERMS_UNTIL_BEFORE_SINCE");
+    let in_seconds = BillingTerms {
+        until: Some(UnixNano(1_800_000_000)),
+        ..agreed()
+    };
+    office.refused(terms("2026-12", in_seconds), "TERMS_UNTIL_BEFORE_SINCE");
     let nameless = BillingTerms {
         card: CardName::new("none").unwrap(),
         ..agreed()
