@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 use self::log::{Claim, ClaimLog};
 use crate::recent::billing_scope;
+use crate::times::UseTime;
 use crate::usage::UsageKey;
 use crate::{Dimension, Meter, MeterState};
 
@@ -68,7 +69,7 @@ struct UnclaimedRecords {
 pub(crate) struct CountedRecord {
     tenant: TenantId,
     is_known: bool,
-    received: UnixNano,
+    received: UseTime,
     used: Vec<(UsageKey, u64)>,
     /// Identifies the scope of the fingerprints in `spans`.
     scope: u64,
@@ -104,7 +105,7 @@ impl CountedRecord {
         Self {
             tenant: record.tenant.clone(),
             is_known: view.tenants.contains_key(&record.tenant),
-            received: record.received,
+            received: UseTime::new(record.received, &record.tenant, view),
             used: used.into_iter().filter(|(_, it)| *it > 0).collect(),
             scope: fingerprinter.scope_id(),
             spans: spans.map(count_span).collect(),
@@ -138,7 +139,7 @@ impl CountedRecord {
             };
             (key.clone(), own)
         });
-        counts.add(&self.tenant, self.is_known, self.received, used)
+        counts.add(&self.tenant, self.is_known, &self.received, used)
     }
 }
 
@@ -265,7 +266,7 @@ fn claim_of(journal: Uuid, records: &[Arc<CountedRecord>]) -> Claim {
     let mut claim = Claim::new(journal);
     for record in records {
         let spans = record.spans.iter().map(|it| (it.shard, it.fingerprint));
-        claim.add(record.scope, record.received, spans);
+        claim.add(record.scope, record.received.at, spans);
     }
     claim
 }

@@ -20,6 +20,7 @@ mod costs;
 mod recent;
 mod report;
 mod saved_repeats;
+mod slices;
 mod times;
 mod usage;
 
@@ -49,7 +50,7 @@ pub use usage::Dimension;
 use claims::{Claims, CountedRecord};
 use costs::CostAttribution;
 use saved_repeats::SavedRepeats;
-use times::UsageTimes;
+use times::{UsageTimes, UseTime};
 use usage::{Usage, UsageKey};
 
 /// How long the meter remembers the last record that a sampler copied from a log. Within this time, a copy of an
@@ -437,8 +438,9 @@ impl Meter {
 
     fn add_usage(&self, tenant: &TenantId, view: &View, at: UnixNano, used: (UsageKey, u64)) {
         let is_known = view.tenants.contains_key(tenant);
+        let time = UseTime::new(at, tenant, view);
         let mut counts = self.0.counts.lock();
-        if !counts.add(tenant, is_known, at, [used]) {
+        if !counts.add(tenant, is_known, &time, [used]) {
             self.0.metrics.unkept.inc();
         }
     }

@@ -10,6 +10,7 @@ use takt_model::{TenantId, UnixNano, named};
 use takt_wire::takt::control::v1::UsageRange;
 
 use crate::costs::OVERFLOW;
+use crate::slices::MAX_SLICES;
 
 /// Seconds in a day. Days and billing months both use UTC, so no day spans two months.
 pub(crate) const DAY: u64 = 86_400;
@@ -158,6 +159,20 @@ impl Usage {
         true
     }
 
+    /// Returns the quantity of a dimension that a tenant has used on a day.
+    pub(crate) fn quantity(&self, tenant: &str, day: u64, dimension: &str) -> u64 {
+        let counters = self.0.get(tenant).and_then(|days| days.get(&day));
+        let counters = counters.into_iter().flatten();
+        let counters = counters.filter(|(key, _)| key.dimension.name() == dimension);
+        counters.fold(0, |sum, (_, quantity)| sum.saturating_add(*quantity))
+    }
+
+    pub(crate) fn contains_day(&self, tenant: &str, day: u64) -> bool {
+        self.0
+            .get(tenant)
+            .is_some_and(|days| days.contains_key(&day))
+    }
+
     pub(crate) fn contains_tenant(&self, tenant: &str) -> bool {
         self.0.contains_key(tenant)
     }
@@ -259,9 +274,11 @@ fn estimated_raft_log_bytes(day: &DayUsage) -> usize {
     day.keys().map(UsageKey::estimated_raft_log_bytes).sum()
 }
 
-/// Returns how much of a request's limit, [`MAX_RANGES`], a day's usage takes: one per counter, plus one per kilobyte.
+/// Returns how much of a request's limit, [`MAX_RANGES`], a day's usage takes: one per counter, plus one per kilobyte,
+/// plus one for each slice at which a dimension's ranges may be divided.
 fn request_quota_cost(day: &DayUsage) -> usize {
-    day.len() + estimated_raft_log_bytes(day) / 1024
+    let dimensions = day.len().min(Dimension::ALL.len());
+    day.len() + dimensions * MAX_SLICES + estimated_raft_log_bytes(day) / 1024
 }
 
 fn to_usage_ranges(tenant: &str, days: &UsageByDay) -> Vec<UsageRange> {

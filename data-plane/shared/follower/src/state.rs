@@ -111,6 +111,9 @@ impl ViewState {
                 );
             }
             self.view.sampling.apply_row(&key, change.row.as_ref())?;
+            if key.resource == i32::from(Resource::Account) {
+                self.update_service_boundaries(&key.tenant, change.row.as_ref());
+            }
             if key.resource == i32::from(Resource::Job)
                 && let Some(row) = &change.row
                 && let Some(Row::Job(job)) = decode_row(row)?
@@ -166,6 +169,24 @@ impl ViewState {
                 ..wire::SubscribeResponse::default()
             })
         })
+    }
+
+    /// Reads the times at which a tenant's terms start or end from the row of its account.
+    fn update_service_boundaries(&mut self, tenant: &str, row: Option<&Bytes>) {
+        let terms = match row.map(decode_row) {
+            Some(Ok(Some(Row::Account(account)))) => account.terms,
+            _ => Vec::new(),
+        };
+        let terms = terms.into_iter().filter_map(|dated| dated.terms);
+        let times = terms.flat_map(|terms| [terms.since, terms.until]).flatten();
+        let times: Vec<UnixNano> = times.map(UnixNano).collect();
+
+        let boundaries = &mut self.view.service_boundaries;
+        if times.is_empty() {
+            boundaries.remove(tenant);
+        } else {
+            boundaries.insert(tenant.to_owned(), times);
+        }
     }
 
     /// Recomputes a tenant's entry in the view from its tenant resource and limit overrides, or removes the entry.

@@ -56,6 +56,8 @@ pub struct View {
     pub redacted_at: UnixNano,
     pub defaults: Arc<Limits>,
     pub tenants: Map<TenantId, Tenant>,
+    /// The times at which a tenant's billing terms start or end in mid-month, by tenant ID.
+    pub service_boundaries: Map<String, Vec<UnixNano>>,
     pub access: AccessIndex,
     pub sampling: SamplingPolicies,
     /// Number of processes in the cluster that run a distributor and are not draining.

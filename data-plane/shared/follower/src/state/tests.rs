@@ -360,6 +360,31 @@ fn an_unreadable_row_does_not_hold_back_other_changes() {
 }
 
 #[test]
+fn the_view_has_the_start_and_end_of_a_tenants_terms() {
+    let terms = takt_wire::takt::control::log::v1::Terms {
+        since: Some(10),
+        until: Some(20),
+        ..Default::default()
+    };
+    let account = admin::Account {
+        terms: vec![admin::DatedTerms {
+            terms: Some(terms),
+            ..admin::DatedTerms::default()
+        }],
+        ..admin::Account::default()
+    };
+    let mut state = held();
+    let set = change(Resource::Account, "a", Some(row(Row::Account(account))));
+    state.apply(update(1, vec![set])).unwrap();
+    let boundaries = state.view.service_boundaries.get("a").unwrap();
+    assert_eq!(*boundaries, [UnixNano(10), UnixNano(20)]);
+
+    let removed = change(Resource::Account, "a", None);
+    state.apply(update(2, vec![removed])).unwrap();
+    assert!(state.view.service_boundaries.is_empty());
+}
+
+#[test]
 fn unreadable_overrides_suspend_retention() {
     let mut state = held();
     let unreadable = change(Resource::Overrides, "a", Some(Bytes::from_static(b"\xff")));
