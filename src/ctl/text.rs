@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use chrono::{DateTime, SecondsFormat, Utc};
+use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat, Utc};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
 use takt_domain::ledger::Currency;
@@ -273,9 +273,16 @@ fn parse_time(text: &str) -> Result<Value> {
         validate_unix_nanos(nanos)?;
         return Ok(Value::from(nanos));
     }
-    let time = DateTime::parse_from_rfc3339(text).with_context(|| {
-        format!("`{text}` is neither a time such as `2026-01-31T00:00:00Z` nor Unix nanoseconds")
-    })?;
+    let time = match NaiveDate::parse_from_str(text, "%Y-%m-%d") {
+        Ok(date) => date.and_time(NaiveTime::MIN).and_utc(),
+        Err(_) => DateTime::parse_from_rfc3339(text)
+            .with_context(|| {
+                format!(
+                    "`{text}` is neither a time such as `2026-01-31T00:00:00Z` nor Unix nanoseconds"
+                )
+            })?
+            .to_utc(),
+    };
     let nanos = time
         .timestamp_nanos_opt()
         .and_then(|nanos| u64::try_from(nanos).ok());
@@ -341,6 +348,13 @@ mod tests {
             let error = format!("{:#}", spelled(invalid.into()).unwrap_err());
             assert!(error.contains("from 0% to 100%"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_date_means_midnight_utc() {
+        let midnight = parse(&Kind::Fixed64, "2027-01-05T00:00:00Z").unwrap();
+        assert_eq!(parse(&Kind::Fixed64, "2027-01-05").unwrap(), midnight);
+        assert!(parse(&Kind::Fixed64, "2027-02-30").is_err());
     }
 
     #[test]
