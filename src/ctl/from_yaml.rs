@@ -237,6 +237,17 @@ mod tests {
     }
 
     #[test]
+    fn a_decimal_with_an_exponent_is_not_read_as_millionths() {
+        let commitment = |amount: &str| request("CreateCommitment", &format!("amount: {amount}"));
+        for amount in ["1.0e6", "1.5E6", "1.0e+6"] {
+            let error = commitment(amount).unwrap_err();
+            assert!(error.contains("is ambiguous"), "{error}");
+        }
+        let from_helm = commitment("2.5e+07").unwrap();
+        assert_eq!(from_helm, commitment("25000000").unwrap());
+    }
+
+    #[test]
     fn the_field_decides_the_type_of_a_value() {
         let text = "
 tenant: 007

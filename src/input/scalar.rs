@@ -16,13 +16,23 @@ pub(crate) fn parse_boolean(text: &str) -> Option<bool> {
 pub(crate) fn number_or_text(text: &str) -> Value {
     let digits = text.strip_prefix('-');
     // `5.0` stays a float, because an amount of money needs the distinction.
-    let integer = parse_whole_number(digits.unwrap_or(text)).filter(|_| !text.ends_with(".0"));
+    let integer = parse_whole_number(digits.unwrap_or(text)).filter(|_| !is_written_as_float(text));
     let number = match integer {
         Some(integer) if digits.is_some() => 0_i64.checked_sub_unsigned(integer).map(Number::from),
         Some(integer) => Some(Number::from(integer)),
         None => text.parse().ok().and_then(Number::from_f64),
     };
     number.map_or_else(|| text.into(), Value::Number)
+}
+
+/// Whether a whole number is written as a float, like `5.0` or `1.5e6`. The form `1.5e+06` does not count, because Go
+/// programs such as Helm write large integers that way.
+fn is_written_as_float(text: &str) -> bool {
+    let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else {
+        return text.ends_with(".0");
+    };
+    let is_from_go = exponent.starts_with('+') && !mantissa.ends_with('0');
+    mantissa.contains('.') && !is_from_go
 }
 
 /// Rewrites the value of the override (tenant limit) `name` in the form that the admin API accepts: sizes and counts in
