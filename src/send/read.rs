@@ -66,6 +66,11 @@ impl From<Vec<ResourceSpans>> for FileChunk {
     }
 }
 
+/// The error for a file that has nothing but white space.
+#[derive(Debug, thiserror::Error)]
+#[error("the file is empty")]
+pub(super) struct EmptyFile;
+
 /// An iterator over the parts of a file, in order.
 pub(super) type FileChunks = Box<dyn Iterator<Item = anyhow::Result<FileChunk>> + Send>;
 
@@ -95,6 +100,9 @@ fn open_chunks(
     let mut start = Vec::new();
     (&mut file).take(START_BYTES).read_to_end(&mut start)?;
     let (text, is_utf16) = (encoding::decode_lossy(&start), encoding::is_utf16(&start));
+    if text.trim().is_empty() && file.fill_buf()?.is_empty() {
+        return Err(EmptyFile.into());
+    }
     let format = match format {
         Some(format) => format,
         None => detect_format(&start, &text)?,
@@ -177,7 +185,6 @@ fn detect_format(start: &[u8], text: &str) -> anyhow::Result<TraceFileFormat> {
     if is_binary && matches!(start, [0x0a, ..] | [_, _, _, _, 0x0a, ..]) {
         return Ok(TraceFileFormat::OtlpProto);
     }
-    ensure!(!text.trim().is_empty(), "the file is empty");
     ensure!(
         !has_container_key(text, "trace", '{') && !has_container_key(text, "traces", '['),
         "the file has no spans; it looks like the response to a query that found nothing"

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use takt_kit::{Clock as _, SystemClock};
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::Args;
 use super::batch::SpanBatcher;
 use super::client::{OtlpClient, SendOutcome};
-use super::read::{self, SkippedSpans};
+use super::read::{self, EmptyFile, FileChunks, SkippedSpans};
 use super::rewrite::{SpanRewrite, random_salt, spans};
 
 /// Totals of a replay.
@@ -151,6 +151,7 @@ async fn next_request(requests: &Mutex<mpsc::Receiver<EncodedRequest>>) -> Optio
 #[derive(Debug, Default)]
 struct FileReadStats {
     files: u64,
+    empty_files: u64,
     traces: HashSet<Vec<u8>>,
     skipped: SkippedSpans,
 }
@@ -176,6 +177,7 @@ fn enqueue_all_files(
                 return Ok(stats);
             }
         }
+        ensure!(stats.empty_files < stats.files, "all files are empty");
     }
     Ok(stats)
 }
@@ -195,7 +197,11 @@ fn enqueue_file(
     // A span without a timestamp starts at `now`. Subtract the shift, so that the span is in the
     // present after shifting.
     let now = UnixNano(SystemClock.now().0.saturating_sub_signed(change.shift));
-    for chunk in read::open(file, args.format, now)? {
+    let Some(chunks) = open_unless_empty(args, file, now)? else {
+        stats.empty_files += 1;
+        return Ok(true);
+    };
+    for chunk in chunks {
         let chunk = chunk.with_context(|| format!("cannot read `{}`", file.display()))?;
         stats.skipped.append(file, chunk.skipped);
         let mut chunk = chunk.resources;
@@ -217,12 +223,26 @@ fn enqueue_file(
     })
 }
 
+/// Opens a file. Returns `None` if it is empty and one of several, because the Collector's file exporter leaves empty
+/// files when it rotates them.
+fn open_unless_empty(
+    args: &Args,
+    file: &std::path::Path,
+    now: UnixNano,
+) -> anyhow::Result<Option<FileChunks>> {
+    match read::open(file, args.format, now) {
+        Err(error) if error.is::<EmptyFile>() && args.files.len() > 1 => Ok(None),
+        opened => opened.map(Some),
+    }
+}
+
 /// Returns the latest end time of any span in the files, in Unix nanoseconds.
 fn latest_end_time(args: &Args) -> anyhow::Result<u64> {
     let mut last = 0;
     for file in &args.files {
         // Spans without a time must not count as the latest ones.
-        for chunk in read::open(file, args.format, UnixNano::MIN)? {
+        let chunks = open_unless_empty(args, file, UnixNano::MIN)?;
+        for chunk in chunks.into_iter().flatten() {
             let chunk = chunk.with_context(|| format!("cannot read `{}`", file.display()))?;
             let ends = spans(&chunk.resources).map(|span| span.end_time_unix_nano);
             last = last.max(ends.max().unwrap_or_default());

@@ -75,3 +75,23 @@ async fn a_zipkin_trace_without_timestamps_starts_now() {
         assert_eq!(now.contains(&sent[1].start_time_unix_nano), end_now);
     }
 }
+
+#[tokio::test]
+async fn an_empty_file_is_skipped_unless_all_are_empty() {
+    let (endpoint, (_dir, empty)) = (Endpoint::default(), written("rotated", b""));
+    let url = endpoint.http().await;
+    let both = replay_of(&["otlp.json", "otlp.json"], &url);
+    let expected = replay(both.clone(), |_| {}).await.unwrap().spans;
+
+    for now in [false, true] {
+        let mut args = both.clone();
+        args.files.insert(1, empty.clone());
+        args.now = now;
+        assert_eq!(replay(args, |_| {}).await.unwrap().spans, expected);
+    }
+
+    let mut args = both;
+    args.files = vec![empty.clone(), empty];
+    let error = replay(args, |_| {}).await.unwrap_err();
+    assert_eq!(error.to_string(), "all files are empty");
+}
