@@ -25,7 +25,7 @@ use crate::failing_rules;
 use crate::group::RuleGroupState;
 use crate::metrics::Metrics;
 use crate::reload::{is_same_rule, reload_groups};
-use crate::sampling_wait::SamplingStatus;
+use crate::sampling_wait::{STARTUP_GRACE, SamplingStatus};
 use crate::schedule::GroupSchedule;
 use crate::settings::Settings;
 use crate::state_store::{RuleGroupKey, RuleStateStore};
@@ -159,13 +159,15 @@ impl<E: QueryEvaluator> Ruler<E> {
     /// future resolves no alerts.
     pub async fn run(&self) -> Infallible {
         let (mut term, mut running) = (ActiveRuler::begin(&self.context), FuturesUnordered::new());
+        let began = tokio::time::Instant::now();
         loop {
+            let is_starting = began.elapsed() < STARTUP_GRACE;
             let now = self.context.now();
             term.last_round = now;
             term.reload_rules_from_view(now);
             term.handle_clock_rollback(now);
             for (key, timing, at) in term.start_due_groups(now) {
-                running.push(self.evaluate(key, timing, at));
+                running.push(self.evaluate(key, timing, at, is_starting));
             }
             term.resend_overdue_group_alerts(now);
             term.report_failing_rules();
@@ -184,9 +186,10 @@ impl<E: QueryEvaluator> Ruler<E> {
         key: RuleGroupKey,
         timing: GroupSchedule,
         at: UnixNano,
+        is_starting: bool,
     ) -> (RuleGroupKey, SamplingStatus) {
         let evaluation = async {
-            let sampling = self.context.wait_for_sampling(&key, at).await;
+            let sampling = self.context.wait_for_sampling(&key, at, is_starting).await;
             if sampling == SamplingStatus::Done {
                 self.context.evaluate_group(&key, timing, at).await;
             }

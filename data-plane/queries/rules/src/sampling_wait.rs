@@ -15,6 +15,8 @@ use crate::state_store::RuleGroupKey;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum time between two such checks. A change of the group waits for the pause to end.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// How long after a ruler's start a stall is not reported, because the samplers may be starting too.
+pub(crate) const STARTUP_GRACE: Duration = Duration::from_secs(30);
 
 /// The state of tail sampling for the spans that one evaluation needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,11 +31,13 @@ pub(crate) enum SamplingStatus {
 
 impl<E: QueryEvaluator> EvaluationContext<E> {
     /// Checks whether the group `key` can be evaluated for the time `at`. If not, pauses until the
-    /// next check is worthwhile. A stall becomes the error of the group's rules.
+    /// next check is worthwhile. Unless the ruler `is_starting`, a stall becomes the error of the
+    /// group's rules.
     pub(crate) async fn wait_for_sampling(
         &self,
         key: &RuleGroupKey,
         at: UnixNano,
+        is_starting: bool,
     ) -> SamplingStatus {
         if !self.deps.evaluator.is_sampled(&key.0) {
             return SamplingStatus::Done;
@@ -45,7 +49,9 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
                 SamplingStatus::Waiting
             }
             Err(failure) => {
-                self.report_stall(key, at, &failure);
+                if !is_starting {
+                    self.report_stall(key, at, &failure);
+                }
                 sleep(MAX_PAUSE).await;
                 SamplingStatus::Stalled
             }

@@ -61,6 +61,19 @@ async fn a_stalled_sampler_shows_as_a_failure_and_its_windows_are_evaluated_afte
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_sampler_that_starts_after_the_ruler_is_no_failure() {
+    let world = start_sampled(ALERT, 0..0, 0);
+    world.told.set_sampler_stalled(true);
+    world.pass_to(21).await;
+    assert_eq!(world.errors(), [None]);
+    assert_eq!(world.problems.local_problems(), []);
+
+    world.told.set_sampler_stalled(false);
+    world.pass_to(29).await;
+    assert_eq!(world.asked(), [10, 20]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_alert_keeps_firing_through_a_long_stall_whose_oldest_windows_are_skipped() {
     let mut world = start_sampled(ALERT, 0..15, 0);
     world.pass_to(11).await;
