@@ -343,7 +343,9 @@ impl Decoder {
             }
         }
         if !span_type.is_empty() {
-            let code = self.strings.intern(&mut columns.span_types, span_type);
+            let code = self
+                .strings
+                .intern_span_type(&mut columns.span_types, span_type);
             columns.span_type.push(row, code);
         }
         if let (Some(seen), Some(digest)) = (&mut self.seen, digest) {

@@ -5,12 +5,17 @@ use crate::walk::{AnyValue, parse_key_value, repeated_field};
 /// The attribute in which the decoder lists the truncated keys of a span, resource or scope.
 pub const TRUNCATED_ATTRIBUTES: &str = "takt.truncated_attributes";
 
+/// The key under which a truncated span type is reported.
+pub(crate) const SPAN_TYPE_KEY: &str = "span:type";
+
 /// Maximum length of a key in [`TRUNCATED_ATTRIBUTES`], in a warning or in a metric label.
 pub const MAX_REPORTED_KEY_BYTES: usize = 128;
 
 /// Describes where an OTLP message has its attributes, and which of its nested messages have more.
 struct AttributeLayout {
     attributes: Option<u32>,
+    /// A string field that is truncated like an attribute, and the key under which it is reported.
+    text: Option<(u32, &'static str)>,
     children: &'static [(u32, AttributeLayout)],
 }
 
@@ -21,6 +26,7 @@ const fn layout_with_attributes(
     let attributes = Some(field);
     AttributeLayout {
         attributes,
+        text: None,
         children,
     }
 }
@@ -28,13 +34,17 @@ const fn layout_with_attributes(
 const fn layout_without_attributes(children: &'static [(u32, AttributeLayout)]) -> AttributeLayout {
     AttributeLayout {
         attributes: None,
+        text: None,
         children,
     }
 }
 
 const EVENT: AttributeLayout = layout_with_attributes(3, &[]);
 const LINK: AttributeLayout = layout_with_attributes(4, &[]);
-const SPAN: AttributeLayout = layout_with_attributes(9, &[(11, EVENT), (13, LINK)]);
+const SPAN: AttributeLayout = AttributeLayout {
+    text: Some((17, SPAN_TYPE_KEY)),
+    ..layout_with_attributes(9, &[(11, EVENT), (13, LINK)])
+};
 const SCOPE: AttributeLayout = layout_with_attributes(3, &[]);
 const RESOURCE: AttributeLayout = layout_with_attributes(1, &[]);
 const SCOPE_SPANS: AttributeLayout = layout_without_attributes(&[(1, SCOPE), (2, SPAN)]);
@@ -69,6 +79,11 @@ fn visit_long_attributes(
                 found(key);
             }
         }
+    }
+    if let Some((field, key)) = message.text
+        && repeated_field(bytes, field).any(|text| text.len() > max_bytes)
+    {
+        found(key.as_bytes());
     }
     for (field, child) in message.children {
         repeated_field(bytes, *field)

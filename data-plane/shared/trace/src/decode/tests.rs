@@ -187,6 +187,25 @@ fn long_attributes_are_cut_at_a_character_boundary_and_counted() {
 }
 
 #[test]
+fn a_long_span_type_is_truncated_and_reported() {
+    let json = r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"5b8efff798038103d269b633813fc60c","spanId":"eee19b7ec3c1b174","type":"db.client"}]}]}]}"#;
+    let request = crate::encode::from_otlp_json(json.as_bytes()).unwrap();
+    let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 2);
+    let limits = DecodeLimits {
+        max_attribute_bytes,
+    };
+    let appended = Decoder::default().append(&mut columns, &request, &limits);
+    assert_eq!(appended.unwrap().truncated_attributes, 1);
+    assert!(columns.span_types.find(b"db").is_some());
+
+    let mut keys = Vec::new();
+    crate::truncation::find_long_attributes(&request, max_attribute_bytes, |key| {
+        keys.push(key.to_vec());
+    });
+    assert_eq!(keys, [b"span:type".to_vec()]);
+}
+
+#[test]
 fn truncated_keys_are_listed_on_their_span_and_found_in_the_request() {
     use crate::truncation::{TRUNCATED_ATTRIBUTES, find_long_attributes};
 

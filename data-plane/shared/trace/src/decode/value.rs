@@ -6,7 +6,7 @@ use crate::attrs::{AttrTable, KeyColumn, ValueRef};
 use crate::cost::{KEY, MemoryEstimate};
 use crate::decode::DecodeStats;
 use crate::dict::Dict;
-use crate::truncation::{MAX_REPORTED_KEY_BYTES, TRUNCATED_ATTRIBUTES};
+use crate::truncation::{MAX_REPORTED_KEY_BYTES, SPAN_TYPE_KEY, TRUNCATED_ATTRIBUTES};
 use crate::validate::{self, VALUE};
 use crate::wire::{
     Field, ProtobufError, ProtobufReader, parse_int, parse_short_key_value, parse_short_string,
@@ -128,6 +128,15 @@ impl StringDecoder {
     pub(super) fn intern(&mut self, dict: &mut Dict, bytes: &[u8]) -> u32 {
         let known = dict.find(bytes);
         known.unwrap_or_else(|| dict.intern(self.decode_untruncated(bytes).as_bytes()))
+    }
+
+    /// Interns a span's type, which is truncated like an attribute.
+    pub(super) fn intern_span_type(&mut self, dict: &mut Dict, bytes: &[u8]) -> u32 {
+        if self.is_within_limit(bytes) {
+            return self.intern(dict, bytes);
+        }
+        self.record_truncated_key(SPAN_TYPE_KEY);
+        dict.intern(self.decode_truncated(bytes).as_bytes())
     }
 
     /// Converts bytes to a string, repairing invalid UTF-8. Does not truncate.
