@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::common::v1::{
@@ -48,10 +49,18 @@ struct EncodedScopeSpans {
     untimed: Vec<UntimedSpan>,
 }
 
+fn hash_of(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}
+
 /// A span whose start time is chosen after the whole request has been read.
 struct UntimedSpan {
     trace: u128,
     duration: u64,
+    /// A hash of the IDs, the kind and the duration. Fragments of one span have the same.
+    identity: u64,
+    /// A hash of the whole span.
+    content: u64,
     /// The byte offset at which the span ends in [`EncodedScopeSpans::encoded`]. The start and end times are encoded
     /// just before this offset, and are overwritten there.
     end: usize,
@@ -114,12 +123,16 @@ impl<'a> OtlpBuilder<'a> {
                 .append_encoded_span(resource, &scoped.scope, &bytes)
                 .map(drop);
         };
+        let content = hash_of(&bytes);
         let bytes = [ASSIGNED_TIMES_MARK.to_vec(), bytes, encode_times(0, 0)].concat();
-        self.reserve_memory(size_of::<UntimedSpan>())?;
+        // The tables in `set_missing_times` need as much again.
+        self.reserve_memory(2 * size_of::<UntimedSpan>())?;
         let spans = self.append_encoded_span(resource, &scoped.scope, &bytes)?;
         spans.untimed.push(UntimedSpan {
             trace: trace_id_as_u128(&span.trace_id),
             duration,
+            identity: hash_of((&span.trace_id, &span.span_id, span.kind, duration)),
+            content,
             end: spans.encoded.len(),
         });
         Ok(())
@@ -127,11 +140,23 @@ impl<'a> OtlpBuilder<'a> {
 
     /// Sets the start and end of the spans that have no start time. `start_of` maps a trace ID, as returned by
     /// [`trace_id_as_u128`], to the start time for such spans of that trace.
+    ///
+    /// Different fragments of one span start a nanosecond apart. With equal times, all but one would be dropped as copies.
     pub(crate) fn set_missing_times(&mut self, start_of: impl Fn(u128) -> u64) {
+        let mut fragment_counts = BTreeMap::<u64, u64>::new();
+        let mut delays = BTreeMap::new();
         for (_, scopes) in self.groups.values_mut() {
             for spans in scopes.values_mut() {
                 for span in &spans.untimed {
-                    let times = encode_times(start_of(span.trace), span.duration);
+                    let delay = delays
+                        .entry((span.identity, span.content))
+                        .or_insert_with(|| {
+                            let count = fragment_counts.entry(span.identity).or_default();
+                            *count += 1;
+                            *count - 1
+                        });
+                    let start = start_of(span.trace).saturating_add(*delay);
+                    let times = encode_times(start, span.duration);
                     spans.encoded[span.end - times.len()..span.end].copy_from_slice(&times);
                 }
             }

@@ -3,6 +3,7 @@
 use takt_formats::{Format, ZipkinOptions, convert_to_otlp};
 use takt_model::UnixNano;
 use takt_trace::retries::RecentSpans;
+use takt_trace::walk::{self, SpanHeader};
 
 use super::{JAEGER, ZIPKIN, data};
 
@@ -44,4 +45,20 @@ fn the_two_sides_of_a_shared_span_do_not_repeat_each_other() {
         {"traceId":"a","id":"1","timestamp":5,"kind":"SERVER","shared":true}]"#;
     let sides = fingerprints(Format::ZipkinJson, json.as_bytes(), 10);
     assert_ne!(sides[0], sides[1]);
+}
+
+#[test]
+fn fragments_without_a_timestamp_get_different_times_but_copies_do_not() {
+    let json = br#"[{"traceId":"a","id":"1","tags":{"x":"1"}},
+        {"traceId":"a","id":"1","tags":{"y":"2"}},
+        {"traceId":"a","id":"1","tags":{"x":"1"}}]"#;
+    let options = ZipkinOptions {
+        now: UnixNano(10),
+        ..ZipkinOptions::default()
+    };
+    let converted = convert_to_otlp(Format::ZipkinJson, json, options, &mut |_| true).unwrap();
+
+    let spans = walk::resource_spans(&converted).flat_map(walk::spans);
+    let starts = spans.map(|span| SpanHeader::parse(span).unwrap().start);
+    assert_eq!(starts.collect::<Vec<_>>(), [10, 11, 10]);
 }
