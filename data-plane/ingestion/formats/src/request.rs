@@ -15,6 +15,7 @@ use prost::Message as _;
 use serde::de::{self, DeserializeOwned, Deserializer as _, SeqAccess};
 use serde_json::Value;
 use serde_json::value::RawValue;
+use takt_model::semconv;
 use takt_trace::encode::{SpanConversionError, repair_json};
 use takt_trace::retries::ASSIGNED_TIMES_MARK;
 use takt_trace::wire::{put_bytes, put_fixed64, put_message};
@@ -286,7 +287,10 @@ impl SpanWithScope {
     /// tags.
     pub(crate) fn infer_status_from_http(&mut self) {
         let attributes = &self.span.attributes;
-        let code = match find_attribute(attributes, "http.status_code") {
+        let status = semconv::HTTP_STATUS
+            .iter()
+            .find_map(|key| find_attribute(attributes, key));
+        let code = match status {
             Some(Any::IntValue(code)) => Some(*code),
             Some(Any::StringValue(code)) => code.parse().ok(),
             _ => None,

@@ -68,6 +68,16 @@ fn a_zipkin_span_fails_with_its_http_status_only_in_v1() {
 }
 
 #[test]
+fn the_http_status_is_read_in_its_current_spelling() {
+    let key = "http.response.status_code";
+    let tags = json!([[key, 500]]);
+    assert_eq!(status(jaeger("a", &json!([]), &tags)).0, ERROR);
+
+    let v1 = json!({ "binaryAnnotations": [{ "key": key, "value": "500" }] });
+    assert_eq!(status(zipkin(Format::ZipkinV1Json, v1)).0, ERROR);
+}
+
+#[test]
 fn the_status_code_tag_ignores_case() {
     for (name, expected) in [("Error", ERROR), ("Ok", OK), ("STATUS_CODE_ERROR", ERROR)] {
         let span = json!({ "tags": { "otel.status_code": name } });
