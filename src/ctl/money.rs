@@ -236,7 +236,10 @@ mod tests {
         assert!(card("EUR", 0, 0) && card("EUR", 1_000_000, 10_000));
         assert!(!card("EUR", 999_999, 0) && !card("EUR", -5, 0) && !card("EUR", 0, 9_999));
         assert!(card("JPY", 100_000_000, 1_000_000));
-        assert!(!card("JPY", 5_000_000, 0) && !card("JPY", 0, 15_000));
+        for currency in ["JPY", "IDR", "HUF", "IQD"] {
+            assert!(!card(currency, 5_000_000, 0), "{currency}");
+            assert!(!card(currency, 0, 15_000), "{currency}");
+        }
 
         let tax = |rate: Value| {
             let terms = json!({ "terms": { "tax_ppm": rate } });

@@ -8,6 +8,10 @@ pub(crate) const BUDGET_OVERRIDE: &str = "budget.amount";
 /// Millionths in a currency unit.
 pub(crate) const UNIT: i64 = 1_000_000;
 const CENT: i64 = UNIT / 100;
+/// Currencies whose unit is worth roughly a dollar or more. In all others, amounts of millions may be ordinary.
+const HIGH_VALUE_CURRENCIES: [&str; 12] = [
+    "AUD", "BHD", "CAD", "CHF", "EUR", "GBP", "JOD", "KWD", "NZD", "OMR", "SGD", "USD",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BillingValueKind {
@@ -61,14 +65,14 @@ impl BillingValueKind {
     ///
     /// # Errors
     /// Fails for a price that would be less than a cent, and for another amount that would be less than 100 cents. A
-    /// currency without cents, such as the yen, has larger numbers, so its unit takes the place of the cent.
+    /// currency of lower value, such as the yen or the rupiah, has larger numbers, so its unit takes the place of the
+    /// cent.
     pub(crate) fn check_unambiguous(self, text: &str, currency: Option<Currency>) -> Result<()> {
         let Ok(number) = text.parse::<i64>() else {
             return Ok(());
         };
-        let coin = currency
-            .map_or(CENT, Currency::micros_per_minor_unit)
-            .max(CENT);
+        let is_high_value = currency.is_none_or(|it| HIGH_VALUE_CURRENCIES.contains(&it.as_str()));
+        let coin = if is_high_value { CENT } else { UNIT };
         let max = match self {
             Self::Money => 100 * coin - 1,
             Self::UnitPrice => coin - 1,
