@@ -16,7 +16,7 @@ use object_store::path::Path;
 use parking_lot::Mutex;
 use takt_follower::View;
 use takt_journal::Record;
-use takt_model::{TenantId, TraceId, UnixNano};
+use takt_model::{TenantId, TraceId};
 use takt_policy::shards::virtual_shard_of_trace;
 use takt_trace::retries::Fingerprinter;
 use takt_trace::walk::{self, SpanHeader, pad_id};
