@@ -1,7 +1,8 @@
 """Checks quantiles on the traffic of a company against exact ones, and measures their CPU time.
 
-Each query runs from rollups, if they can answer it, and by scan. "First" is the first query of a
-new process, and "again" repeats it with the result caches off. Runs on Linux.
+Each query runs by scan, and as written. It then uses rollups if the store has them for its step,
+which by default is true only for hours. "First" is the first query of a new process, and "again"
+repeats it with the result caches off. Runs on Linux.
 
 --dir keeps the data, as for `company.py`. The exit status is 1 if a quantile is missing or off by
 more than 2.5%, or if a query takes more than 1.5 times the CPU time of --before.
@@ -79,6 +80,14 @@ QUERIES = [
         "true",
         "quantile_over_time(duration, .99) by (resource.service.name)",
         "180",
+        lambda span: (span.service,),
+    ),
+    Quantiles("all spans by hour", "true", "quantile_over_time(duration, .5, .99)", "3600", lambda _: ()),
+    Quantiles(
+        "services by hour",
+        "true",
+        "quantile_over_time(duration, .99) by (resource.service.name)",
+        "3600",
         lambda span: (span.service,),
     ),
     Quantiles(
@@ -169,7 +178,7 @@ def run(arguments: argparse.Namespace, report: Report) -> None:
         values = sorted_values(query, spans, corpus)
         filters = {"scan": f"{query.filter} && span.absent = nil"}
         if "(duration" in query.function:
-            filters["rollups"] = query.filter
+            filters["as written"] = query.filter
 
         for source, span_filter in filters.items():
             traceql = f"{{ {span_filter} }} | {query.function}"
@@ -181,7 +190,7 @@ def run(arguments: argparse.Namespace, report: Report) -> None:
             error = report.at_most(f"{name}: error", largest_error(body, values, end), MAX_ERROR, "{:.2%}".format)
             first = compare(report, f"{name}: first", [it.first.cpu_seconds for it in costs])
             again = compare(report, f"{name}: again", [it.repeated.cpu_seconds for it in costs])
-            print(f"{name:32} error {error}; first {first}; again {again}", flush=True)
+            print(f"{name:36} error {error}; first {first}; again {again}", flush=True)
 
 
 def main() -> int:

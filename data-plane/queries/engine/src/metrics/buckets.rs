@@ -23,6 +23,9 @@ pub(super) enum BucketLayout {
     FineNumbers,
 }
 
+/// Stands for the bucket of a row that has no value to count.
+pub(super) const NO_BUCKET: u32 = u32::MAX;
+
 const MANTISSA_BITS: u32 = f64::MANTISSA_DIGITS - 1;
 /// Number of bits of a float's mantissa that [`BucketLayout::FineNumbers`] rounds away.
 const ROUNDED_BITS: u32 = MANTISSA_BITS - 5;
@@ -74,6 +77,25 @@ impl BucketLayout {
             }
             FieldValue::Float(number) => self.bucket_of_float(number),
             _ => None,
+        }
+    }
+
+    /// Appends the bucket of each span duration, or [`NO_BUCKET`]. Each common layout has its own
+    /// loop, because a choice for each row costs as much as finding its bucket.
+    pub(super) fn push_duration_buckets(
+        self,
+        durations: impl Iterator<Item = u64>,
+        buckets: &mut Vec<u32>,
+    ) {
+        match self {
+            Self::FineDurations => buckets.extend(durations.map(fine_bucket_index).map(u32::from)),
+            Self::DurationPowers => {
+                buckets.extend(durations.map(|nanos| log2_bucket(nanos.cast_signed())));
+            }
+            _ => buckets.extend(durations.map(|nanos| {
+                let bucket = self.bucket_of_integer(nanos.cast_signed());
+                bucket.unwrap_or(NO_BUCKET)
+            })),
         }
     }
 
@@ -183,6 +205,7 @@ fn from_ordered(ordered: i64) -> f64 {
 }
 
 /// Returns the base-2 logarithm of `number`, rounded up (1 to 63), or 0 for numbers below two.
+#[inline]
 fn log2_bucket(number: i64) -> u32 {
     // Use the exponent of a float, because counting leading zeros is slow if the build target lacks
     // an instruction for it. Clearing the bit below the highest set bit prevents the conversion

@@ -8,15 +8,12 @@ use takt_traceql::{Field, Intrinsic};
 
 use super::accumulate::MetricsScan;
 use super::batch::MatchedRowBatch;
-use super::buckets::BucketLayout;
+use super::buckets::{BucketLayout, NO_BUCKET};
 use super::kernel::{AggregationKernel, SpanCounter, to_step_counts};
 use super::measure::span_attribute_key;
 use super::partial::GroupStepValues;
 use super::step_values::Cells;
 use crate::EvalAborted;
-
-/// Stands for the bucket of a row that has no value to count.
-const NO_BUCKET: u32 = u32::MAX;
 
 /// Counts each span in the bucket of its value.
 pub(super) struct HistogramKernel<'a, C> {
@@ -138,10 +135,10 @@ impl<C: SpanCounter> AggregationKernel for HistogramKernel<'_, C> {
         let rows = rows.iter().map(|row| *row as usize);
         buckets.clear();
         match &self.source {
-            BucketSource::Durations(nanos) => buckets.extend(rows.map(|row| {
-                let bucket = self.layout.bucket_of_integer(nanos[row].cast_signed());
-                bucket.unwrap_or(NO_BUCKET)
-            })),
+            BucketSource::Durations(nanos) => {
+                let durations = rows.map(|row| nanos[row]);
+                self.layout.push_duration_buckets(durations, buckets);
+            }
             BucketSource::Ranked { ranks, .. } => buckets.extend(rows.map(|row| ranks[row])),
         }
     }

@@ -10,6 +10,9 @@ use super::exemplar;
 use super::sampling::SamplingStats;
 use super::sum::CompensatedSum;
 
+/// Fewer cells say too little about the steps that they cover.
+const MIN_CELLS_TO_DEFER_SORTING: usize = 16;
+
 /// The partial result of a metrics query for some spans. It is plain data, which
 /// [`crate::compute_partial_metrics`] produces.
 ///
@@ -225,12 +228,27 @@ impl GroupStepValues {
         }
     }
 
+    /// Whether many of the indexes of `other` may already be here. The histograms of different
+    /// stripes have many cells, but mostly in different steps, so sorting them early gains nothing.
+    fn may_repeat_cells_of(&self, other: &Self) -> bool {
+        let (Self::Counts(mine), Self::Counts(theirs)) = (self, other) else {
+            return true;
+        };
+        if theirs.len() < MIN_CELLS_TO_DEFER_SORTING {
+            return true;
+        }
+
+        let middle_half = theirs[theirs.len() / 4].0..=theirs[theirs.len() * 3 / 4].0;
+        let within = mine.iter().filter(|(index, _)| middle_half.contains(index));
+        within.count() >= theirs.len() / 2
+    }
+
     /// Appends the cells of `other`. The same indexes can recur many times, so duplicates are
     /// combined before the vector grows.
     fn append(&mut self, other: Self) {
         let ((length, capacity), (more, _)) = (self.len_and_capacity(), other.len_and_capacity());
         let is_full = length + more > capacity;
-        if is_full {
+        if is_full && self.may_repeat_cells_of(&other) {
             self.normalize();
         }
         match (self, other) {
