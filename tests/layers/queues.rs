@@ -192,6 +192,7 @@ const OTHER_USES: &[(&str, usize)] = &[
     ("control-plane/server/src/auth/rejected_requests.rs", 1),
     ("control-plane/views/src/recent.rs", 1),
     ("data-plane/ingestion/distributor/src/traffic.rs", 2),
+    ("data-plane/ingestion/meter/src/times.rs", 3),
     ("data-plane/sampling/sampling/src/traffic/anomaly.rs", 2),
     ("data-plane/shared/follower/src/leases.rs", 1),
     ("data-plane/shared/peers/src/partitions.rs", 1),
