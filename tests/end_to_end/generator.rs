@@ -31,6 +31,11 @@ use service_graph::{expected_graph, first_string, wait_for_graph};
 const CALLS: &str = "sum(last_over_time(traces_spanmetrics_calls_total[1h]))";
 const RESETS: &str = "sum(resets(traces_spanmetrics_calls_total[1h]))";
 
+/// Overrides with which each span counts once, as in Tempo. Some of the shop's spans are sampled.
+const UNWEIGHTED: &str = "processor: { \
+    span_metrics: { enable_tracestate_span_multiplier: false }, \
+    service_graphs: { enable_tracestate_span_multiplier: false } }";
+
 /// The generator's metrics that Tempo's alerts and dashboards use, without their common prefix.
 const TEMPO_MIXIN_METRICS: [&str; 7] = [
     "active_processors_update_failed_total",
@@ -95,7 +100,7 @@ fn with_generator_defaults(fields: &str) -> String {
 /// `prometheus`. A span waits `graph_wait` for the other span of its call. `overrides` are further
 /// fields of the generator's overrides, each with a comma before it.
 fn config(prometheus: &Prometheus, graph_wait: &str, overrides: &str) -> String {
-    let defaults = format!("processors: [span-metrics, service-graphs]{overrides}");
+    let defaults = format!("processors: [span-metrics, service-graphs], {UNWEIGHTED}{overrides}");
     format!(
         "{}
 metrics_generator:
