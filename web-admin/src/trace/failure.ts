@@ -8,7 +8,7 @@ const isClientError = (field: string) => `(${field} >= 400 && ${field} < 500 && 
 /** The RPC statuses that the service model counts as declined: gRPC's numbers, names in any style, and JSON-RPC's codes. */
 const DECLINED_CODES = [1, 3, 5, 6, 9, 11];
 const DECLINED_TEXTS =
-  "cancell?ed|invalid_?argument|bad_?request|not_?found|already_?exists|failed_?precondition|out_?of_?range|-32(700|60[02])";
+  "canceled|cancelled|invalid_?argument|bad_?request|not_?found|already_?exists|failed_?precondition|out_?of_?range|-32(700|60[02])";
 
 function isDeclined(field: string): string {
   if (!field.includes("grpc")) return `${field} =~ "(?i)${DECLINED_TEXTS}"`;

@@ -278,7 +278,7 @@ fn wrong_names_and_types_are_rejected_in_every_branch() {
             "{{ if true }}{{ $x := 1 }}{{ end }}{{ $x }}",
             "`$x` is not defined",
         ),
-        ("{{ .Lables.a }}", "the alert has no field `Lables`"),
+        ("{{ .Tags.a }}", "the alert has no field `Tags`"),
         (
             "{{ range $labels }}{{ .Value }}{{ end }}",
             "text has no field `Value`",

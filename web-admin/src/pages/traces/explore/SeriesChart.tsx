@@ -3,13 +3,7 @@ import { useCallback, useMemo, useRef, useState } from "react";
 import type { TimeSeries } from "../../../api/queryApi";
 import { fullTraceId } from "../../../trace/traceId";
 import { withFieldValues } from "../../../traceql/filter";
-import {
-  callArguments,
-  groupingFields,
-  printQuery,
-  type Query,
-  spanFilterOnly,
-} from "../../../traceql/query";
+import { callArguments, groupingFields, printQuery, type Query, spanFilterOnly } from "../../../traceql/query";
 import { isNil, toTraceQlLiteral } from "../../../traceql/values";
 import { type ChartLine, type ChartMarker, LegendLabel, LineChart } from "../../../ui/Chart";
 import { hideIncompleteSteps } from "../../../ui/incompleteSteps";
@@ -172,9 +166,7 @@ export function SeriesChart({ scope, result, metric }: { scope: SearchScope; res
         />
       </div>
       <ResultNotes
-        notes={[
-          rows.length > MAX_LINES && `The chart shows the ${MAX_LINES} largest of ${rows.length} series.`,
-        ]}
+        notes={[rows.length > MAX_LINES && `The chart shows the ${MAX_LINES} largest of ${rows.length} series.`]}
       />
       <div ref={scroller} className={page.body}>
         <VirtualTable
