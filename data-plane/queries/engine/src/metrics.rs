@@ -293,7 +293,7 @@ impl MetricsPlan {
         for field in self.fields_read() {
             columns = columns.union(crate::tag_columns(field, None));
         }
-        if self.options.extrapolate {
+        if self.uses_sampling_weights() {
             columns = columns.union(Projection::only([Column::Rest]));
         }
         columns

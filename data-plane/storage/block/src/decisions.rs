@@ -252,6 +252,19 @@ mod tests {
     }
 
     #[test]
+    fn a_meta_tells_whether_all_spans_have_the_weight_one() {
+        for (state, is_unweighted) in [
+            ("", true),
+            ("vendor=1,ot=th:0", true),
+            ("ot=th:8", false),
+            ("takt=at:1;back:1", false),
+        ] {
+            let meta = meta([(1, 1, 0, ""), (2, 1, 0, state)]);
+            assert_eq!(meta.takt.is_unweighted, is_unweighted, "{state}");
+        }
+    }
+
+    #[test]
     fn codes_grow_with_the_decisions_and_what_has_none_is_read() {
         for (traces, bytes) in [(255, 255), (256, 512), (66_000, 132_000)] {
             let state = |trace| (trace, 1, 0, format!("takt=at:1;v:{trace}"));

@@ -198,6 +198,10 @@ pub struct NativeMeta {
     /// The duration of the longest span, in nanoseconds. Absent in blocks from earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_duration: Option<u64>,
+    /// Whether every span is known to have the sample weight 1, so that a count needs no trace
+    /// states. Unset in blocks from earlier releases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unweighted: bool,
     /// The time range of *stray* traces, whose timestamps are more than a day before their arrival.
     /// It is stored separately so that one wrong clock does not stretch the block's time range over years.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]

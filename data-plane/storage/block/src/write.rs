@@ -17,6 +17,7 @@ use parquet::arrow::ArrowSchemaConverter;
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::writer::SerializedFileWriter;
 use takt_model::{BlockFormat, TimeRange, UnixNano};
+use takt_policy::trace_state::span_weight;
 use takt_trace::{Column, SpanColumns, reorder};
 
 use crate::index::column_directory::{AttributeScope, ColumnDirectory, ColumnEncoding};
@@ -348,6 +349,7 @@ impl BlockMeta {
                     .map(|(start, end)| TimeRange { start, end }),
                 future_starts: future_starts(columns),
                 max_duration: columns.duration.iter().copied().max(),
+                is_unweighted: is_unweighted(columns),
                 strays,
                 replaces: spec.replaces.clone(),
                 expires: spec.expires,
@@ -372,6 +374,13 @@ impl NativeMeta {
             self.split_hints = Some(SplitHints::from_spans(columns));
         }
     }
+}
+
+/// Whether every trace state in `columns` has the sample weight 1.
+fn is_unweighted(columns: &SpanColumns) -> bool {
+    let states = &columns.trace_states;
+    let mut codes = (0..).take(states.len());
+    codes.all(|code| span_weight(states.text(code)) == 1.0)
 }
 
 /// Reads the length of the footer from the end of a Parquet file.

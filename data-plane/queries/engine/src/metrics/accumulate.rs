@@ -101,15 +101,19 @@ fn scan(
         plan,
         field_reader: FirstValueReader::new(&plan.query.pipeline),
         rows,
-        weights: plan
-            .uses_sampling_weights()
-            .then(|| RowWeights::new(columns)),
+        weights: row_weights(columns, plan),
     };
+
+    let steps = plan.interval.step_mapper().steps();
+    let rows_within =
+        |batch: &MatchedRowBatch| batch.steps.iter().filter(|it| **it < steps).count();
+    let mut counted = 0;
     let mut outside = search.empty_bitmap();
     if output == ScanOutput::Groups {
-        let steps = plan.interval.step_mapper().steps();
         let mut find_outside = |batch: &MatchedRowBatch| {
-            if batch.steps.contains(&steps) {
+            let within = rows_within(batch);
+            counted += within;
+            if within < batch.rows.len() {
                 let rows = batch
                     .rows
                     .iter()
@@ -121,31 +125,66 @@ fn scan(
         run.fill_partial(&mut find_outside, &mut partial)?;
     } else {
         let mut examples = ExemplarCollector::new(&run)?;
+        let mut offer = |batch: &MatchedRowBatch| {
+            counted += rows_within(batch);
+            examples.offer(batch, &run);
+        };
         match output {
             ScanOutput::Exemplars => for_each_batch(&run, |batch| {
-                examples.offer(batch, &run);
+                offer(batch);
                 Ok(())
             })?,
-            _ => run.fill_partial(&mut |batch| examples.offer(batch, &run), &mut partial)?,
+            _ => run.fill_partial(&mut offer, &mut partial)?,
         }
         examples.write_to_partial(&run, &mut partial)?;
     }
-    let is_estimate = plan.sample_fraction().is_some() || plan.uses_sampling_weights();
-    if is_estimate && output != ScanOutput::Exemplars {
-        let clusters = sampling::count_matches_per_trace(&run, &mut partial.sampling)?;
-        if let (Some(weights), Some(_)) = (&mut run.weights, plan.options.bound) {
-            let heaviest = &mut partial.sampling.max_weight;
-            search.guard.for_each(candidates.iter(), |row| {
-                *heaviest = heaviest.max(weights.get(row))
-            })?;
-            weights.clusters = Some(clusters);
-            let mut variances = plan.empty_partial();
-            run.fill_partial(&mut |_| {}, &mut variances)?;
-            confidence::attach_variances(&mut partial, variances);
-        }
+
+    if output != ScanOutput::Exemplars {
+        add_sampling_stats(&mut run, &candidates, counted, &mut partial)?;
     }
     run.rows.subtract(&outside);
     Ok((partial, run.rows))
+}
+
+/// Returns the weights of the rows, or `None` if counting each row once gives the same result.
+fn row_weights<'a>(columns: &'a SpanColumns, plan: &MetricsPlan) -> Option<RowWeights<'a>> {
+    let weights = plan
+        .uses_sampling_weights()
+        .then(|| RowWeights::new(columns))?;
+    (plan.options.bound.is_some() || !weights.are_all_one()).then_some(weights)
+}
+
+/// Adds the statistics for an estimate's margin of error to `partial`. `counted` is the number of
+/// rows that the batches had within the interval, and `candidates` are all evaluated rows.
+fn add_sampling_stats(
+    run: &mut MetricsScan<'_>,
+    candidates: &Bitmap,
+    counted: usize,
+    partial: &mut PartialMetrics,
+) -> Result<(), EvalAborted> {
+    let plan = run.plan;
+    if !plan.uses_sampling_weights() && plan.sample_fraction().is_none() {
+        return Ok(());
+    }
+
+    // `compare()` does not report its batches.
+    let is_comparison = matches!(plan.query.function, MetricsFunction::Compare(_));
+    if !is_comparison && !plan.options.depends_on_unmatched_spans() {
+        return sampling::add_weight_totals(run, counted, &mut partial.sampling);
+    }
+
+    let clusters = sampling::count_matches_per_trace(run, &mut partial.sampling)?;
+    if let (Some(weights), Some(_)) = (&mut run.weights, plan.options.bound) {
+        let heaviest = &mut partial.sampling.max_weight;
+        run.evaluator.guard.for_each(candidates.iter(), |row| {
+            *heaviest = heaviest.max(weights.get(row));
+        })?;
+        weights.clusters = Some(clusters);
+        let mut variances = plan.empty_partial();
+        run.fill_partial(&mut |_| {}, &mut variances)?;
+        confidence::attach_variances(partial, variances);
+    }
+    Ok(())
 }
 
 /// State of one metrics plan's evaluation over one set of columns.

@@ -61,10 +61,7 @@ pub(super) fn for_each_batch(
             continue;
         }
         if let Some(weights) = &run.weights {
-            batch.weights.clear();
-            batch
-                .weights
-                .extend(batch.rows.iter().map(|row| weights.get(*row)));
+            weights.fill(&batch.rows, &mut batch.weights);
         }
         visit(&mut batch)?;
     }

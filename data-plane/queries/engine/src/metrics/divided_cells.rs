@@ -26,8 +26,7 @@ impl MetricsPlan {
         let SteppedTimeRange { start, end, step } = self.steps_for_rollups(starts)?;
         let length = u64::from(minutes) * MINUTE;
         let has_one_edge_per_cell = step >= length && (end - start).is_multiple_of(step);
-        // A scan of one cell would see only some spans of a trace, and underestimate the variance.
-        if !has_one_edge_per_cell || self.options.extrapolate || self.options.by_end_time {
+        if !has_one_edge_per_cell || self.options.by_end_time {
             return None;
         }
 
@@ -67,8 +66,7 @@ impl MetricsPlan {
     /// unless the plan counts spans at their end, and can combine such cells with a scan.
     #[must_use]
     pub fn starts_of_inner_cells(&self, minutes: u32, last_start: UnixNano) -> Option<TimeRange> {
-        // As with divided cells, a scan of some spans of a trace would underestimate the variance.
-        if !self.options.by_end_time || self.options.extrapolate || self.interval.steps() > 1 {
+        if !self.options.by_end_time || self.interval.steps() > 1 {
             return None;
         }
         let step = self.steps_for_rollups(TimeRange::ALL)?;

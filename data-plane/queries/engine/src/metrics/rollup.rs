@@ -191,7 +191,14 @@ fn with_reserved_row_memory<T>(
 /// for that grouping is therefore an upper bound. Each cell contributes the lowest of these bounds.
 fn sampling_stats(rollup: &Rollup, cells: &[&KeyedRollupCell]) -> SamplingStats {
     let mut is_shared = [true; PEER_GROUPINGS];
-    for pair in cells.windows(2) {
+    // Without sampling, the cells need no comparison.
+    let has_variance = |(_, cell): &&KeyedRollupCell| cell.variances.to_array()[0] > 0.0;
+    let compared: &[_] = if cells.iter().any(has_variance) {
+        cells
+    } else {
+        &[]
+    };
+    for pair in compared.windows(2) {
         let (one, next) = (
             rollup.variance_group_keys(&pair[0].0),
             rollup.variance_group_keys(&pair[1].0),

@@ -19,7 +19,8 @@ pub struct SamplingStats {
     /// Number of spans in the sampled traces. `skipped` counts the spans of the other traces.
     pub sampled: u64,
     pub skipped: u64,
-    /// Number of counted spans. `squares` is the sum of each trace's count squared.
+    /// Number of counted spans. `squares` is the sum of each trace's count squared, if the query
+    /// needs it for a sample or a confidence bound.
     pub matched: f64,
     pub squares: f64,
     /// Total weight of the counted spans. `variance` is the variance of that total.
@@ -132,6 +133,62 @@ pub(super) fn count_matches_per_trace(
         })?;
         // Round up, because integers add up to the same value in any order.
         sampling.variance = sampling.variance.ceil();
+    } else if run.plan.uses_sampling_weights() {
+        sampling.weight = sampling.matched;
+    }
+    Ok(counts)
+}
+
+/// Adds the number, weight and variance of the `counted` matching spans within the interval to
+/// `sampling`. It is faster than [`count_matches_per_trace`], because it looks up only the spans
+/// with another weight than 1.
+///
+/// As in a rollup, the variance depends on all matching spans of a trace, also outside the interval.
+/// The results for adjacent intervals therefore add up to the result for both.
+#[expect(clippy::cast_precision_loss, reason = "rows are u32 by construction")]
+pub(super) fn add_weight_totals(
+    run: &MetricsScan<'_>,
+    counted: usize,
+    sampling: &mut SamplingStats,
+) -> Result<(), EvalAborted> {
+    sampling.matched += counted as f64;
+    sampling.weight += counted as f64;
+    let Some(weights) = &run.weights else {
+        return Ok(());
+    };
+
+    let (columns, guard) = (run.evaluator.columns, &run.evaluator.guard);
+    let trace = |row: u32| columns.trace[row as usize] as usize;
+    let counts = count_all_matches_per_trace(run)?;
+
+    let clock = run.plan.interval.step_mapper();
+    let times = SpanTimes::new(run);
+    guard.for_each(weights.weighted_rows(), |(row, weight)| {
+        if run.rows.contains(row) && clock.step_index(times.get(row)) < clock.steps() {
+            sampling.weight += weight - 1.0;
+            sampling.variance += span_variance_contribution(weight, counts[trace(row)]);
+        }
+    })?;
+    // Round up, because integers add up to the same value in any order.
+    sampling.variance = sampling.variance.ceil();
+    Ok(())
+}
+
+/// Returns the number of matching spans in each trace, within the interval or not.
+fn count_all_matches_per_trace(run: &MetricsScan<'_>) -> Result<Vec<u32>, EvalAborted> {
+    let (columns, guard) = (run.evaluator.columns, &run.evaluator.guard);
+    let traces = &columns.traces;
+    let mut counts = vec![0_u32; traces.len()];
+
+    if columns.clustered {
+        guard.for_each(0..traces.len(), |trace| {
+            let end = traces.last_row[trace].wrapping_add(1) as usize;
+            let matches = run.rows.count_in(end - traces.spans[trace] as usize..end);
+            counts[trace] = u32::try_from(matches).unwrap_or(u32::MAX);
+        })?;
+    } else {
+        let count = |row: u32| counts[columns.trace[row as usize] as usize] += 1;
+        guard.for_each(run.rows.iter(), count)?;
     }
     Ok(counts)
 }

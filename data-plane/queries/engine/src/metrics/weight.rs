@@ -31,6 +31,51 @@ impl<'a> RowWeights<'a> {
         }
     }
 
+    /// Whether every trace state of the columns has the weight 1.
+    pub(super) fn are_all_one(&self) -> bool {
+        self.by_state.iter().all(|weight| *weight == 1.0)
+    }
+
+    /// Returns the rows whose trace state has another weight than 1, with that weight.
+    pub(super) fn weighted_rows(&self) -> impl Iterator<Item = (u32, f64)> {
+        let states = &self.columns.trace_state;
+        let weights = states.values.iter().map(|it| self.by_state[*it as usize]);
+        let rows = states.rows.iter().copied().zip(weights);
+        rows.filter(|(_, weight)| *weight != 1.0)
+    }
+
+    /// Replaces `weights` with the [weight](Self::get) of each of the ascending `rows`.
+    pub(super) fn fill(&self, rows: &[u32], weights: &mut Vec<f64>) {
+        weights.clear();
+        let (Some(&first), Some(&last)) = (rows.first(), rows.last()) else {
+            return;
+        };
+        if !self.counts.is_empty() || self.clusters.is_some() {
+            weights.extend(rows.iter().map(|row| self.get(*row)));
+            return;
+        }
+
+        // Both lists of rows ascend, so one pass replaces a search for each row.
+        let states = &self.columns.trace_state;
+        let skipped = states.rows.partition_point(|row| *row < first);
+        let states = states.rows[skipped..].iter().zip(&states.values[skipped..]);
+        let is_contiguous = (last - first) as usize + 1 == rows.len();
+
+        weights.resize(rows.len(), 1.0);
+        let mut at = 0;
+        for (&row, &state) in states.take_while(|(row, _)| **row <= last) {
+            if is_contiguous {
+                at = (row - first) as usize;
+            }
+            while rows[at] < row {
+                at += 1;
+            }
+            if rows[at] == row {
+                weights[at] = self.by_state[state as usize];
+            }
+        }
+    }
+
     pub(super) fn get(&self, row: u32) -> f64 {
         if let Some(count) = self.counts.get(row as usize) {
             return *count;
@@ -72,6 +117,24 @@ mod tests {
             ("takt=at:1;back:late", 1.0),
         ] {
             assert!((span_weight(state) - expected).abs() < 1e-4, "{state}");
+        }
+    }
+
+    #[test]
+    fn a_batch_has_the_weight_of_each_of_its_rows() {
+        let mut columns = SpanColumns::default();
+        let codes = ["ot=th:8", "ot=th:c"].map(|it| columns.trace_states.intern(it.as_bytes()));
+        for (row, code) in [(1, 0), (2, 1), (5, 0), (9, 1)] {
+            columns.trace_state.push(row, codes[code]);
+        }
+        let weights = RowWeights::new(&columns);
+
+        let mut found = Vec::new();
+        for bits in 0..1_u32 << 11 {
+            let rows = Vec::from_iter((0..11_u32).filter(|row| (bits >> row) & 1 == 1));
+            weights.fill(&rows, &mut found);
+            let expected = Vec::from_iter(rows.iter().map(|row| weights.get(*row)));
+            assert_eq!(found, expected, "{rows:?}");
         }
     }
 

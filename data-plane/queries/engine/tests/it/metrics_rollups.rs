@@ -276,7 +276,8 @@ fn undivided_cells_and_scans_of_the_others_give_the_result_of_a_scan() {
     for (offset, step, steps) in [(0, 90, 40), (7, 61, 5), (50, 168, 2), (20, 200, 1)] {
         let start = WITHIN - 3 * MINUTE + offset * SECOND;
         let interval = (start, start + steps * step * SECOND, step * SECOND);
-        for query in [QUERIES[1], QUERIES[6]] {
+        let weighted = "{ } | rate() by (kind) with (extrapolate=true)";
+        for query in [QUERIES[1], QUERIES[6], weighted] {
             let whole = plan(query, interval, 10_000);
             let divided = whole.divided_cells(1, starts).unwrap();
             assert!(!divided.minutes.is_empty(), "{interval:?}");
@@ -295,6 +296,8 @@ fn undivided_cells_and_scans_of_the_others_give_the_result_of_a_scan() {
             let scanned = compute_partial_metrics(&spans, &whole, &scope).unwrap();
             assert!(!scanned.groups.is_empty(), "{interval:?}");
             assert_eq!(sum.groups, scanned.groups, "{query} {interval:?}");
+            assert_eq!(sum.sampling.weight, scanned.sampling.weight);
+            assert!(sum.sampling.variance >= scanned.sampling.variance);
             if steps > 1 {
                 assert_eq!(best_exemplars(&sum), best_exemplars(&scanned));
             }
@@ -307,7 +310,7 @@ fn undivided_cells_and_scans_of_the_others_give_the_result_of_a_scan() {
     };
     assert!(!divides("{ } | rate()", 59 * SECOND));
     assert!(!divides(
-        "{ } | rate() with (extrapolate=true)",
+        r#"{ } | rate() with (extrapolate=true, bound="upper")"#,
         90 * SECOND
     ));
 }
@@ -355,6 +358,7 @@ fn spans_of_weight_zero_have_exemplars_and_count_towards_the_group_limit() {
 fn the_variance_is_exact_for_filters_that_select_one_peer_group() {
     let spans = sampled(&spans(), 5);
     let rollup = merged(&spans, 5);
+    let clustered = cluster_by_trace(&spans);
     let is_sampled_server = |(key, cell): &&(SpanGroupKey, SpanGroupRollup)| {
         rollup.resources.value(key.resource, 0).is_some()
             && key.kind == SpanKind::SERVER.0
@@ -375,8 +379,14 @@ fn the_variance_is_exact_for_filters_that_select_one_peer_group() {
         format!("{service} && name = {:?}", rollup.names.text(key.name)).as_str(),
     ] {
         let query = format!("{{ {filter} }} | rate() by (name) with (extrapolate=true)");
-        let results = compare(&spans, &rollup, &plan(&query, WHOLE, 10_000));
+        let plan = plan(&query, WHOLE, 10_000);
+        let results = compare(&spans, &rollup, &plan);
         let [bound, exact] = results.map(|partial| partial.sampling.variance);
+
+        let scope = EvalContext::new(TimeRange::ALL, &|| true);
+        let of_clustered = compute_partial_metrics(&clustered, &plan, &scope).unwrap();
+        assert!((of_clustered.sampling.variance - exact).abs() <= 1.0);
+
         // Each of the two encodings can add one part per million, and the total is rounded up.
         assert!(
             exact > 0.0 && bound <= exact * 1.000_002 + 1.0,

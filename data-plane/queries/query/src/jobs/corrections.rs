@@ -19,10 +19,10 @@ use takt_trace::rollup::Rollup;
 use super::job::JobOutput;
 use super::rollups::choose_block_rollup;
 use super::schedule::ScheduleInput;
+use super::skipped_traces::negate;
 use crate::base::error::QueryError;
 use crate::base::work::{QueryHandle, with_eval_context};
 use crate::plan::partial_result::PartialResult;
-use crate::plan::services::negate_counts;
 use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::sources::source_table::SpanSourceTable;
 use crate::sources::split_traces::SplitTraceTracker;
@@ -93,8 +93,8 @@ fn can_correct_duplicates(
     block: &BlockMeta,
 ) -> bool {
     let plan = &*input.plan;
-    // A correction lacks the variance of weighted counts.
-    matches!(plan, QueryPlan::Metrics(metrics) if !metrics.options.extrapolate)
+    // A correction has no variances, so the duplicates still widen the margin of error slightly.
+    matches!(plan, QueryPlan::Metrics(_))
         && plan.split_scope() == SplitScope::Duplicated
         && input.context.has_full_access(&input.tenants)
         && choose_block_rollup(block, partitions, plan).is_some()
@@ -211,7 +211,7 @@ fn count_corrections(
             && (plan.service_counter().is_some() || have_same_cells(&added, &subtracted))
         {
             output.result.merge(added);
-            output.result.merge(negate_counts(subtracted));
+            output.result.merge(negate(subtracted));
             output.cost.bytes += correction.rollup_bytes() as u64;
             traces.extend(correction.traces);
         }

@@ -101,7 +101,7 @@ async fn count_parts(
 }
 
 /// Returns a result that cancels the counts and weights of `result`, and has no exemplars.
-fn negate(mut result: PartialResult) -> PartialResult {
+pub(super) fn negate(mut result: PartialResult) -> PartialResult {
     for partial in partials(&mut result) {
         partial.exemplars.clear();
 

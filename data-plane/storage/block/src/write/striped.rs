@@ -284,6 +284,7 @@ impl StripedBlockWriter {
                     stripes.iter().filter_map(|it| it.takt.future_starts),
                 ),
                 max_duration: stripes.iter().filter_map(|it| it.takt.max_duration).max(),
+                is_unweighted: stripes.iter().all(|it| it.takt.is_unweighted),
                 strays,
                 replaces: self.spec.replaces,
                 expires: self.spec.expires,

@@ -69,7 +69,8 @@ pub(super) async fn compute(
         return Ok(partials);
     }
 
-    let request = fields.request(job.plan.columns_for_source(true), TraceDetail::Ids);
+    let columns = without_unit_weights(job, job.plan.columns_for_source(true));
+    let request = fields.request(columns, TraceDetail::Ids);
     if request.projection.has(&Column::Parent) {
         rows = scan.group.trace_bounds().whole_traces(&rows);
     }
@@ -136,12 +137,14 @@ fn request_for_counts(
 ) -> ScanRequest {
     let plans = || metrics.plans.iter();
     let columns = plans().map(|plan| plan.columns_without_exemplars(true));
+    let columns = without_unit_weights(job, columns.fold(Projection::only([]), Projection::union));
+    let is_estimate = columns.has(&Column::Rest) || metrics.options.bound.is_some();
 
     let traces = if fields.needs_trace_table() {
         TraceDetail::Numbers
     } else if !job.skip.is_empty() || plans().any(MetricsPlan::needs_trace_ids) {
         TraceDetail::Ids
-    } else if metrics.options.extrapolate || !metrics.evaluates_spans_independently() {
+    } else if is_estimate || !metrics.evaluates_spans_independently() {
         // The margin of error of an estimate depends on how many matches each trace has.
         TraceDetail::Numbers
     } else {
@@ -152,11 +155,18 @@ fn request_for_counts(
     ScanRequest {
         is_start_coarse: !plans().any(MetricsPlan::needs_exact_starts),
         duration_precision: precision.unwrap_or(DurationPrecision::Exact),
-        ..fields.request(
-            columns.fold(Projection::only([]), Projection::union),
-            traces,
-        )
+        ..fields.request(columns, traces)
     }
+}
+
+/// Removes the trace states from `columns` if all spans of the job's stripe have the weight 1.
+fn without_unit_weights(job: &BlockJob, mut columns: Projection) -> Projection {
+    if job.meta.takt.is_unweighted
+        && let Projection::Only(named) = &mut columns
+    {
+        named.remove(&Column::Rest);
+    }
+    columns
 }
 
 /// Calls `work` for each of the job's plans, without the job's split traces.
