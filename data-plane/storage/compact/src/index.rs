@@ -14,13 +14,15 @@ use bytes::Bytes;
 use takt_block::BlockMeta;
 use takt_block::partition::{IndexPartition, PartitionId};
 use takt_block::rollup::RollupSet;
-use takt_model::{RollupAttributes, TenantId};
+use takt_model::{BlockId, RollupAttributes, TenantId};
 use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, Catalogue, Error, PartitionChange, RowGroupSpans};
 
 pub(crate) use self::builder::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
 pub use self::plan::{IndexStep, next_step, plan_rollup_rebuild};
-pub(crate) use self::plan::{plan_partition_merge, plan_partition_removal};
+pub(crate) use self::plan::{
+    plan_all_rollup_rebuilds, plan_partition_merge, plan_partition_removal,
+};
 use self::rollups::{BlockRollupBuilder, StripeCounts, max_summary_bytes};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
@@ -121,7 +123,8 @@ impl TenantCompactor<'_> {
         Ok(())
     }
 
-    /// Rewrites a partition with new rollups for the newest of its blocks that have outdated ones.
+    /// Rewrites a partition with new rollups for the newest of its blocks that have outdated ones. Skips the blocks that
+    /// fail, and returns the first such error after it has stored the other rollups.
     async fn rebuild_rollups(&self, partition: &Arc<IndexPartition>) -> Result<(), RewriteError> {
         let (blocks, attributes) = (
             self.catalogue.refresh(self.tenant).await?,
@@ -129,24 +132,51 @@ impl TenantCompactor<'_> {
         );
         let outdated = plan::blocks_with_outdated_rollups(&blocks, &attributes);
         let outdated = Vec::from_iter(outdated.filter(|(_, it)| it.id == partition.id));
-        let (mut rebuilt, mut spans_read) = (Vec::new(), 0);
+
+        let mut rebuilt = Vec::new();
+        let mut spans_read = 0;
+        let mut failure = None;
         for (meta, _) in outdated {
             if spans_read >= self.sizes.spans_per_rollup_rebuild() {
                 break;
             }
-            spans_read += meta.takt.spans;
-            if self.rewrite_if_it_has_copies(meta).await? {
-                continue;
+            match Box::pin(self.rebuild_block(meta, &attributes)).await {
+                Ok(rollups) => {
+                    spans_read += meta.takt.spans;
+                    rebuilt.extend(rollups.map(|it| (meta.block, it)));
+                }
+                Err(error) => {
+                    failure.get_or_insert(error);
+                    // This fails if the whole store is unavailable.
+                    self.catalogue.refresh(self.tenant).await?;
+                }
             }
-            rebuilt.push((
-                meta.block,
-                Box::pin(self.build_rollups(meta, &attributes)).await?,
-            ));
-        }
-        if rebuilt.is_empty() {
-            return Ok(());
         }
 
+        if !rebuilt.is_empty() {
+            Box::pin(self.store_rollups(partition, rebuilt)).await?;
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Returns new rollups for a block, or `None` if it has replaced the block by one that has them.
+    async fn rebuild_block(
+        &self,
+        meta: &Arc<BlockMeta>,
+        attributes: &RollupAttributes,
+    ) -> Result<Option<RollupSet<Bytes>>, RewriteError> {
+        if self.rewrite_if_it_has_copies(meta).await? {
+            return Ok(None);
+        }
+        Ok(Some(Box::pin(self.build_rollups(meta, attributes)).await?))
+    }
+
+    /// Replaces a partition by one with the `rebuilt` rollups.
+    async fn store_rollups(
+        &self,
+        partition: &Arc<IndexPartition>,
+        rebuilt: Vec<(BlockId, RollupSet<Bytes>)>,
+    ) -> Result<(), RewriteError> {
         // Blocks may have been removed during the long read.
         let blocks = self.catalogue.refresh(self.tenant).await?;
         let mut builder = IndexPartitionBuilder::new(*self);

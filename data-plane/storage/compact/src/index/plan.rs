@@ -77,8 +77,18 @@ pub fn plan_rollup_rebuild(
     blocks: &TenantBlocks,
     attributes: &RollupAttributes,
 ) -> Option<IndexStep> {
-    let (_, partition) = blocks_with_outdated_rollups(blocks, attributes).next()?;
-    Some(IndexStep::RebuildRollups(Arc::clone(partition)))
+    plan_all_rollup_rebuilds(blocks, attributes).next()
+}
+
+/// Returns a step for each partition with outdated rollups, the one with the newest of them first.
+pub(crate) fn plan_all_rollup_rebuilds<'a>(
+    blocks: &'a TenantBlocks,
+    attributes: &'a RollupAttributes,
+) -> impl Iterator<Item = IndexStep> {
+    let mut seen = BTreeSet::new();
+    blocks_with_outdated_rollups(blocks, attributes)
+        .filter(move |(_, partition)| seen.insert(partition.id))
+        .map(|(_, partition)| IndexStep::RebuildRollups(Arc::clone(partition)))
 }
 
 /// Returns the blocks whose rollups have an earlier format or revision, or predate one of

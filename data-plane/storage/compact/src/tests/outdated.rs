@@ -86,6 +86,38 @@ async fn outdated_rollups_are_ignored_and_replaced() {
     }
 }
 
+#[tokio::test]
+async fn an_unreadable_block_does_not_stop_the_rebuild_of_older_rollups() {
+    for (is_missing, shares_partition) in
+        [(true, true), (true, false), (false, true), (false, false)]
+    {
+        let tenant = Tenant::new();
+        let older = tenant.put(0, &spans(0..5, 1)).await;
+        let newer = tenant.put(1, &spans(5..10, 1)).await;
+        let both = [Arc::clone(&older), Arc::clone(&newer)];
+        for blocks in both.chunks(if shares_partition { 2 } else { 1 }) {
+            tenant.take(&IndexStep::Index(blocks.to_vec())).await;
+        }
+        replace_in_catalogue(&tenant, OUTDATED_ROLLUPS[0]).await;
+
+        let data = tenant.path(&format!("{}/data.parquet", newer.block));
+        if is_missing {
+            tenant.objects.delete(&data).await.unwrap();
+        } else {
+            let truncated = b"PAR1".to_vec();
+            tenant.objects.put(&data, truncated.into()).await.unwrap();
+        }
+        tenant.run_index_job().await;
+
+        let blocks = tenant.blocks().await;
+        let (_, indexed) = blocks.partitions.find_for_block(older.block).unwrap();
+        assert!(
+            !indexed.has_outdated_rollups(),
+            "missing: {is_missing}, same partition: {shares_partition}"
+        );
+    }
+}
+
 /// Stores traces 0 to 4 in a merged block that has kept two of the first release's copies.
 async fn put_block_with_copies(tenant: &Tenant) -> Arc<BlockMeta> {
     let id = takt_kit::ids::new_block_id(&tenant.clock);

@@ -10,7 +10,7 @@ use takt_wire::takt::control::log::v1 as log;
 use tokio::time::Instant;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
-use crate::index::{IndexStep, next_step, plan_partition_merge, plan_rollup_rebuild};
+use crate::index::{IndexStep, next_step, plan_all_rollup_rebuilds, plan_partition_merge};
 use crate::job_memory;
 use crate::plan::unindexed_blocks;
 use crate::rewrite::RewriteError;
@@ -107,17 +107,34 @@ impl<S: ControlChannel> CompactionWorker<S> {
     async fn rebuild_rollups(&self, tenant: &TenantId) -> Result<(), JobError> {
         let blocks = self.parts.catalogue.blocks(tenant).await?.blocks;
         let attributes = self.parts.tenant_compactor(tenant).rollup_attributes();
-        if let Some(step) = plan_rollup_rebuild(&blocks, &attributes)
-            && let Some(Err(error)) = self
-                .rebuilds
-                .run_if_due(Box::pin(
-                    self.reserve_and_try_index_step(tenant, &step, &blocks),
-                ))
-                .await
-        {
-            tracing::warn!(%tenant, %error, "cannot rebuild outdated rollups; the next index job tries again");
+        let steps = Vec::from_iter(plan_all_rollup_rebuilds(&blocks, &attributes));
+        if !steps.is_empty() {
+            let rebuild = Box::pin(self.run_until_one_succeeds(tenant, &steps, &blocks));
+            self.rebuilds.run_if_due(rebuild).await;
         }
         Ok(())
+    }
+
+    /// Tries the rebuild `steps` in order, so that a block that is never readable does not keep the others outdated.
+    async fn run_until_one_succeeds(
+        &self,
+        tenant: &TenantId,
+        steps: &[IndexStep],
+        blocks: &TenantBlocks,
+    ) {
+        for step in steps {
+            match Box::pin(self.reserve_and_try_index_step(tenant, step, blocks)).await {
+                Ok(true) => return,
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::warn!(%tenant, %error, "cannot rebuild outdated rollups; the next index job tries again");
+                    // If the whole store is unavailable, the other steps would fail too.
+                    if self.parts.catalogue.refresh(tenant).await.is_err() {
+                        return;
+                    }
+                }
+            }
+        }
     }
 
     /// Rewrites the tenant's catalogue index, and deletes removed blocks after their grace period. Returns how many it deleted.
