@@ -18,6 +18,9 @@ use crate::{LiveStore, SegmentSize};
 /// A record's receive time is not trusted if it is more than this long before the control plane's latest event. Such a
 /// time comes from a wrong clock or from a very old backlog.
 const MAX_BEHIND_LOG: Duration = Duration::from_hours(24);
+/// The local clock is wrong if it is more than this long before the control plane's latest event. A backlog cannot
+/// cause such a difference, so the limit is much lower than `MAX_BEHIND_LOG`.
+const MAX_CLOCK_BEHIND_LOG: Duration = Duration::from_mins(5);
 /// Interval at which the consumer checks whether memory has been freed, while the store is above its memory limit.
 const SATURATED_PAUSE: Duration = Duration::from_millis(50);
 /// The store's memory limit, divided by this, is the meter's limit for recognizing repeated spans.
@@ -199,10 +202,12 @@ impl LiveStore {
             return;
         };
         let of_control_log = self.inner.deps.view.load().decided_at;
+        let is_clock_behind = of_control_log.since(record.received) > MAX_BEHIND_LOG
+            || of_control_log.since(self.inner.deps.clock.now()) > MAX_CLOCK_BEHIND_LOG;
         let arrival = IncomingRecord {
             offset: record.offset,
             at: record.received,
-            is_clock_behind: of_control_log.since(record.received) > MAX_BEHIND_LOG,
+            is_clock_behind,
             body: &body,
             limits,
             memory_budget: memory_budget(self.inner.settings.max_record_bytes),

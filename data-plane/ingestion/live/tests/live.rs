@@ -519,9 +519,16 @@ async fn what_a_follower_has_sealed_goes_when_it_is_stored_wherever_the_mark_is(
 
 #[tokio::test]
 async fn spans_keep_their_time_when_the_clock_is_far_behind_the_control_log() {
-    let (now, a_year) = (1_800_000_000, 365 * 24 * 3600);
+    let now = 1_800_000_000;
+    let (last_year, earlier_today) = (now - 365 * 24 * 3600, now - 2 * 3600);
     // If the control plane's time does not show that the local clock is behind, the sender's clock counts as ahead.
-    for (decided_at, filed_under) in [(now, now), (now - a_year, now - a_year)] {
+    for (decided_at, clock, received, filed_under) in [
+        (now, last_year, last_year, now),
+        (last_year, last_year, last_year, last_year),
+        (now, earlier_today, earlier_today, now),
+        // The record has only waited in the journal.
+        (now, now, earlier_today, earlier_today),
+    ] {
         let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
         let journal = journal(dir.path());
         let parts = LiveStoreDeps {
@@ -530,7 +537,7 @@ async fn spans_keep_their_time_when_the_clock_is_far_behind_the_control_log() {
                 decided_at: UnixNano::from_secs(decided_at),
                 ..View::default()
             }),
-            clock: Arc::new(ManualClock::new(UnixNano::from_secs(now - a_year))),
+            clock: Arc::new(ManualClock::new(UnixNano::from_secs(clock))),
             metrics: Metrics::default(),
             meter: None,
         };
@@ -543,7 +550,7 @@ async fn spans_keep_their_time_when_the_clock_is_far_behind_the_control_log() {
         span.end_time_unix_nano = span.start_time_unix_nano + 1;
         let (tenant, received) = (
             TenantId::for_single_tenant_mode(),
-            UnixNano::from_secs(now - a_year),
+            UnixNano::from_secs(received),
         );
         let appended = journal.append(&tenant, received, sent.encode_to_vec().into());
         appended.await.unwrap();
