@@ -36,18 +36,30 @@ const BOUNDARIES: [u64; 15] = [
     0x7a92_be8a_9243_6616,
 ];
 
-/// For each 32nd of the range from 2^62 to 2^63, the number of [`BOUNDARIES`] below it. No 32nd contains two boundaries.
-const BOUNDARIES_BELOW: [u8; 32] = {
-    let mut counts = [0; 32];
+/// Number of bits in the fraction of an `f64`.
+const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;
+/// The exponent bits of the `f64` 1.0.
+const EXPONENT_BIAS: u64 = 1023;
+
+/// For each 32nd of the fractions of an `f64`, a number to add to such a fraction. The bits of the sum above the fraction
+/// then count the [`BOUNDARIES`] that it has reached. This works because no 32nd contains two boundaries.
+const FRACTION_OFFSETS: [u64; 32] = {
+    let mut offsets = [0; 32];
     let (mut part, mut below) = (0, 0);
-    while part < counts.len() {
-        if below < 15 && BOUNDARIES[below as usize] < (32 + part as u64) << 57 {
+    while part < offsets.len() {
+        if below < BOUNDARIES.len() && BOUNDARIES[below] < (32 + part as u64) << 57 {
             below += 1;
         }
-        counts[part] = below;
+        let next = if below < BOUNDARIES.len() {
+            BOUNDARIES[below]
+        } else {
+            1 << 63
+        };
+        let next_fraction = (next - (1 << 62)) >> (62 - FRACTION_BITS);
+        offsets[part] = ((below as u64 + 1) << FRACTION_BITS) - next_fraction;
         part += 1;
     }
-    counts
+    offsets
 };
 
 /// How precisely a reader needs the durations of spans.
@@ -295,7 +307,26 @@ impl<K: Copy + Eq + Hash> HistogramsBuilder<K> {
 /// Bucket i has the durations above 2^((i − 1)/16) and up to 2^(i/16). The durations 0 and 1 have the buckets 0 and 1.
 #[must_use]
 #[inline]
+#[expect(clippy::cast_possible_truncation, reason = "at most `MAX_FINE`")]
 pub fn fine_bucket_index(duration: u64) -> u16 {
+    if !(2..1 << f64::MANTISSA_DIGITS).contains(&duration) {
+        return search_fine_bucket(duration);
+    }
+
+    // The conversion is exact, and faster than counting leading zeros. A bucket includes its upper boundary, so take the
+    // next lower float.
+    let bits = (duration.cast_signed() as f64).to_bits() - 1;
+    let power = (bits >> FRACTION_BITS) - EXPONENT_BIAS;
+    let fraction = bits % (1 << FRACTION_BITS);
+
+    let offset = FRACTION_OFFSETS[(fraction >> (FRACTION_BITS - 5)) as usize];
+    let reached = (fraction + offset) >> FRACTION_BITS;
+    (power * u64::from(FINE_PER_POWER) + 1 + reached) as u16
+}
+
+/// Like [`fine_bucket_index`], but slower and for any duration.
+#[cold]
+fn search_fine_bucket(duration: u64) -> u16 {
     if duration < 2 {
         return u16::from(duration == 1);
     }
@@ -304,9 +335,8 @@ pub fn fine_bucket_index(duration: u64) -> u16 {
     // At least 2^62, and below 2^63.
     let scaled = (duration << (MAX_POWER - power)) - 1;
 
-    let below = BOUNDARIES_BELOW[(scaled >> 57) as usize % 32];
-    let next = BOUNDARIES.get(usize::from(below)).unwrap_or(&u64::MAX);
-    (power - 1) * FINE_PER_POWER + 1 + u16::from(below) + u16::from(*next <= scaled)
+    let reached = BOUNDARIES.iter().map(|it| u16::from(*it <= scaled));
+    (power - 1) * FINE_PER_POWER + 1 + reached.sum::<u16>()
 }
 
 /// Returns the smallest n for which the durations of a fine bucket are at most 2^n nanoseconds.
@@ -384,6 +414,7 @@ mod tests {
     fn a_fine_bucket_ends_at_its_boundary_and_lies_within_a_power_of_two() {
         for duration in durations() {
             let index = fine_bucket_index(duration);
+            assert_eq!(index, search_fine_bucket(duration), "{duration}");
             assert_eq!(power_of_fine_bucket(index), u16::from(ceil_log2(duration)));
             assert!(duration <= longest_fine_duration(index), "{duration}");
             assert!(index == 0 || duration > longest_fine_duration(index - 1));

@@ -135,7 +135,7 @@ fn first_fine_bucket(power: u16) -> u16 {
     below.map_or(0, |below| below * FINE_PER_POWER + 1)
 }
 
-/// Returns a duration for each of `rows`, which are below `total`. It has the same power of two as
+/// Returns a duration for each of the ascending `rows`, which are below `total`. It has the same power of two as
 /// the exact one, and with `fractions` also the same fine bucket.
 pub(crate) fn decode_durations(
     powers: &[u8],
@@ -160,15 +160,25 @@ pub(crate) fn decode_durations(
         }
     }
 
+    let duration =
+        |power: u8, fraction: u8| longest[usize::from(power % 64)][usize::from(fraction % 16)];
     let rows = rows.iter().map(|row| *row as usize);
-    let in_power = |row: usize| &longest[usize::from(powers[row] % 64)];
-    Ok(match fractions {
-        Some(fractions) => {
-            let fraction = |row: usize| usize::from(fractions[row / 2] >> (row % 2 * 4) & 15);
-            rows.map(|row| in_power(row)[fraction(row)]).collect()
-        }
-        None => rows.map(|row| in_power(row)[15]).collect(),
-    })
+    let Some(fractions) = fractions else {
+        return Ok(rows.map(|row| duration(powers[row], 15)).collect());
+    };
+    let of_row = |row: usize| duration(powers[row], fractions[row / 2] >> (row % 2 * 4));
+    if rows.len() < powers.len() {
+        return Ok(rows.map(of_row).collect());
+    }
+
+    // Reading both columns in order is about three times as fast as looking up each row.
+    let pairs = powers.as_chunks::<2>().0.iter().zip(fractions);
+    let mut durations = Vec::with_capacity(powers.len());
+    durations.extend(
+        pairs.flat_map(|(&[even, odd], &both)| [duration(even, both), duration(odd, both >> 4)]),
+    );
+    durations.extend((durations.len()..powers.len()).map(of_row));
+    Ok(durations)
 }
 
 /// Encodes a bit for each span, which is set if its parent ID is zero.
@@ -247,6 +257,8 @@ mod tests {
 
         let fine = decode_durations(&powers, Some(&fractions), total, &rows).unwrap();
         assert_eq!(buckets(&fine), buckets(&exact));
+        let some = decode_durations(&powers, Some(&fractions), total, &rows[1..]).unwrap();
+        assert_eq!(some, fine[1..]);
 
         let coarse = decode_durations(&powers, None, total, &rows).unwrap();
         let power = |nanos: &u64| nanos.next_power_of_two();
