@@ -94,9 +94,10 @@ impl CountedRecord {
     ) -> Self {
         let fingerprinter = Fingerprinter::without_secret(billing_scope(record));
         let count_span = |span: &[u8]| {
-            let trace = SpanHeader::parse(span).map_or([0; 16], |it| pad_id(it.trace_id));
+            let header = SpanHeader::parse(span).ok();
+            let trace = header.as_ref().map_or([0; 16], |it| pad_id(it.trace_id));
             CountedSpan {
-                fingerprint: fingerprinter.of_span(span),
+                fingerprint: fingerprinter.of_parsed_span(span, header.as_ref()),
                 shard: virtual_shard_of_trace(&TraceId(trace)),
                 bytes: u32::try_from(span.len()).unwrap_or(u32::MAX),
             }

@@ -72,9 +72,15 @@ impl Fingerprinter {
     /// Zipkin clients send further tags of a span in the same way.
     #[must_use]
     pub fn of_span(&self, span: &[u8]) -> u64 {
+        self.of_parsed_span(span, SpanHeader::parse(span).ok().as_ref())
+    }
+
+    /// Like [`of_span`](Self::of_span), for a caller that has the span's header. `None` stands for a malformed span.
+    #[must_use]
+    pub fn of_parsed_span(&self, span: &[u8], header: Option<&SpanHeader<'_>>) -> u64 {
         let mut hasher = self.0.clone();
-        match SpanHeader::parse(span) {
-            Ok(header) if span.starts_with(&ASSIGNED_TIMES_MARK) => {
+        match header {
+            Some(header) if span.starts_with(&ASSIGNED_TIMES_MARK) => {
                 hasher.write_u64(header.end.wrapping_sub(header.start));
                 let mut fields = ProtobufReader::new(span);
                 while let Ok(Some((number, _, encoded))) = fields.next_with_encoding() {
@@ -83,14 +89,14 @@ impl Fingerprinter {
                     }
                 }
             }
-            Ok(header) => {
+            Some(header) => {
                 hasher.write(&pad_id::<16>(header.trace_id));
                 hasher.write(&pad_id::<8>(header.span_id));
                 hasher.write_u64(header.start);
                 hasher.write_u64(header.end);
                 hasher.write_u8(header.kind);
             }
-            Err(_) => hasher.write(span),
+            None => hasher.write(span),
         }
         hasher.finish()
     }

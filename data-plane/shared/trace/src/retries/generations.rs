@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 use takt_model::UnixNano;
 
 use super::RETRY_WINDOW;
@@ -71,35 +72,47 @@ impl FingerprintSet {
 
     /// Adds a fingerprint, or renews it. Returns whether it is new.
     pub(super) fn insert(&mut self, fingerprint: u64) -> bool {
-        let is_it = |known: &u64| *known == fingerprint;
-        let has_it = |it: &Generation| it.fingerprints.find(fingerprint, is_it).is_some();
-        let is_new = !self.generations.iter().any(has_it);
-
-        let newest = self.writable_table();
-        newest
-            .entry(fingerprint, is_it, |known| *known)
-            .or_insert(fingerprint);
-        is_new
-    }
-
-    /// Returns the table of the newest generation. Starts another generation if that one is old or full.
-    fn writable_table(&mut self) -> &mut HashTable<u64> {
         let is_open = |newest: &Generation| {
             newest.fingerprints.len() < self.generation_len
                 && self.now.since(newest.started) < GENERATION_TIME
         };
-        if !self.generations.back().is_some_and(is_open) {
-            if self.generations.len() >= MAX_GENERATIONS {
-                self.generations.pop_front();
-            }
-            self.generations.push_back(Generation {
-                started: self.now,
-                fingerprints: HashTable::new(),
-            });
-        }
+        let has_open = self.generations.back().is_some_and(is_open);
 
-        let newest = self.generations.back_mut().expect("one was just added");
-        &mut newest.fingerprints
+        let is_it = |known: &u64| *known == fingerprint;
+        let closed_count = self.generations.len() - usize::from(has_open);
+        let mut closed = self.generations.iter().take(closed_count);
+        let is_in_closed = closed.any(|it| it.fingerprints.find(fingerprint, is_it).is_some());
+
+        if !has_open {
+            self.start_generation();
+        }
+        let newest = self.generations.back_mut().expect("one is open");
+        match newest
+            .fingerprints
+            .entry(fingerprint, is_it, |known| *known)
+        {
+            Entry::Occupied(_) => false,
+            Entry::Vacant(entry) => {
+                entry.insert(fingerprint);
+                !is_in_closed
+            }
+        }
+    }
+
+    /// Starts a generation with room for as many fingerprints as the last one has, so that steady traffic never makes a
+    /// table grow and move its entries.
+    fn start_generation(&mut self) {
+        let last_len = self
+            .generations
+            .back()
+            .map_or(0, |it| it.fingerprints.len());
+        if self.generations.len() >= MAX_GENERATIONS {
+            self.generations.pop_front();
+        }
+        self.generations.push_back(Generation {
+            started: self.now,
+            fingerprints: HashTable::with_capacity(last_len.min(self.generation_len)),
+        });
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
