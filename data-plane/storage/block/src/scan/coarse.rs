@@ -171,7 +171,7 @@ pub(crate) fn decode_durations(
         return Ok(rows.map(of_row).collect());
     }
 
-    // Reading both columns in order is about three times as fast as looking up each row.
+    // Reading both columns in order is much faster than looking up each row.
     let pairs = powers.as_chunks::<2>().0.iter().zip(fractions);
     let mut durations = Vec::with_capacity(powers.len());
     durations.extend(
