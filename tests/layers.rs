@@ -74,6 +74,7 @@ const LAYERS: &[(CrateLayer, &[&str])] = &[
             "takt-live",
             "takt-meter",
             "takt-volume",
+            "takt-lifecycle",
             "takt-generator",
             "takt-peers",
             "takt-distributor",

@@ -75,6 +75,30 @@ fn mask_entry(entry: &mut QueryLogEntry, mask: &impl ValueMask) -> bool {
     has_changed
 }
 
+/// Masks all texts that come from the caller, except times and limits. Returns whether the entry
+/// has changed.
+fn mask_whole_entry(entry: &mut QueryLogEntry) -> bool {
+    let masked = || Some(MASKED_VALUE.to_owned());
+    let request = &mut entry.request;
+    let mut has_changed = replace(&mut request.query, masked());
+    for (name, value) in &mut request.parameters {
+        if !is_time_or_limit(name, value) {
+            has_changed |= replace(name, masked()) | replace(value, masked());
+        }
+    }
+    entry.is_masked |= has_changed;
+
+    if entry.outcome != ReadOutcome::Cancelled {
+        has_changed |= replace(&mut entry.message, Some(HIDDEN_MESSAGE.to_owned()));
+    }
+    has_changed
+}
+
+fn is_time_or_limit(name: &str, value: &str) -> bool {
+    let is_numeric = |it: char| it.is_ascii_digit() || ".:+-TZnusmhdw".contains(it);
+    NUMERIC_PARAMETERS.contains(&name) && value.chars().all(is_numeric)
+}
+
 /// Sets `text` to the replacement, if there is one. Returns whether it has changed.
 fn replace(text: &mut String, replacement: Option<String>) -> bool {
     match replacement {
@@ -240,8 +264,7 @@ fn mask_parameter(name: &str, value: &mut String, mask: &impl ValueMask) -> bool
     if QUERY_PARAMETERS.contains(&name) {
         return mask_query(value, mask);
     }
-    let is_numeric = |it: char| it.is_ascii_digit() || ".:+-TZnusmhdw".contains(it);
-    if NUMERIC_PARAMETERS.contains(&name) && value.chars().all(is_numeric) {
+    if is_time_or_limit(name, value) {
         return false;
     }
 

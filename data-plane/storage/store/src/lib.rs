@@ -11,6 +11,7 @@ mod blocks;
 pub mod catalogue;
 mod conditional;
 mod counts;
+pub mod generations;
 pub mod incidents;
 mod objects;
 mod open;

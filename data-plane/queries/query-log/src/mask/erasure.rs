@@ -8,8 +8,8 @@ use takt_model::TraceId;
 use takt_traceql::{LiteralComparison, Pattern, QueryLiteral, find_literals};
 
 use super::{
-    SERVICE_NAME, TRACE_ID, ValueMask, mask_compared_value, mask_entry, subject_of,
-    without_regex_escapes,
+    SERVICE_NAME, TRACE_ID, ValueMask, mask_compared_value, mask_entry, mask_whole_entry,
+    subject_of, without_regex_escapes,
 };
 use crate::QueryLogEntry;
 
@@ -20,13 +20,14 @@ const MIN_TRACE_ID_DIGITS: usize = 15;
 /// A pattern that matches all of these texts matches practically every value.
 const UNRELATED_TEXTS: [&str; 3] = ["x", "7", "Qé 0-_/@:.,"];
 
-/// The data that a redaction removes from a tenant's log.
+/// The data that a redaction removes from everything that is derived from a tenant's spans.
 #[derive(derive_more::Debug)]
 #[debug("Erasure")]
 pub struct Erasure {
     values: Vec<ErasedValue>,
     traces: BTreeSet<TraceId>,
     rules: Option<Arc<Rewriter>>,
+    is_everything: bool,
 }
 
 /// A literal by which the redaction's query selects traces.
@@ -81,11 +82,37 @@ impl Erasure {
             values: values.collect(),
             traces,
             rules,
+            is_everything: false,
         }
+    }
+
+    /// Selects all names and values. It stands for a redaction whose criteria are unknown.
+    #[must_use]
+    pub fn everything() -> Self {
+        Self {
+            values: Vec::new(),
+            traces: BTreeSet::new(),
+            rules: None,
+            is_everything: true,
+        }
+    }
+
+    #[must_use]
+    pub fn is_everything(&self) -> bool {
+        self.is_everything
+    }
+
+    /// Whether the redaction deletes traces, instead of applying rules to them.
+    #[must_use]
+    pub fn deletes_traces(&self) -> bool {
+        self.rules.is_none()
     }
 
     /// Masks the selected data in an entry. Returns whether the entry has changed.
     pub fn apply(&self, entry: &mut QueryLogEntry) -> bool {
+        if self.is_everything {
+            return mask_whole_entry(entry);
+        }
         let rules = self.rules.as_deref();
         mask_entry(entry, self) | rules.is_some_and(|rules| mask_entry(entry, rules))
     }
@@ -99,7 +126,7 @@ impl Erasure {
     /// Whether a name from a span contains the selected data.
     #[must_use]
     pub fn affects_name(&self, subject: ValueSubject<'_>, name: &str) -> bool {
-        let is_in_query = self.has_value_in(subject, name);
+        let is_in_query = self.is_everything || self.has_value_in(subject, name);
         let rules = self.rules.as_deref();
         is_in_query || rules.is_some_and(|it| it.rewrite_query_value(subject, name).is_some())
     }

@@ -21,7 +21,7 @@ const MIN_GAP: Duration = Duration::from_hours(24);
 const RECORD_EVERY: Duration = Duration::from_hours(1);
 
 /// The periods that the clock has skipped, or in which Takt did not run.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ClockGaps {
     /// The time that was recorded last.
     seen: UnixNano,
@@ -29,7 +29,7 @@ pub struct ClockGaps {
     gaps: Vec<Gap>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Gap {
     start: UnixNano,
     end: UnixNano,

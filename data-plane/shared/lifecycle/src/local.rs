@@ -1,0 +1,251 @@
+//! The holders in the memory and on the disk of one process, and the generations that they have
+//! reached.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use takt_follower::{View, ViewHandle};
+use takt_model::TenantId;
+use takt_store::Store;
+use takt_store::generations::GenerationClaim;
+use tokio::time::sleep;
+
+use crate::inventory::Owner;
+use crate::retention::is_deleted;
+use crate::{
+    Erasure, Error, Generation, Holder, Operation, Redaction, Registered, Retention, Sweep,
+};
+
+/// How often the view is checked for a finished redaction or deletion.
+const CHECK_VIEW_EVERY: Duration = Duration::from_millis(250);
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// Maximum number of unfinished attempts that are remembered for a tenant.
+const MAX_SERVED_CLAIMS: usize = 16;
+
+/// A request to the local holders of a process.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LocalRequest {
+    Expire(Sweep),
+    Erase {
+        tenant: TenantId,
+        claim: GenerationClaim,
+        redaction: Redaction,
+    },
+    Purge {
+        tenant: TenantId,
+        claim: GenerationClaim,
+    },
+}
+
+/// The holders in the memory and on the disk of this process. Clones share their state.
+#[derive(Clone, derive_more::Debug)]
+#[debug("LocalHolders")]
+pub struct LocalHolders(Arc<LocalState>);
+
+struct LocalState {
+    store: Store,
+    view: ViewHandle,
+    /// The file that keeps `generations` across restarts.
+    file: Option<PathBuf>,
+    holders: Mutex<Vec<Registered>>,
+    /// The generation up to which the holders have applied each tenant's redactions.
+    generations: Mutex<BTreeMap<TenantId, Generation>>,
+    /// The attempts that this process has served since each tenant's generation last changed.
+    /// Locked while `generations` changes.
+    served: tokio::sync::Mutex<BTreeMap<TenantId, Vec<GenerationClaim>>>,
+}
+
+impl LocalHolders {
+    /// Creates the registry of a process. Without a readable `file`, the process counts as having
+    /// missed all redactions.
+    #[must_use]
+    pub fn new(store: &Store, view: ViewHandle, file: Option<PathBuf>) -> Self {
+        let generations = file.as_deref().map(load).unwrap_or_default();
+        Self(Arc::new(LocalState {
+            store: store.clone(),
+            view,
+            file,
+            holders: Mutex::default(),
+            generations: Mutex::new(generations),
+            served: tokio::sync::Mutex::default(),
+        }))
+    }
+
+    /// Adds a holder. All holders must be registered before the first [`catch_up`](Self::catch_up).
+    pub fn register(&self, owner: &Owner, holder: impl Holder + 'static) {
+        self.0.holders.lock().push(Registered::new(owner, holder));
+    }
+
+    /// Returns the generation up to which this process has applied a tenant's redactions.
+    #[must_use]
+    pub fn generation(&self, tenant: &TenantId) -> Generation {
+        let generations = self.0.generations.lock();
+        generations.get(tenant).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn store(&self) -> &Store {
+        &self.0.store
+    }
+
+    pub(crate) fn view(&self) -> Arc<View> {
+        self.0.view.load()
+    }
+
+    /// Reads the generations of all tenants, with one request to the store. If this process has
+    /// missed a redaction, its holders erase all of that tenant's names and values.
+    ///
+    /// Call it before data leaves the process. After a write to the store, call it again, and undo
+    /// the write if the tenant's [`generation`](Self::generation) has changed.
+    ///
+    /// # Errors
+    /// Fails if the store is unreachable, or a holder fails.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        let mut stored = self.0.store.list_generations().await?;
+        stored.retain(|tenant, generation| *generation > self.generation(tenant));
+        if stored.is_empty() {
+            return Ok(());
+        }
+
+        let mut served = self.0.served.lock().await;
+        for (tenant, generation) in stored {
+            if generation <= self.generation(&tenant) {
+                continue;
+            }
+            let claims = served.get(&tenant).map_or(&[][..], Vec::as_slice);
+            if !self.has_served(&tenant, generation, claims).await? {
+                self.erase_everything(&tenant).await?;
+            }
+
+            served.remove(&tenant);
+            self.0.generations.lock().insert(tenant, generation);
+        }
+        self.save().await
+    }
+
+    /// Whether one of `claims` is the only redaction that this process lacks for `generation`.
+    async fn has_served(
+        &self,
+        tenant: &TenantId,
+        generation: Generation,
+        claims: &[GenerationClaim],
+    ) -> Result<bool, Error> {
+        if claims.is_empty() || generation != self.generation(tenant).next() {
+            return Ok(false);
+        }
+        let store = &self.0.store;
+        let winner = store.read_generation_claim(tenant, generation).await?;
+        Ok(winner.is_some_and(|it| claims.contains(&it)))
+    }
+
+    async fn erase_everything(&self, tenant: &TenantId) -> Result<(), Error> {
+        tracing::debug!(%tenant, "this process has not seen a redaction, so it discards the tenant's names and values");
+        let everything = Arc::new(Erasure::everything());
+        self.apply(match is_deleted(&self.view(), tenant) {
+            true => Operation::Purge(tenant),
+            false => Operation::Erase(tenant, &everything),
+        })
+        .await
+    }
+
+    /// Applies a request to this process's holders.
+    ///
+    /// # Errors
+    /// Fails if data may remain.
+    pub async fn serve(&self, request: LocalRequest) -> Result<(), Error> {
+        match request {
+            LocalRequest::Expire(sweep) => {
+                let retention = Retention::new(sweep, self.view());
+                self.apply(Operation::Expire(&retention)).await
+            }
+            LocalRequest::Erase {
+                tenant,
+                claim,
+                redaction,
+            } => {
+                let erasure = redaction.compile(&tenant, &self.view()).await?;
+                let operation = Operation::Erase(&tenant, &erasure);
+                self.serve_claim(&tenant, claim, operation).await
+            }
+            LocalRequest::Purge { tenant, claim } => {
+                let operation = Operation::Purge(&tenant);
+                self.serve_claim(&tenant, claim, operation).await
+            }
+        }
+    }
+
+    async fn serve_claim(
+        &self,
+        tenant: &TenantId,
+        claim: GenerationClaim,
+        operation: Operation<'_>,
+    ) -> Result<(), Error> {
+        if self.generation(tenant).next() < claim.generation {
+            Box::pin(self.catch_up()).await?;
+        }
+        self.apply(operation).await?;
+
+        let mut served = self.0.served.lock().await;
+        let claims = served.entry(tenant.clone()).or_default();
+        if claims.len() == MAX_SERVED_CLAIMS {
+            claims.remove(0);
+        }
+        claims.push(claim);
+        Ok(())
+    }
+
+    async fn apply(&self, operation: Operation<'_>) -> Result<(), Error> {
+        let holders = self.0.holders.lock().clone();
+        operation.apply_to(&holders).await
+    }
+
+    /// Catches up now, and again whenever the view shows that a redaction or a deletion has
+    /// finished. Never returns.
+    pub async fn follow_view(self) {
+        let mut applied = None;
+        let mut revision = None;
+        loop {
+            let view = self.view();
+            if revision != Some(view.revision) {
+                let deleted = view.tenants.keys().filter(|it| is_deleted(&view, it));
+                let finished = Some((view.redacted_at, deleted.count()));
+                if finished != applied
+                    && let Err(error) = Box::pin(self.catch_up()).await
+                {
+                    tracing::debug!(%error, "cannot check for missed redactions; retrying");
+                    sleep(RETRY_AFTER).await;
+                    continue;
+                }
+                applied = finished;
+                revision = Some(view.revision);
+            }
+            sleep(CHECK_VIEW_EVERY).await;
+        }
+    }
+
+    async fn save(&self) -> Result<(), Error> {
+        let Some(file) = self.0.file.clone() else {
+            return Ok(());
+        };
+        let json = serde_json::to_vec(&*self.0.generations.lock()).map_err(io::Error::from)?;
+        let write = move || takt_kit::file::replace_atomically(&file, |it| it.write_all(&json));
+        Ok(takt_kit::blocking(write).await?)
+    }
+}
+
+fn load(file: &std::path::Path) -> BTreeMap<TenantId, Generation> {
+    let read = || -> io::Result<BTreeMap<TenantId, Generation>> {
+        Ok(serde_json::from_slice(&std::fs::read(file)?)?)
+    };
+    read().unwrap_or_else(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            tracing::warn!(%error, path = %file.display(), "cannot read which redactions this process has applied; it discards its own copies of the redacted tenants' names and values");
+        }
+        BTreeMap::new()
+    })
+}
