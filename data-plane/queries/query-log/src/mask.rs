@@ -17,6 +17,7 @@ use crate::{QueryLogEntry, ReadOutcome};
 
 const TRACE_ID: ValueSubject<'static> = ValueSubject::Field("trace:id");
 const SPAN_NAME: ValueSubject<'static> = ValueSubject::Field("span:name");
+const STATUS_MESSAGE: ValueSubject<'static> = ValueSubject::Field("span:statusMessage");
 const SERVICE_NAME: ValueSubject<'static> = ValueSubject::Attribute("service.name");
 
 /// Replaces an error message. A message can quote a part of a value, which no rule would match.
@@ -252,7 +253,7 @@ fn subject_of(field: &Field) -> ValueSubject<'_> {
         FieldKind::Intrinsic(intrinsic) => match intrinsic {
             Intrinsic::AnyAttribute => ValueSubject::AnyAttribute,
             Intrinsic::Name | Intrinsic::TraceRootName => SPAN_NAME,
-            Intrinsic::StatusMessage => ValueSubject::Field("span:statusMessage"),
+            Intrinsic::StatusMessage => STATUS_MESSAGE,
             Intrinsic::TraceRootService => SERVICE_NAME,
             Intrinsic::LinkTraceId => TRACE_ID,
             other => ValueSubject::Field(other.name()),

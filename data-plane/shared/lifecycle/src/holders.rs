@@ -4,7 +4,9 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use takt_follower::ViewHandle;
 use takt_model::TenantId;
+use takt_store::Store;
 use takt_store::generations::GenerationClaim;
 
 use crate::inventory::Owner;
@@ -39,6 +41,12 @@ impl Holders {
         }
     }
 
+    /// Creates a registry without holders, for a process that keeps no derived data.
+    #[must_use]
+    pub fn empty(store: &Store) -> Self {
+        Self::new(LocalHolders::new(store, ViewHandle::default(), None))
+    }
+
     /// Adds a holder whose data is in the object store.
     #[must_use]
     pub fn with_shared(mut self, owner: &Owner, holder: impl Holder + 'static) -> Self {
@@ -50,11 +58,6 @@ impl Holders {
     pub fn with_peers(mut self, peers: impl PeerHolders + 'static) -> Self {
         self.peers = Some(Arc::new(peers));
         self
-    }
-
-    #[must_use]
-    pub fn local(&self) -> &LocalHolders {
-        &self.local
     }
 
     /// Applies retention to the shared holders, and to the local holders of all processes.
@@ -107,9 +110,11 @@ impl Holders {
         })
     }
 
+    /// Passes over all holders twice, and changes the generation in between.
+    ///
     /// A writer compares the generation before and after its write. If the write arrives before
-    /// the generation changes, the second pass over the store finds it. Otherwise the writer
-    /// undoes it. The first pass keeps a merge that begins afterwards from reading the data.
+    /// the change, the second pass finds it. Otherwise the writer undoes it. The first pass keeps
+    /// a merge that begins after the change from reading the data.
     async fn remove(
         &self,
         tenant: &TenantId,
@@ -117,12 +122,14 @@ impl Holders {
         request: LocalRequest,
         operation: Operation<'_>,
     ) -> Result<(), Error> {
-        self.call_all_processes(request).await?;
+        self.call_all_processes(request.clone()).await?;
         operation.apply_to(&self.shared).await?;
 
         if !self.local.store().begin_generation(tenant, claim).await? {
             return Err(Error::Contended);
         }
+
+        self.call_all_processes(request).await?;
         operation.apply_to(&self.shared).await
     }
 

@@ -128,8 +128,8 @@ pub const SAMPLER: Owner = Owner {
 };
 
 pub const REJECTIONS: Owner = Owner {
-    name: "records of rejected spans",
-    content: Content::Derived,
+    name: "IDs of rejected traces",
+    content: Content::Bookkeeping,
     paths: &[(DataDir, "journal/refused.*")],
 };
 

@@ -16,11 +16,14 @@ pub mod inventory;
 mod local;
 mod redaction;
 mod retention;
+#[cfg(test)]
+mod tests;
 
 use std::fmt::Debug;
 use std::sync::Arc;
 
 pub use async_trait::async_trait;
+pub use takt_attribute_rules::ValueSubject;
 use takt_model::TenantId;
 pub use takt_query_log::Erasure;
 pub use takt_store::generations::Generation;

@@ -28,7 +28,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const MAX_SERVED_CLAIMS: usize = 16;
 
 /// A request to the local holders of a process.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LocalRequest {
     Expire(Sweep),
@@ -87,6 +87,12 @@ impl LocalHolders {
     pub fn generation(&self, tenant: &TenantId) -> Generation {
         let generations = self.0.generations.lock();
         generations.get(tenant).copied().unwrap_or_default()
+    }
+
+    /// Returns the [`generation`](Self::generation) of each tenant that has had a redaction.
+    #[must_use]
+    pub fn generations(&self) -> BTreeMap<TenantId, Generation> {
+        self.0.generations.lock().clone()
     }
 
     pub(crate) fn store(&self) -> &Store {
@@ -185,10 +191,11 @@ impl LocalHolders {
         claim: GenerationClaim,
         operation: Operation<'_>,
     ) -> Result<(), Error> {
-        if self.generation(tenant).next() < claim.generation {
-            Box::pin(self.catch_up()).await?;
-        }
+        Box::pin(self.catch_up()).await?;
         self.apply(operation).await?;
+        if claim.generation <= self.generation(tenant) {
+            return Ok(());
+        }
 
         let mut served = self.0.served.lock().await;
         let claims = served.entry(tenant.clone()).or_default();

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use takt_attribute_rules::{MASKED_VALUE, Rewriter, ValueSubject, unescape_query_value};
 use takt_model::TraceId;
-use takt_traceql::{LiteralComparison, Pattern, QueryLiteral, find_literals};
+use takt_traceql::{LiteralComparison, Pattern, QueryLiteral, find_literals, parse_tag};
 
 use super::{
-    SERVICE_NAME, TRACE_ID, ValueMask, mask_compared_value, mask_entry, mask_whole_entry,
-    subject_of, without_regex_escapes,
+    SERVICE_NAME, SPAN_NAME, STATUS_MESSAGE, TRACE_ID, ValueMask, mask_compared_value, mask_entry,
+    mask_whole_entry, subject_of, without_regex_escapes,
 };
 use crate::QueryLogEntry;
 
@@ -129,6 +129,22 @@ impl Erasure {
         let is_in_query = self.is_everything || self.has_value_in(subject, name);
         let rules = self.rules.as_deref();
         is_in_query || rules.is_some_and(|it| it.rewrite_query_value(subject, name).is_some())
+    }
+
+    /// Whether a value of the TraceQL field `field`, such as `span.user`, contains the selected data.
+    #[must_use]
+    pub fn affects_field(&self, field: &str, value: &str) -> bool {
+        match parse_tag(field) {
+            Some(field) => self.affects_name(subject_of(&field), value),
+            None => self.may_affect(value),
+        }
+    }
+
+    /// Whether a text can contain the selected data, whichever part of a span it comes from.
+    #[must_use]
+    pub fn may_affect(&self, text: &str) -> bool {
+        let subjects = [ValueSubject::AnyAttribute, SPAN_NAME, STATUS_MESSAGE];
+        subjects.into_iter().any(|it| self.affects_name(it, text))
     }
 
     fn has_value_in(&self, subject: ValueSubject<'_>, text: &str) -> bool {
