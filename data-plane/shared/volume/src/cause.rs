@@ -96,6 +96,10 @@ pub(crate) fn find_causes(profile: &Profile, low: Range<u32>, high: Range<u32>) 
 }
 
 fn read_sources(profile: &Profile, low: Range<u32>, high: Range<u32>) -> Vec<Source> {
+    // If only the earlier window lacked its names, every span and version would look new.
+    let has_names = low.start.min(high.start) >= profile.expired_before;
+    let unless_expired = |name: NameCode| if has_names { name } else { NO_NAME };
+
     let mut sources = BTreeMap::new();
     for (window, is_high) in [(low, false), (high, true)] {
         let rates = |amount: f32| {
@@ -109,6 +113,8 @@ fn read_sources(profile: &Profile, low: Range<u32>, high: Range<u32>) -> Vec<Sou
             let origin = Origin {
                 tick: 0,
                 is_tail: false,
+                span: unless_expired(row.origin.span),
+                version: unless_expired(row.origin.version),
                 ..row.origin
             };
             let source = sources.entry(origin).or_insert_with(|| Source {

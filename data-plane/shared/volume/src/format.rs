@@ -21,7 +21,7 @@ pub enum FormatError {
     Damaged,
 }
 
-/// A profile as columns. All columns from `ticks` on have one entry for each row.
+/// A profile as columns. All lists from `ticks` on have one entry for each row.
 #[derive(Message)]
 struct StoredProfile {
     #[prost(fixed64, repeated, tag = "1")]
@@ -48,6 +48,8 @@ struct StoredProfile {
     bytes: Vec<f32>,
     #[prost(float, repeated, tag = "11")]
     spans: Vec<f32>,
+    #[prost(uint32, tag = "12")]
+    expired_before: u32,
 }
 
 impl Profile {
@@ -58,6 +60,7 @@ impl Profile {
         let mut stored = StoredProfile {
             batches: self.batches.iter().copied().collect(),
             names: names.map(Into::into).collect(),
+            expired_before: self.expired_before,
             ..StoredProfile::default()
         };
         for row in &self.rows {
@@ -108,8 +111,11 @@ impl Profile {
 
 impl StoredProfile {
     fn to_profile(&self) -> Option<Profile> {
-        let mut profile = Profile::default();
-        profile.batches.extend(&self.batches);
+        let mut profile = Profile {
+            batches: self.batches.iter().copied().collect(),
+            expired_before: self.expired_before,
+            ..Profile::default()
+        };
         let names = self.names.iter();
         let codes: Vec<u32> = names
             .map(|name| profile.names.intern(name.as_bytes()))

@@ -1,6 +1,6 @@
 //! A weighted sample of the bytes that a tenant sent on one day.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use takt_trace::Dict;
@@ -21,15 +21,6 @@ const RARE_FRACTION: f64 = 0.0005;
 pub(crate) type NameCode = u32;
 /// The code of the empty name, which stands for a name that is missing, rare or erased.
 pub(crate) const NO_NAME: NameCode = 0;
-
-/// What a name in a profile is the name of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NameKind {
-    Service,
-    Version,
-    Span,
-    Key,
-}
 
 /// The part of an export request that a byte belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -85,6 +76,8 @@ pub struct Profile {
     pub(crate) batches: BTreeSet<u64>,
     pub(crate) names: Dict,
     pub(crate) rows: Vec<Row>,
+    /// The rows before this tick may have lost their span names and versions to retention.
+    pub(crate) expired_before: u32,
 }
 
 impl Default for Profile {
@@ -95,6 +88,7 @@ impl Default for Profile {
             batches: BTreeSet::new(),
             names,
             rows: Vec::new(),
+            expired_before: 0,
         }
     }
 }
@@ -126,6 +120,7 @@ impl Profile {
     }
 
     pub(crate) fn add_rows_of(&mut self, other: &Self) {
+        self.expired_before = self.expired_before.max(other.expired_before);
         let names = other.names.iter();
         let codes: Vec<NameCode> = names.map(|name| self.names.intern(name)).collect();
         self.rows.extend(other.rows.iter().map(|row| Row {
@@ -178,27 +173,6 @@ impl Profile {
             }
         }
         self.remove_unused_names();
-    }
-
-    /// Forgets the names for which `is_erased` is true. Returns whether there were any.
-    pub(crate) fn erase_names(&mut self, is_erased: impl Fn(NameKind, &str) -> bool) -> bool {
-        let mut decisions = BTreeMap::new();
-        for Row { origin, .. } in &mut self.rows {
-            let names = [
-                (NameKind::Service, &mut origin.service),
-                (NameKind::Version, &mut origin.version),
-                (NameKind::Span, &mut origin.span),
-                (NameKind::Key, &mut origin.key),
-            ];
-            for (kind, code) in names.into_iter().filter(|(_, code)| **code != NO_NAME) {
-                let decide = || is_erased(kind, self.names.text(*code));
-                if *decisions.entry((kind, *code)).or_insert_with(decide) {
-                    *code = NO_NAME;
-                }
-            }
-        }
-        self.remove_unused_names();
-        decisions.into_values().any(|is_erased| is_erased)
     }
 
     /// Sorts the rows into the order that [`Self::thin`] needs, and adds up those of one origin.
@@ -257,7 +231,7 @@ impl Profile {
         rest / slots as f64
     }
 
-    fn remove_unused_names(&mut self) {
+    pub(crate) fn remove_unused_names(&mut self) {
         let old = std::mem::replace(&mut self.names, Self::default().names);
         let mut codes = vec![None; old.len()];
         for row in &mut self.rows {

@@ -6,8 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use takt_kit::Tasks;
+use takt_kit::{Tasks, blocking};
+use takt_lifecycle::{
+    Erasure, Generation, Holder, HolderError, LocalHolders, Retention, async_trait,
+};
 use takt_model::{TenantId, UnixNano};
+use takt_store::volume::ProfileKey;
 
 use crate::profile::{Profile, TICKS_PER_DAY, tick_of};
 use crate::sample::sample_request;
@@ -40,6 +44,16 @@ struct TenantSamples {
     open: BTreeMap<u32, Profile>,
     /// The profiles that are being saved.
     closed: BTreeMap<u32, Arc<Profile>>,
+}
+
+/// The objects that one attempt has written for a tenant.
+struct ProfileWrite {
+    tenant: TenantId,
+    /// The tenant's generation before the profiles were read.
+    generation: Generation,
+    keys: Vec<ProfileKey>,
+    /// Whether the profiles are those of an earlier attempt, so that newer ones may still wait.
+    is_repeated: bool,
 }
 
 impl VolumeRecorder {
@@ -88,7 +102,7 @@ impl VolumeRecorder {
     /// Returns the profiles of a tenant that may not be in the store yet.
     #[must_use]
     pub fn unsaved(&self, tenant: &TenantId) -> Vec<Profile> {
-        let Some(samples) = self.0.tenants.lock().get(tenant).cloned() else {
+        let Some(samples) = self.find(tenant) else {
             return Vec::new();
         };
         let samples = samples.lock();
@@ -99,16 +113,15 @@ impl VolumeRecorder {
         profiles.into_iter().map(ProfileStore::prepare).collect()
     }
 
-    /// Saves all profiles at an interval, and once more when `tasks` stop. The samples of a tenant
-    /// for which `is_deleted` is true are discarded.
+    /// Saves all profiles at an interval, and once more when `tasks` stop.
     ///
     /// # Errors
     /// Never fails. The return type is the one that [`Tasks::spawn`] requires.
     pub async fn save_periodically(
         self,
         store: ProfileStore,
+        holders: LocalHolders,
         interval: Duration,
-        is_deleted: impl Fn(&TenantId) -> bool,
         tasks: Tasks,
     ) -> Result<(), Infallible> {
         loop {
@@ -117,13 +130,8 @@ impl VolumeRecorder {
                 () = tokio::time::sleep(interval) => false,
             };
 
-            self.0.tenants.lock().retain(|id, _| !is_deleted(id));
-            let tenants: Vec<TenantId> = self.0.tenants.lock().keys().cloned().collect();
-            for tenant in tenants {
-                if let Err(error) = self.save(&store, &tenant).await {
-                    tracing::warn!(%tenant, %error, "cannot save the samples that explain the tenants' volume; they stay in memory");
-                    break;
-                }
+            if let Err(error) = Box::pin(self.save_tenants(&store, &holders, None)).await {
+                tracing::warn!(%error, "cannot save the samples that explain the tenants' volume; they stay in memory");
             }
             if is_last {
                 return Ok(());
@@ -131,26 +139,151 @@ impl VolumeRecorder {
         }
     }
 
-    /// Saves a tenant's profiles.
+    /// Saves a tenant's profiles. This recorder must be one of `holders`.
     ///
     /// # Errors
     /// Fails if the store cannot be written. The next call then saves the same samples.
-    pub async fn save(&self, store: &ProfileStore, tenant: &TenantId) -> Result<(), ProfileError> {
+    pub async fn save(
+        &self,
+        store: &ProfileStore,
+        holders: &LocalHolders,
+        tenant: &TenantId,
+    ) -> Result<(), ProfileError> {
+        Box::pin(self.save_tenants(store, holders, Some(tenant))).await
+    }
+
+    /// Saves the profiles of `only` one tenant, or of all.
+    async fn save_tenants(
+        &self,
+        store: &ProfileStore,
+        holders: &LocalHolders,
+        only: Option<&TenantId>,
+    ) -> Result<(), ProfileError> {
         let _saving = self.0.saving.lock().await;
-        let Some(samples) = self.0.tenants.lock().get(tenant).cloned() else {
-            return Ok(());
+        let mut pending = Vec::from_iter(self.0.tenants.lock().keys().cloned());
+        pending.retain(|tenant| only.is_none_or(|only| only == tenant));
+
+        while !pending.is_empty() {
+            holders.catch_up().await?;
+            let mut writes = Vec::new();
+            for tenant in pending {
+                writes.push(self.write_profiles(store, holders, tenant).await?);
+            }
+
+            // This process may have been paused while a redaction finished.
+            holders.catch_up().await?;
+            pending = Vec::new();
+            for write in writes {
+                let tenant = write.tenant;
+                if holders.generation(&tenant) != write.generation {
+                    for key in write.keys {
+                        store.0.delete_volume_profile(&tenant, key).await?;
+                    }
+                    pending.push(tenant);
+                    continue;
+                }
+
+                self.forget_closed(&tenant);
+                if write.is_repeated {
+                    pending.push(tenant);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn write_profiles(
+        &self,
+        store: &ProfileStore,
+        holders: &LocalHolders,
+        tenant: TenantId,
+    ) -> Result<ProfileWrite, ProfileError> {
+        let mut write = ProfileWrite {
+            generation: holders.generation(&tenant),
+            tenant,
+            keys: Vec::new(),
+            is_repeated: false,
+        };
+        let Some(samples) = self.find(&write.tenant) else {
+            return Ok(write);
         };
 
-        // An earlier attempt may have stored a closed profile, so it must not change any more.
-        save_closed(store, tenant, &samples).await?;
-        samples.lock().close_profiles();
-        save_closed(store, tenant, &samples).await?;
+        let closed = {
+            let mut samples = samples.lock();
+            // An earlier attempt may have stored a closed profile, so it must get no more samples.
+            write.is_repeated = !samples.closed.is_empty();
+            if !write.is_repeated {
+                samples.close_profiles();
+            }
+            samples.closed.clone()
+        };
+        for (day, profile) in closed {
+            let saved = store.save(&write.tenant, day, Profile::clone(&profile));
+            write.keys.push(saved.await?);
+        }
+        Ok(write)
+    }
+
+    /// Forgets the profiles that are saved, and the tenant if it has no others.
+    fn forget_closed(&self, tenant: &TenantId) {
+        let Some(samples) = self.find(tenant) else {
+            return;
+        };
+        samples.lock().closed.clear();
 
         let mut tenants = self.0.tenants.lock();
         let is_in_use = Arc::strong_count(&samples) > 2;
         if !is_in_use && samples.lock().open.is_empty() {
             tenants.remove(tenant);
         }
+    }
+
+    fn find(&self, tenant: &TenantId) -> Option<Arc<Mutex<TenantSamples>>> {
+        self.0.tenants.lock().get(tenant).cloned()
+    }
+
+    /// Changes each unsaved profile of a tenant.
+    fn change_profiles(&self, tenant: &TenantId, change: impl Fn(&mut Profile) -> bool) {
+        let Some(samples) = self.find(tenant) else {
+            return;
+        };
+        let TenantSamples { open, closed, .. } = &mut *samples.lock();
+        for profile in open.values_mut() {
+            change(profile);
+        }
+        for profile in closed.values_mut() {
+            change(Arc::make_mut(profile));
+        }
+    }
+}
+
+#[async_trait]
+impl Holder for VolumeRecorder {
+    async fn expire(&self, retention: &Retention) -> Result<(), HolderError> {
+        let (recorder, retention) = (self.clone(), retention.clone());
+        blocking(move || {
+            let tenants = Vec::from_iter(recorder.0.tenants.lock().keys().cloned());
+            for tenant in tenants {
+                recorder.change_profiles(&tenant, |it| it.expire_names(&tenant, &retention));
+            }
+        })
+        .await;
+        Ok(())
+    }
+
+    async fn erase(&self, tenant: &TenantId, erasure: &Arc<Erasure>) -> Result<(), HolderError> {
+        let (recorder, tenant, erasure) = (self.clone(), tenant.clone(), Arc::clone(erasure));
+        blocking(move || {
+            recorder.change_profiles(&tenant, |profile| {
+                profile.erase_names(|kind, name| kind.is_erased(name, &erasure))
+            });
+        })
+        .await;
+        Ok(())
+    }
+
+    async fn purge(&self, tenant: &TenantId) -> Result<(), HolderError> {
+        self.0.tenants.lock().remove(tenant);
         Ok(())
     }
 }
@@ -162,19 +295,6 @@ impl TenantSamples {
             self.closed.insert(day, Arc::new(profile));
         }
     }
-}
-
-async fn save_closed(
-    store: &ProfileStore,
-    tenant: &TenantId,
-    samples: &Mutex<TenantSamples>,
-) -> Result<(), ProfileError> {
-    let closed = samples.lock().closed.clone();
-    for (day, profile) in closed {
-        store.save(tenant, day, Profile::clone(&profile)).await?;
-        samples.lock().closed.remove(&day);
-    }
-    Ok(())
 }
 
 /// Returns the distance between two sampled bytes, for a tenant that has sent `sent_bytes` since the

@@ -4,6 +4,8 @@ mod current;
 mod samples;
 mod storage;
 
+use takt_follower::View;
+use takt_lifecycle::{Retention, Sweep};
 use takt_model::{TenantId, TimeRange, UnixNano};
 
 use crate::{Profile, VolumeAnalysis, VolumeRecorder};
@@ -29,6 +31,16 @@ fn analyze(recorder: &VolumeRecorder, now: u64) -> VolumeAnalysis {
 
 fn at(seconds: u64) -> UnixNano {
     UnixNano::from_secs(seconds)
+}
+
+/// Returns the default retention of 14 days during a full sweep.
+fn retention_at(now: UnixNano) -> Retention {
+    let sweep = Sweep {
+        now,
+        is_full: true,
+        ..Sweep::default()
+    };
+    Retention::new(sweep, View::default().into())
 }
 
 /// Returns a function that draws numbers from 0 to 1.

@@ -2,8 +2,8 @@ use takt_test_spans::prelude::SpanKind;
 use takt_test_spans::{SpanExt as _, WithAttributes as _, encode, service, span};
 use takt_wire::takt::admin::v1::GetVolumeResponse;
 
-use super::{HOUR, MONDAY, analyze, assert_near, at, random_numbers, shop};
-use crate::VolumeRecorder;
+use super::{HOUR, MONDAY, analyze, assert_near, at, random_numbers, retention_at, shop, until};
+use crate::{Profile, VolumeAnalysis, VolumeRecorder};
 
 const START: u64 = MONDAY + 37 * HOUR;
 const CHANGE: u64 = START + HOUR;
@@ -207,4 +207,20 @@ fn a_tenant_that_has_stopped_sending_has_no_current_volume() {
     let summary = analysis.report(at(now), None, true).summary;
     assert_eq!(summary, "No spans have arrived since Tuesday 14:29 UTC.");
     assert_eq!(analysis.recent_volume(), None);
+}
+
+#[test]
+fn spans_do_not_look_new_because_their_earlier_names_have_expired() {
+    let recorder = record(USUAL, WITH_BODY);
+    let mut profile = Profile::combine(recorder.unsaved(&shop()));
+    let retention = retention_at(at(CHANGE + 14 * 24 * HOUR - 1));
+    assert!(profile.expire_names(&shop(), &retention));
+
+    let profile = Profile::decode(&profile.encode()).unwrap();
+    let analysis = VolumeAnalysis::new(profile, until(END));
+    let summary = analysis.report(at(END), None, true).summary;
+    assert!(
+        summary.contains("because checkout added `http.request.body`"),
+        "{summary}"
+    );
 }

@@ -1,14 +1,21 @@
 use std::sync::Arc;
+use std::time::Duration;
 
+use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use object_store::path::Path;
-use takt_model::TimeRange;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
+use takt_follower::ViewHandle;
+use takt_lifecycle::{Holder as _, Holders, LocalHolders, Redaction, inventory};
+use takt_model::{TimeRange, UnixNano};
 use takt_store::volume::ProfileKey;
 use takt_store::{Metrics, Store};
 use takt_test_spans::{SpanExt as _, encode, service, span};
 
-use super::{HOUR, MONDAY, assert_near, at, shop};
-use crate::{FormatError, Profile, ProfileStore, RETENTION, VolumeAnalysis, VolumeRecorder};
+use super::{HOUR, MONDAY, assert_near, at, retention_at, shop};
+use crate::{
+    FormatError, Profile, ProfileStore, RETENTION, StoredProfiles, VolumeAnalysis, VolumeRecorder,
+};
 
 fn new_store() -> Store {
     let objects = Arc::new(InMemory::new());
@@ -21,6 +28,53 @@ fn record(recorder: &VolumeRecorder, name: &str, time: u64) -> f64 {
     let request = encode([service("web", [span])]);
     recorder.record(&shop(), true, at(time), &request);
     request.len() as f64
+}
+
+/// Returns two handles to one store. A write through the second takes ten seconds.
+fn fast_and_slow_store() -> (Store, Store) {
+    let objects: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+    let config = ThrottleConfig {
+        wait_put_per_call: Duration::from_secs(10),
+        ..ThrottleConfig::default()
+    };
+    let slow = Arc::new(ThrottledStore::new(Arc::clone(&objects), config));
+    (
+        Store::from_client(objects, Path::default(), 0, Metrics::default()),
+        Store::from_client(slow, Path::default(), 0, Metrics::default()),
+    )
+}
+
+fn holders_with(recorder: &VolumeRecorder, store: &Store) -> LocalHolders {
+    let holders = LocalHolders::new(store, ViewHandle::default(), None);
+    holders.register(&inventory::VOLUME, recorder.clone());
+    holders
+}
+
+async fn save(recorder: &VolumeRecorder, store: &Store) {
+    let (profiles, holders) = (ProfileStore::new(store), holders_with(recorder, store));
+    recorder.save(&profiles, &holders, &shop()).await.unwrap();
+}
+
+async fn sweep(store: &Store, now: UnixNano) {
+    let profiles = StoredProfiles::new(store);
+    profiles.expire(&retention_at(now)).await.unwrap();
+}
+
+/// Runs a redaction that reaches no recorder.
+async fn redact_ada(store: &Store) {
+    let holders = Holders::empty(store).with_shared(&inventory::VOLUME, StoredProfiles::new(store));
+    let redaction = Redaction {
+        rules: Some(r#"[{"name": "ada", "action": "mask", "pattern": "ada"}]"#.to_owned()),
+        ..Redaction::default()
+    };
+    Box::pin(holders.erase(&shop(), redaction)).await.unwrap();
+}
+
+async fn has_name(store: &Store, name: &str) -> bool {
+    let profiles = saved(store).await;
+    profiles
+        .iter()
+        .any(|it| it.names.find(name.as_bytes()).is_some())
 }
 
 async fn saved(store: &Store) -> Vec<Profile> {
@@ -38,19 +92,18 @@ fn total_bytes(profiles: Vec<Profile>) -> f64 {
 #[tokio::test]
 async fn each_batch_counts_once_before_during_and_after_a_merge() {
     let store = new_store();
-    let profiles = ProfileStore::new(&store);
     let mut sent = 0.0;
     let mut seen_unsaved = Vec::new();
     for hour in [1, 2, 3, 25] {
         let recorder = VolumeRecorder::default();
         sent += record(&recorder, "GET /", MONDAY + hour * HOUR);
         seen_unsaved.extend(recorder.unsaved(&shop()));
-        recorder.save(&profiles, &shop()).await.unwrap();
+        save(&recorder, &store).await;
         assert!(recorder.unsaved(&shop()).is_empty());
     }
     let before = saved(&store).await;
 
-    profiles.compact(&shop(), at(MONDAY)).await.unwrap();
+    sweep(&store, at(MONDAY)).await;
 
     let after = saved(&store).await;
     assert_eq!((before.len(), after.len()), (4, 2));
@@ -71,26 +124,26 @@ async fn samples_that_cannot_be_saved_are_saved_later() {
     let recorder = VolumeRecorder::default();
 
     let mut sent = record(&recorder, "GET /", MONDAY);
-    recorder.save(&read_only, &shop()).await.unwrap_err();
+    let holders = holders_with(&recorder, &store);
+    let saved_now = recorder.save(&read_only, &holders, &shop()).await;
+    saved_now.unwrap_err();
     sent += record(&recorder, "GET /", MONDAY + 60);
     assert_near(total_bytes(recorder.unsaved(&shop())), sent, 1e-5);
 
-    let profiles = ProfileStore::new(&store);
-    recorder.save(&profiles, &shop()).await.unwrap();
+    save(&recorder, &store).await;
     assert_near(total_bytes(saved(&store).await), sent, 1e-5);
 }
 
 #[tokio::test]
 async fn profiles_expire_after_their_whole_day() {
     let store = new_store();
-    let profiles = ProfileStore::new(&store);
     let recorder = VolumeRecorder::default();
     record(&recorder, "GET /", MONDAY);
-    recorder.save(&profiles, &shop()).await.unwrap();
+    save(&recorder, &store).await;
 
     for (hours, remaining) in [(23, 1), (24, 0)] {
         let now = at(MONDAY + hours * HOUR).plus(RETENTION);
-        profiles.compact(&shop(), now).await.unwrap();
+        sweep(&store, now).await;
         assert_eq!(saved(&store).await.len(), remaining);
     }
 }
@@ -98,18 +151,81 @@ async fn profiles_expire_after_their_whole_day() {
 #[tokio::test]
 async fn erasing_a_name_keeps_its_bytes_and_the_other_names() {
     let store = new_store();
-    let profiles = ProfileStore::new(&store);
     let recorder = VolumeRecorder::default();
     let sent = record(&recorder, "GET /", MONDAY) + record(&recorder, "GET /ada", MONDAY);
-    recorder.save(&profiles, &shop()).await.unwrap();
+    save(&recorder, &store).await;
 
-    let is_erased = |_, name: &str| name.contains("ada");
-    profiles.erase_names(&shop(), is_erased).await.unwrap();
+    redact_ada(&store).await;
 
     let saved = saved(&store).await;
     assert!(saved[0].names.find(b"GET /ada").is_none());
     assert!(saved[0].names.find(b"GET /").is_some());
     assert_near(total_bytes(saved), sent, 1e-5);
+}
+
+#[tokio::test]
+async fn span_names_expire_with_their_traces_but_services_and_bytes_stay() {
+    let store = new_store();
+    let recorder = VolumeRecorder::default();
+    let sent =
+        record(&recorder, "GET /ada", MONDAY) + record(&recorder, "GET /", MONDAY + 2 * HOUR);
+    save(&recorder, &store).await;
+
+    let profiles = StoredProfiles::new(&store);
+    for (hours, has_first, has_second) in
+        [(335, true, true), (337, false, true), (400, false, false)]
+    {
+        let retention = retention_at(at(MONDAY + hours * HOUR));
+        profiles.expire(&retention).await.unwrap();
+
+        assert_eq!(has_name(&store, "GET /ada").await, has_first, "{hours}");
+        assert_eq!(has_name(&store, "GET /").await, has_second, "{hours}");
+        assert!(has_name(&store, "web").await);
+        assert_near(total_bytes(saved(&store).await), sent, 1e-5);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_that_misses_a_redaction_saves_only_its_counts() {
+    // The redaction finishes before the save begins, or while the object is on its way.
+    for (save_after, redact_after) in [(5, 0), (0, 5)] {
+        let (store, slow) = fast_and_slow_store();
+        let recorder = VolumeRecorder::default();
+        let sent = record(&recorder, "GET /ada", MONDAY);
+
+        let saving = async {
+            tokio::time::sleep(Duration::from_secs(save_after)).await;
+            save(&recorder, &slow).await;
+        };
+        let redacting = async {
+            tokio::time::sleep(Duration::from_secs(redact_after)).await;
+            redact_ada(&store).await;
+        };
+        tokio::join!(Box::pin(saving), Box::pin(redacting));
+
+        assert!(!has_name(&store, "GET /ada").await);
+        assert_near(total_bytes(saved(&store).await), sent, 1e-5);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_merge_does_not_bring_an_erased_name_back() {
+    let (store, slow) = fast_and_slow_store();
+    let recorder = VolumeRecorder::default();
+    let mut sent = 0.0;
+    for _ in 0..2 {
+        sent += record(&recorder, "GET /ada", MONDAY);
+        save(&recorder, &store).await;
+    }
+
+    let redacting = async {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        redact_ada(&store).await;
+    };
+    tokio::join!(Box::pin(sweep(&slow, at(MONDAY))), Box::pin(redacting));
+
+    assert!(!has_name(&store, "GET /ada").await);
+    assert_near(total_bytes(saved(&store).await), sent, 1e-5);
 }
 
 #[tokio::test]
@@ -123,10 +239,10 @@ async fn an_object_of_a_newer_release_is_reported_and_survives_a_merge() {
     let recorder = VolumeRecorder::default();
     for _ in 0..2 {
         record(&recorder, "GET /", MONDAY);
-        recorder.save(&profiles, &tenant).await.unwrap();
+        save(&recorder, &store).await;
     }
 
-    profiles.compact(&tenant, at(MONDAY)).await.unwrap();
+    sweep(&store, at(MONDAY)).await;
 
     let (saved, unreadable) = profiles.load(&tenant, TimeRange::ALL).await.unwrap();
     assert_eq!((saved.len(), unreadable.len()), (1, 1));
