@@ -22,7 +22,9 @@ use pending::PendingEntries;
 pub use slowest::SlowQuery;
 use slowest::SlowestQueries;
 
-use crate::{EntryFilter, QueryLogEntry, ReadApi, ReadOutcome, ReadRequest, apply_attribute_rules};
+use crate::{
+    EntryFilter, Erasure, QueryLogEntry, ReadApi, ReadOutcome, ReadRequest, apply_attribute_rules,
+};
 
 /// The running reads of this process, and the entries that are not stored yet. Clones share them.
 #[derive(Clone, derive_more::Debug)]
@@ -49,6 +51,8 @@ struct RecorderState {
 struct ReadState {
     /// The entry as it was when the read began.
     entry: QueryLogEntry,
+    /// The redactions that have run since then.
+    erasures: Mutex<Vec<Arc<Erasure>>>,
     began: Instant,
     bytes: ByteCounter,
     cancelled: CancellationToken,
@@ -67,10 +71,18 @@ impl ByteCounter {
 
 impl ReadState {
     fn current_entry(&self) -> QueryLogEntry {
-        QueryLogEntry {
+        let mut entry = QueryLogEntry {
             duration_nanos: u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX),
             bytes_read: self.bytes.0.load(Ordering::Relaxed),
             ..self.entry.clone()
+        };
+        self.apply_erasures(&mut entry);
+        entry
+    }
+
+    fn apply_erasures(&self, entry: &mut QueryLogEntry) {
+        for erasure in self.erasures.lock().iter() {
+            erasure.apply(entry);
         }
     }
 }
@@ -125,6 +137,7 @@ impl QueryRecorder {
 
         let read = Arc::new(ReadState {
             entry,
+            erasures: Mutex::default(),
             began: Instant::now(),
             bytes: ByteCounter::default(),
             cancelled: CancellationToken::new(),
@@ -184,6 +197,8 @@ impl QueryRecorder {
         if state.running.remove(&entry.id).is_none() {
             return false;
         }
+        // A redaction may have run since the entry was copied.
+        read.apply_erasures(&mut entry);
         state.slowest.record(&entry);
         if state.is_log_enabled {
             state.pending.add(entry);
@@ -250,6 +265,35 @@ impl QueryRecorder {
             apply_attribute_rules(entry, &view);
         }
         entries.iter().map(SlowQuery::from).collect()
+    }
+
+    /// Masks the data of a redaction in a tenant's running reads and waiting entries, and removes
+    /// its [slowest](Self::slowest) queries. This can take long, so call it on a blocking thread.
+    pub fn erase(&self, tenant: &TenantId, erasure: &Arc<Erasure>) {
+        let waiting = {
+            let mut state = self.0.state.lock();
+            for read in state.running.values() {
+                if read.entry.tenants.contains(tenant) {
+                    read.erasures.lock().push(Arc::clone(erasure));
+                }
+            }
+            state.slowest.forget(tenant);
+            state.pending.close_summaries();
+            state.pending.numbers_of(tenant)
+        };
+
+        // Lock for one entry at a time, because every read needs the lock.
+        for number in waiting {
+            self.0.state.lock().pending.erase(number, erasure);
+        }
+    }
+
+    /// Drops the waiting entries that only `tenant` would get, and its slowest queries.
+    pub fn purge(&self, tenant: &TenantId) {
+        let mut state = self.0.state.lock();
+        state.slowest.forget(tenant);
+        state.pending.close_summaries();
+        state.pending.remove_tenant(tenant);
     }
 
     /// Removes a tenant's queries from the [slowest](Self::slowest) ones.

@@ -22,12 +22,31 @@ impl QueryLogStore {
     /// When the store is unreachable or read-only. The entries then keep waiting.
     pub async fn flush(&self) -> Result<(), Error> {
         let _only_flush = self.flush_lock.lock().await;
+        while !Box::pin(self.try_flush()).await? {}
+        Ok(())
+    }
+
+    /// Returns false if a redaction has finished during a write. That write is then undone.
+    async fn try_flush(&self) -> Result<bool, Error> {
+        if self.recorder.pending_batches().is_empty() {
+            return Ok(true);
+        }
+        self.holders.catch_up().await?;
+        let generations = self.holders.generations();
+
         for batch in self.recorder.pending_batches() {
             let entries = batch.entries.clone();
-            self.write_object(self.batches_dir(), entries).await?;
+            let object = self.write_object(self.batches_dir(), entries).await?;
+
+            let caught_up = self.holders.catch_up().await;
+            if caught_up.is_err() || self.holders.generations() != generations {
+                self.delete_objects(&[object]).await?;
+                caught_up?;
+                return Ok(false);
+            }
             self.recorder.mark_stored(&batch);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Stores every query that `tenant` has begun in this process, and keeps no copy in memory.

@@ -7,6 +7,7 @@
 //! Start reading at [`QueryLogStore`], then `flush` and `list`.
 
 mod flush;
+mod holders;
 mod list;
 mod objects;
 mod remove;
@@ -18,13 +19,14 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use takt_follower::ViewHandle;
 use takt_kit::Clock;
+use takt_lifecycle::LocalHolders;
 use takt_model::TenantId;
 use takt_query_log::QueryRecorder;
 use takt_query_log::format::FormatError;
 use takt_store::Store;
 
+pub use holders::UnstoredQueries;
 pub use list::LogPage;
-pub use remove::ExpiredObjects;
 
 /// The settings of the query log.
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +43,8 @@ pub struct Settings {
 pub enum Error {
     #[error(transparent)]
     Store(#[from] takt_store::Error),
+    #[error(transparent)]
+    Lifecycle(#[from] takt_lifecycle::Error),
     #[error("cannot compress the query log: {0}")]
     Encoding(#[from] std::io::Error),
     #[error(
@@ -66,6 +70,7 @@ pub struct QueryLogStore {
     settings: Settings,
     store: Store,
     recorder: QueryRecorder,
+    holders: LocalHolders,
     view: ViewHandle,
     clock: Arc<dyn Clock>,
     /// `None` for a single process.
@@ -75,12 +80,14 @@ pub struct QueryLogStore {
 }
 
 impl QueryLogStore {
-    /// Creates the handle, and makes `recorder` keep entries if the log is enabled.
+    /// Creates the handle, and makes `recorder` keep entries if the log is enabled. Its
+    /// [`UnstoredQueries`] must be one of `holders`.
     #[must_use]
     pub fn new(
         settings: Settings,
         store: Store,
         recorder: QueryRecorder,
+        holders: LocalHolders,
         view: ViewHandle,
         clock: Arc<dyn Clock>,
     ) -> Self {
@@ -91,6 +98,7 @@ impl QueryLogStore {
             settings,
             store,
             recorder,
+            holders,
             view,
             clock,
             flush_peers: None,

@@ -12,17 +12,6 @@ use crate::objects::{
 };
 use crate::{Error, QueryLogStore};
 
-/// The objects whose entries are all past the retention, or belong to a purged tenant.
-#[derive(Debug)]
-pub struct ExpiredObjects(Vec<LogObject>);
-
-impl ExpiredObjects {
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-}
-
 /// The start and the ID of an entry, which all of its copies share.
 type EntryKey = (UnixNano, u128);
 
@@ -52,17 +41,20 @@ impl QueryLogStore {
     ///
     /// # Errors
     /// When the store or a process is unreachable, or an object is unreadable. A retry is safe.
-    pub async fn erase(&self, tenant: &TenantId, erasure: Erasure) -> Result<(), Error> {
+    pub async fn mask_queries(
+        &self,
+        tenant: &TenantId,
+        erasure: &Arc<Erasure>,
+    ) -> Result<(), Error> {
         self.collect_tenant_entries(tenant).await?;
-        let erasure = Arc::new(erasure);
 
         // The other tenants' copies come first, because a retry finds them by the unmasked entry.
-        let shared = self.find_shared_entries(tenant, &erasure).await?;
+        let shared = self.find_shared_entries(tenant, erasure).await?;
         if !shared.is_empty() {
             let copies = Selection::Copies(Arc::new(shared));
-            self.erase_selection(&copies, &erasure).await?;
+            self.erase_selection(&copies, erasure).await?;
         }
-        self.erase_selection(&Selection::Tenant(tenant.clone()), &erasure)
+        self.erase_selection(&Selection::Tenant(tenant.clone()), erasure)
             .await
     }
 
@@ -190,7 +182,7 @@ impl QueryLogStore {
     ///
     /// # Errors
     /// When the store or a process is unreachable. A retry is safe.
-    pub async fn purge(&self, tenant: &TenantId) -> Result<(), Error> {
+    pub async fn delete_queries(&self, tenant: &TenantId) -> Result<(), Error> {
         self.collect_tenant_entries(tenant).await?;
         let objects = self.list_all_objects_of(tenant).await?;
         self.delete_objects(&objects).await
@@ -216,12 +208,13 @@ impl QueryLogStore {
             .await
     }
 
-    /// Lists the objects that have expired.
+    /// Deletes the objects whose entries are all past the retention at `now`, or belong to a purged
+    /// tenant.
     ///
     /// # Errors
-    /// When the store is unreachable.
-    pub async fn find_expired(&self) -> Result<ExpiredObjects, Error> {
-        let retained_from = self.clock.now().minus(self.settings.retention);
+    /// When the store is unreachable, or this process may not delete from it.
+    pub async fn delete_expired(&self, now: UnixNano) -> Result<(), Error> {
+        let retained_from = now.minus(self.settings.retention);
 
         let mut objects = self.list_objects(self.batches_dir()).await?;
         for day in self.list_days().await? {
@@ -232,7 +225,7 @@ impl QueryLogStore {
         objects.retain(|object| object.newest < retained_from);
 
         objects.extend(self.list_objects_of_purged_tenants().await?);
-        Ok(ExpiredObjects(objects))
+        self.delete_objects(&objects).await
     }
 
     /// Lists the objects of deleted tenants. A purge by release 0.2.0 left them in the store.
@@ -254,11 +247,5 @@ impl QueryLogStore {
             }
         }
         Ok(objects)
-    }
-
-    /// # Errors
-    /// When the store is unreachable, or this process may not delete from it.
-    pub async fn delete_expired(&self, expired: ExpiredObjects) -> Result<(), Error> {
-        self.delete_objects(&expired.0).await
     }
 }

@@ -9,10 +9,14 @@ use takt_follower::TenantState;
 use takt_model::TenantId;
 use takt_query_log::QueryLogEntry;
 use takt_query_log::format::TARGET_BYTES;
+use tokio::time::sleep;
 
 use crate::objects::{CONCURRENCY, LogObject, MAX_ATTEMPTS, ObjectContent, day_of};
 use crate::{Error, QueryLogStore};
 
+/// The minimum time between two checks for old batches. A random delay of up to as much again keeps
+/// the processes of a cluster from sorting at the same time.
+const CHECK_EVERY_SECONDS: u64 = 300;
 /// Batches are sorted once one of them has this age.
 const MAX_BATCH_AGE: Duration = Duration::from_mins(15);
 /// Maximum size of the entries that are sorted at once.
@@ -37,6 +41,20 @@ struct TenantEntries<'a> {
 }
 
 impl QueryLogStore {
+    /// Sorts the batches periodically, and never returns. A failure is logged, and retried at the
+    /// next check.
+    pub async fn run_sorter(self) {
+        loop {
+            let jitter = takt_kit::ids::random_seed() % CHECK_EVERY_SECONDS;
+            sleep(Duration::from_secs(CHECK_EVERY_SECONDS + jitter)).await;
+            if self.store.ensure_may_delete_blocks().is_ok()
+                && let Err(error) = Box::pin(self.sort_batches_if_due()).await
+            {
+                tracing::warn!(%error, "cannot sort the query log by tenant; retrying");
+            }
+        }
+    }
+
     /// Sorts all batches, unless all of them are recent.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use prometheus_client::registry::Registry;
 use takt_model::TenantId;
 
 use crate::format::TARGET_BYTES;
-use crate::{EntryFilter, QueryLogEntry, ReadApi, ReadOutcome};
+use crate::{EntryFilter, Erasure, QueryLogEntry, ReadApi, ReadOutcome};
 
 /// Maximum size of the waiting entries. Beyond it, the tenant with the most bytes loses its oldest.
 const MAX_WAITING_BYTES: usize = 16 << 20;
@@ -104,11 +104,7 @@ impl PendingEntries {
     }
 
     fn push(&mut self, entry: Arc<QueryLogEntry>) {
-        self.set_waiting_bytes(self.waiting_bytes + entry.size());
-        let own = self.by_tenants.entry(entry.tenants.clone()).or_default();
-        own.numbers.insert(self.next_number);
-        own.bytes += entry.size();
-        self.waiting.insert(self.next_number, entry);
+        self.insert(self.next_number, entry);
         self.next_number += 1;
 
         while self.waiting_bytes > MAX_WAITING_BYTES
@@ -117,6 +113,39 @@ impl PendingEntries {
         {
             self.remove_entry(oldest);
             self.lost_entries.inc();
+        }
+    }
+
+    fn insert(&mut self, number: u64, entry: Arc<QueryLogEntry>) {
+        self.set_waiting_bytes(self.waiting_bytes + entry.size());
+        let own = self.by_tenants.entry(entry.tenants.clone()).or_default();
+        own.numbers.insert(number);
+        own.bytes += entry.size();
+        self.waiting.insert(number, entry);
+    }
+
+    /// Returns the numbers of the entries that have read `tenant`.
+    pub(super) fn numbers_of(&self, tenant: &TenantId) -> Vec<u64> {
+        let all = self.by_tenants.iter();
+        let own = all.filter(|(tenants, _)| tenants.contains(tenant));
+        own.flat_map(|(_, it)| &it.numbers).copied().collect()
+    }
+
+    pub(super) fn erase(&mut self, number: u64, erasure: &Erasure) {
+        let entry = self.waiting.get(&number).map(|it| QueryLogEntry::clone(it));
+        if let Some(mut entry) = entry
+            && erasure.apply(&mut entry)
+        {
+            self.remove_entry(number);
+            self.insert(number, Arc::new(entry));
+        }
+    }
+
+    /// Removes the entries that have read no other tenant.
+    pub(super) fn remove_tenant(&mut self, tenant: &TenantId) {
+        let own = self.by_tenants.get(std::slice::from_ref(tenant));
+        for number in own.map(|it| it.numbers.clone()).unwrap_or_default() {
+            self.remove_entry(number);
         }
     }
 

@@ -14,12 +14,13 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use takt_follower::{View, ViewHandle};
 use takt_kit::{ManualClock, ReadCaller};
+use takt_lifecycle::{LocalHolders, inventory};
 use takt_model::{TenantId, UnixNano};
 use takt_query_log::{
     EntryFilter, QueryLogEntry, QueryRecorder, ReadApi, ReadOutcome, ReadRequest, RunningRead,
     format,
 };
-use takt_query_log_store::{QueryLogStore, Settings};
+use takt_query_log_store::{QueryLogStore, Settings, UnstoredQueries};
 use takt_store::{Metrics, Store};
 
 const DAY: Duration = Duration::from_hours(24);
@@ -63,9 +64,18 @@ impl Process {
         let store = Store::from_client(Arc::clone(&objects), "p".into(), 0, Metrics::default());
         let view = ViewHandle::new(View::default());
         let recorder = QueryRecorder::new(view.clone(), Arc::new(clock.clone()));
+        let holders = LocalHolders::new(&store, view.clone(), None);
+        holders.register(&inventory::QUERY_LOG, UnstoredQueries(recorder.clone()));
         let time = Arc::new(clock.clone());
         Self {
-            log: QueryLogStore::new(settings, store.clone(), recorder, view.clone(), time),
+            log: QueryLogStore::new(
+                settings,
+                store.clone(),
+                recorder,
+                holders,
+                view.clone(),
+                time,
+            ),
             store,
             objects,
             view,
@@ -129,7 +139,9 @@ impl Process {
     }
 
     async fn object_paths(&self) -> Vec<Path> {
-        let objects = self.objects.list(None).map_ok(|object| object.location);
+        let dir = self.store.query_log_dir();
+        let objects = self.objects.list(Some(&dir));
+        let objects = objects.map_ok(|object| object.location);
         objects.try_collect().await.unwrap()
     }
 

@@ -9,6 +9,7 @@ use object_store::ObjectStoreExt as _;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use takt_follower::{Tenant, TenantState, View};
 use takt_kit::Clock as _;
+use takt_lifecycle::{Holders, Redaction, inventory};
 use takt_query_log::{EntryFilter, Erasure, ReadOutcome, format};
 use takt_query_log_store::Error;
 use tokio::time::sleep;
@@ -18,8 +19,8 @@ use crate::{DAY, Process, search, tenant};
 const SECRET_QUERY: &str = r#"{ .user = "secret" }"#;
 const MASKED_QUERY: &str = r#"{ .user = "[masked]" }"#;
 
-fn erasure(query: &str) -> Erasure {
-    Erasure::new(query, BTreeSet::new(), None)
+fn erasure(query: &str) -> Arc<Erasure> {
+    Arc::new(Erasure::new(query, BTreeSet::new(), None))
 }
 
 #[tokio::test]
@@ -103,8 +104,11 @@ async fn expired_entries_are_hidden_and_then_deleted() {
     assert_eq!(process.queries("shop").await, ["new"]);
     assert_eq!(process.object_paths().await.len(), 2);
 
-    let expired = process.log.find_expired().await.unwrap();
-    process.log.delete_expired(expired).await.unwrap();
+    process
+        .log
+        .delete_expired(process.clock.now())
+        .await
+        .unwrap();
     assert_eq!(process.object_paths().await.len(), 1);
     assert_eq!(process.queries("shop").await, ["new"]);
 }
@@ -136,7 +140,8 @@ async fn a_redaction_covers_stored_waiting_and_running_queries_of_all_processes(
             .boxed()
         }));
     let shop = tenant("shop");
-    let (erased, ()) = tokio::join!(log.erase(&shop, erasure(SECRET_QUERY)), async {
+    let secret = erasure(SECRET_QUERY);
+    let (erased, ()) = tokio::join!(log.mask_queries(&shop, &secret), async {
         sleep(Duration::from_secs(10)).await;
         drop(running);
     });
@@ -151,7 +156,9 @@ async fn a_redaction_covers_stored_waiting_and_running_queries_of_all_processes(
 async fn a_redaction_fails_while_a_process_may_have_entries() {
     let unreachable = Arc::new(|_| async { vec!["b".to_owned()] }.boxed());
     let log = Process::new().log.with_peer_flusher(unreachable);
-    let erased = log.erase(&tenant("shop"), erasure(SECRET_QUERY)).await;
+    let erased = log
+        .mask_queries(&tenant("shop"), &erasure(SECRET_QUERY))
+        .await;
     assert!(
         matches!(erased, Err(Error::MissingProcesses(_))),
         "{erased:?}"
@@ -179,13 +186,13 @@ async fn a_slow_process_does_not_bring_a_redacted_value_back() {
             }
             process.sort().await;
             let other = erasure(r#"{ .team = "hidden" }"#);
-            slow.log.erase(&shop, other).await.unwrap();
+            slow.log.mask_queries(&shop, &other).await.unwrap();
         };
         tokio::join!(copy, async {
             sleep(Duration::from_secs(5)).await;
             process
                 .log
-                .erase(&shop, erasure(SECRET_QUERY))
+                .mask_queries(&shop, &erasure(SECRET_QUERY))
                 .await
                 .unwrap();
         });
@@ -197,6 +204,46 @@ async fn a_slow_process_does_not_bring_a_redacted_value_back() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_process_that_misses_a_redaction_stores_who_read_but_not_what() {
+    // The redaction finishes before the flush begins, or while the object is on its way.
+    for (flush_after, redact_after) in [(5, 0), (0, 5)] {
+        let process = Process::new();
+        let config = ThrottleConfig {
+            wait_put_per_call: Duration::from_secs(10),
+            ..ThrottleConfig::default()
+        };
+        let objects = Arc::new(ThrottledStore::new(Arc::clone(&process.objects), config));
+        let paused = Process::with_objects(objects, process.clock.clone());
+        paused.read("shop", SECRET_QUERY);
+        paused.read("bank", "{ }");
+        let running = paused.begin("shop", search(SECRET_QUERY));
+
+        let flushing = async {
+            sleep(Duration::from_secs(flush_after)).await;
+            paused.log.flush().await.unwrap();
+        };
+        let redacting = async {
+            sleep(Duration::from_secs(redact_after)).await;
+            let holders = Holders::empty(&process.store);
+            let holders = holders.with_shared(&inventory::QUERY_LOG, process.log.clone());
+            let redaction = Redaction {
+                query: SECRET_QUERY.to_owned(),
+                ..Redaction::default()
+            };
+            holders.erase(&tenant("shop"), redaction).await.unwrap();
+        };
+        tokio::join!(Box::pin(flushing), Box::pin(redacting));
+        drop(running);
+        paused.log.flush().await.unwrap();
+
+        assert!(!process.stored_text().await.contains("secret"));
+        assert_eq!(process.queries("shop").await, ["[masked]"; 2]);
+        assert_eq!(process.entries("shop").await[0].caller, "token:ada");
+        assert_eq!(process.queries("bank").await, ["{ }"]);
+    }
+}
+
 #[tokio::test]
 async fn a_purge_deletes_only_the_log_of_its_tenant() {
     let process = Process::new();
@@ -205,7 +252,7 @@ async fn a_purge_deletes_only_the_log_of_its_tenant() {
     process.sort().await;
     process.read("shop|bank", "shared");
 
-    process.log.purge(&tenant("shop")).await.unwrap();
+    process.log.delete_queries(&tenant("shop")).await.unwrap();
     assert!(!process.stored_text().await.contains("shop"));
     assert_eq!(process.queries("bank").await, ["shared"]);
 }
@@ -218,7 +265,10 @@ async fn a_redaction_masks_all_copies_of_a_query_of_several_tenants() {
     }
 
     let shop = tenant("shop");
-    let erased = process.log.erase(&shop, erasure(SECRET_QUERY)).await;
+    let erased = process
+        .log
+        .mask_queries(&shop, &erasure(SECRET_QUERY))
+        .await;
     erased.unwrap();
     assert_eq!(process.queries("shop").await, [MASKED_QUERY]);
     assert_eq!(
@@ -245,8 +295,11 @@ async fn the_log_that_an_earlier_release_has_not_purged_expires_at_once() {
         view.tenants.insert(tenant("shop"), shop);
         process.view.publish(view);
 
-        let expired = process.log.find_expired().await.unwrap();
-        process.log.delete_expired(expired).await.unwrap();
+        process
+            .log
+            .delete_expired(process.clock.now())
+            .await
+            .unwrap();
         assert_eq!(process.object_paths().await.len(), objects);
     }
     assert_eq!(process.queries("bank").await, ["shared"]);
@@ -279,7 +332,7 @@ async fn a_damaged_object_is_reported_and_kept() {
 
     let erased = process
         .log
-        .erase(&tenant("shop"), erasure(SECRET_QUERY))
+        .mask_queries(&tenant("shop"), &erasure(SECRET_QUERY))
         .await;
     assert!(erased.unwrap_err().to_string().contains(path.as_ref()));
     let filter = EntryFilter::new(tenant("shop"), 10);
