@@ -21,6 +21,7 @@ mod earlier_days;
 mod episode_cache;
 mod episodes;
 mod examiner;
+mod expiry;
 mod explain;
 mod explained;
 mod graph;
@@ -50,7 +51,7 @@ pub use self::detector::{Findings, IncidentDetector};
 use self::episodes::find_episodes;
 use self::examiner::{Examiner, Explanations};
 use self::explained::ExplainedEpisode;
-pub use self::records::{AcceptError, IncidentRecords, WatchedNames};
+pub use self::records::{AcceptError, IncidentRecords, WatchedName};
 pub use self::report::{
     Acceptance, AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Incident,
     IncidentReport, Symptom, SymptomChart, SymptomKind,

@@ -23,7 +23,7 @@ pub use errors::{ErrorReport, error_report};
 pub use incidents::{
     AcceptError, Acceptance, AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Findings,
     Incident, IncidentDetector, IncidentRecords, IncidentReport, MinorChanges, Symptom,
-    SymptomChart, SymptomKind, WatchedNames, continue_unrecorded, find_incidents,
+    SymptomChart, SymptomKind, WatchedName, continue_unrecorded, find_incidents,
 };
 pub use latency::{LatencyComparisonRequest, analyze_trace, compare_latency};
 pub use rule_preview::{KeyChanges, RulePreview, RulePreviewRequest, preview_rules};

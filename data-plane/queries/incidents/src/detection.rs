@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use takt_analysis::{AcceptError, Acceptance, Findings, IncidentDetector, IncidentRecords};
 use takt_follower::TenantState;
+use takt_lifecycle::Generation;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_query::{QueryError, QueryResponse, RequestContext};
 use tokio::time::{Instant, sleep, timeout};
@@ -63,6 +64,8 @@ pub(crate) struct TenantDetection {
 struct Recorder {
     detector: IncidentDetector,
     writer: RecordWriter,
+    /// A generation of the tenant that had begun before `detector` read its first span.
+    generation: Generation,
 }
 
 impl TenantDetection {
@@ -81,6 +84,35 @@ impl TenantDetection {
 
     fn publish(&self, snapshot: Snapshot) {
         *self.snapshot.lock() = Some(Arc::new(snapshot));
+    }
+
+    /// Discards the results and explanations of earlier rounds.
+    fn reset(&self, recorder: &mut Recorder) {
+        recorder.detector = IncidentDetector::default();
+        *self.snapshot.lock() = None;
+    }
+
+    /// Removes the span data of the incidents and minor changes whose start `has_expired`.
+    pub(crate) async fn expire(&self, has_expired: impl Fn(u64) -> bool) {
+        let without_expired = || {
+            let before = self.snapshot()?;
+            let mut after = Snapshot::clone(&before);
+            after.records.expire(&has_expired);
+            after.minor_changes.retain(|it| !has_expired(it.start));
+            let has_changed =
+                after.records != before.records || after.minor_changes != before.minor_changes;
+            has_changed.then_some(after)
+        };
+        // Wait for a running round only if there is something to remove.
+        if without_expired().is_none() {
+            return;
+        }
+
+        let mut recorder = self.recorder.lock().await;
+        if let Some(snapshot) = without_expired() {
+            recorder.detector = IncidentDetector::default();
+            self.publish(snapshot);
+        }
     }
 }
 
@@ -185,7 +217,13 @@ impl Incidents {
         }
 
         self.0.metrics.rounds.inc();
-        let result = self.examine(context, tenant, state, &mut recorder).await;
+        let mut result = Box::pin(self.examine(context, tenant, state, &mut recorder)).await;
+        if let Err(DetectionError::Records(RecordError::Redacted(generation))) = result {
+            recorder.generation = generation;
+            state.reset(&mut recorder);
+            self.0.metrics.rounds.inc();
+            result = Box::pin(self.examine(context, tenant, state, &mut recorder)).await;
+        }
         if result.is_err() {
             self.0.metrics.failures.inc();
         }
@@ -199,7 +237,6 @@ impl Incidents {
         state: &TenantDetection,
         recorder: &mut Recorder,
     ) -> Result<(), DetectionError> {
-        let Recorder { detector, writer } = recorder;
         let mut snapshot = Arc::unwrap_or_clone(self.load_snapshot(tenant, state).await?);
         let now = self.0.executor.now();
         let window = TimeRange {
@@ -209,7 +246,8 @@ impl Incidents {
 
         // Count first, so that spans which arrive during the round do not count as examined.
         let coverage = Coverage::of_round(context, tenant, window).await?;
-        let examined = detector.examine(context, tenant, window, snapshot.records.clone());
+        let records = snapshot.records.clone();
+        let examined = recorder.detector.examine(context, tenant, window, records);
         let QueryResponse {
             message,
             partial_reasons,
@@ -221,7 +259,7 @@ impl Incidents {
         };
 
         snapshot.since = now.minus(REMEMBERED).as_secs();
-        snapshot.records = self.record(writer, tenant, &snapshot, &findings).await?;
+        snapshot.records = self.record(recorder, tenant, &snapshot, &findings).await?;
         snapshot.examined_at = now;
         // Without counts, readers take the window's new spans for unexamined.
         if let Some(coverage) = coverage {
@@ -243,7 +281,7 @@ impl Incidents {
     /// Saves the records if the findings change them. Returns the recent ones.
     async fn record(
         &self,
-        writer: &mut RecordWriter,
+        recorder: &mut Recorder,
         tenant: &TenantId,
         snapshot: &Snapshot,
         findings: &Findings,
@@ -256,7 +294,6 @@ impl Incidents {
             return Ok(records.since(snapshot.since));
         }
 
-        // A former owner may have missed a redaction, and its findings would undo that.
         let apply = |stored: &mut IncidentRecords| {
             let may_write = self.is_owner(tenant) && self.may_record(tenant);
             if may_write {
@@ -264,7 +301,10 @@ impl Incidents {
             }
             may_write
         };
-        let (stored, is_applied) = writer.update(&self.0.store, tenant, apply).await?;
+        let generation = Some(recorder.generation);
+        let writer = &mut recorder.writer;
+        let updated = writer.update_in(generation, &self.0.store, tenant, apply);
+        let (stored, is_applied) = updated.await?;
         let current = if is_applied { stored } else { records };
         Ok(current.since(snapshot.since))
     }
@@ -348,8 +388,7 @@ impl Incidents {
         let state = self.0.tenants.lock().get(tenant).cloned();
         if let Some(state) = state {
             let mut recorder = state.recorder.lock().await;
-            recorder.detector = IncidentDetector::default();
-            *state.snapshot.lock() = None;
+            state.reset(&mut recorder);
             recorder.writer.finish_write().await?;
         }
         Ok(())

@@ -9,6 +9,7 @@
 
 mod coverage;
 mod detection;
+mod holders;
 mod owner;
 mod redaction;
 mod reports;
@@ -27,6 +28,7 @@ use takt_store::Store;
 
 pub use self::detection::DetectionError;
 use self::detection::TenantDetection;
+pub use self::holders::IncidentMemory;
 pub use self::owner::{Frontends, OwnerRequest, OwnerResponse};
 pub use self::redaction::Removal;
 use self::store::RecordStore;

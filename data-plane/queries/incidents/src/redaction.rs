@@ -10,11 +10,11 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use takt_analysis::{
     AffectedEndpoint, Cause, CauseDetails, CauseKind, Incident, IncidentRecords, Symptom,
-    SymptomKind,
+    SymptomKind, WatchedName,
 };
-use takt_attribute_rules::ValueSubject::{self, Attribute, Field, Text};
+use takt_lifecycle::Erasure;
+use takt_lifecycle::ValueSubject::{self, Attribute, Field, Text};
 use takt_model::{TenantId, TraceId, semconv};
-use takt_query_log::Erasure;
 use takt_trace::services::{
     DATABASE_NAME_KEYS, EXTERNAL_NAME_KEYS, IP_ADDRESS_KEYS, QUEUE_NAME_KEYS, host_without_port,
 };
@@ -27,7 +27,8 @@ use crate::store::{RecordError, RecordWriter};
 const MAX_ATTEMPTS: usize = 4;
 
 /// The parts of a span from which each detail of a cause can come.
-const EXCEPTION: [ValueSubject<'_>; 4] = [
+const EXCEPTION: [ValueSubject<'_>; 5] = [
+    Attribute(semconv::EXCEPTION_STACKTRACE),
     Attribute(semconv::EXCEPTION_MESSAGE),
     Attribute(semconv::EXCEPTION_TYPE),
     Attribute(semconv::ERROR_TYPE),
@@ -36,7 +37,6 @@ const EXCEPTION: [ValueSubject<'_>; 4] = [
 const SERVICE: [ValueSubject<'_>; 1] = [Attribute("service.name")];
 const ENDPOINT: [ValueSubject<'_>; 1] = [Field("span:name")];
 const NAMESPACE: [ValueSubject<'_>; 1] = [Attribute(semconv::SERVICE_NAMESPACE)];
-const WATCHED: [ValueSubject<'_>; 3] = [SERVICE[0], NAMESPACE[0], ENDPOINT[0]];
 
 impl Incidents {
     /// Removes redacted data from a tenant's stored records, and from the memory of all frontends.
@@ -44,11 +44,12 @@ impl Incidents {
     ///
     /// # Errors
     /// Fails if the store or a frontend is unavailable.
-    pub async fn erase(&self, tenant: &TenantId, erasure: &Erasure) -> Result<(), String> {
+    pub async fn erase_records(&self, tenant: &TenantId, erasure: &Erasure) -> Result<(), String> {
         for _ in 0..MAX_ATTEMPTS {
             self.forget(tenant)
                 .await
                 .map_err(|error| error.to_string())?;
+            // A frontend of release 0.3.0 has no local holders.
             if let Some(frontends) = &self.0.frontends
                 && !frontends.call_all(tenant, &OwnerRequest::Forget).await
             {
@@ -66,19 +67,20 @@ impl Incidents {
     async fn erase_stored(&self, tenant: &TenantId, erasure: &Erasure) -> Result<bool, String> {
         let store = &self.0.store;
         let stored = store.read(tenant).await.map_err(|it| it.to_string())?;
-        let removal = match stored.records {
-            Ok(records) => Removal::new(&records, erasure),
+        let records = match stored.records {
+            Ok(records) => records,
             // An object that cannot be decoded may contain the data. The owner never writes it.
-            Err(RecordError::Damaged(_)) => {
-                let mut writer = RecordWriter::default();
-                let saved = writer.save(store, tenant, stored.next, IncidentRecords::default());
-                return saved.await.map(|_| true).map_err(|it| it.to_string());
-            }
+            Err(RecordError::Damaged(_)) => IncidentRecords::default(),
             Err(error) => return Err(error.to_string()),
         };
+        let removal = Removal::new(&records, erasure);
         if removal == Removal::default() {
+            // The new revision makes the write of a paused process fail.
+            let mut writer = RecordWriter::default();
+            let saved = writer.save(store, tenant, stored.next, records).await;
+            let is_saved = saved.map_err(|it| it.to_string())?;
             let current = store.delete_copies(tenant).await;
-            return Ok(current.map_err(|it| it.to_string())? != stored.next);
+            return Ok(!is_saved || current.map_err(|it| it.to_string())? != stored.next.next());
         }
 
         match self.call_owner(tenant, OwnerRequest::Remove(removal)).await {
@@ -109,11 +111,7 @@ impl Removal {
             let examples = incident.causes.iter().flat_map(|it| &it.examples);
             removal.examples.extend(examples.filter(is_erased).cloned());
 
-            let is_watched = watched.all.iter().any(|it| affects(&WATCHED, it))
-                || watched
-                    .dependencies
-                    .iter()
-                    .any(|&(kind, name)| is_in_dependency(kind, name, affects));
+            let is_watched = watched.iter().any(|it| is_in_watched_name(*it, affects));
             let first = incident.symptoms.first();
             let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
             let is_cause = incident.causes.iter().any(|it| is_in_cause(it, affects));
@@ -154,6 +152,19 @@ fn shorten(incident: &mut Incident) {
     incident.summary = first.map_or_else(String::new, |it| format!("{}.", it.summary));
 }
 
+fn is_in_watched_name(
+    name: WatchedName<'_>,
+    affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
+) -> bool {
+    match name {
+        WatchedName::Service(name) => affects(&SERVICE, name),
+        WatchedName::Namespace(name) => affects(&NAMESPACE, name),
+        WatchedName::Endpoint(name) => affects(&ENDPOINT, name),
+        WatchedName::Dependency(kind, name) => is_in_dependency(kind, name, affects),
+        WatchedName::Error(description) => description.lines().any(|it| affects(&EXCEPTION, it)),
+    }
+}
+
 fn is_in_description(
     incident: &Incident,
     affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
@@ -192,7 +203,7 @@ fn is_in_cause(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> boo
         || affects(&NAMESPACE, &cause.namespace)
 }
 
-/// A dependency without a stored kind is checked as every kind of backend.
+/// A dependency without a stored kind is checked as every kind that it can have.
 fn is_in_dependency(
     kind: Option<CauseKind>,
     name: &str,
@@ -201,8 +212,13 @@ fn is_in_dependency(
     if let Some(kind) = kind {
         return is_in_name(kind, name, affects);
     }
-    let backends = [CauseKind::Database, CauseKind::Queue, CauseKind::External];
-    backends.into_iter().any(|kind| {
+    let kinds = [
+        CauseKind::Service,
+        CauseKind::Database,
+        CauseKind::Queue,
+        CauseKind::External,
+    ];
+    kinds.into_iter().any(|kind| {
         is_in_name(kind, name, affects) || is_in_name(kind, without_system(name), affects)
     })
 }
@@ -226,6 +242,7 @@ fn is_in_name(
         CauseKind::External => {
             let host = host_without_port(name);
             is_in_keys(EXTERNAL_NAME_KEYS, host)
+                || is_in_keys(&[&semconv::URL], host)
                 || (host.parse::<IpAddr>().is_ok() && is_in_keys(IP_ADDRESS_KEYS, host))
         }
         CauseKind::Node | CauseKind::Zone => is_in_keys(&[&semconv::NODE, &semconv::ZONE], name),
@@ -242,11 +259,13 @@ fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> b
     let in_detail = |subjects: &[ValueSubject<'_>], detail: &Option<String>| {
         detail.as_ref().is_some_and(|it| affects(subjects, it))
     };
-    // The evidence of a failure quotes its message.
-    let in_sentences: &[_] = match details.exception {
-        Some(_) => &EXCEPTION,
-        None => &[Text],
-    };
+    // The sentences can name operations and backends, and those of a failure quote its message.
+    let backends = [DATABASE_NAME_KEYS, QUEUE_NAME_KEYS, EXTERNAL_NAME_KEYS].concat();
+    let mut in_sentences = Vec::from_iter(backends.concat().into_iter().map(Attribute));
+    in_sentences.extend(ENDPOINT);
+    if details.exception.is_some() {
+        in_sentences.extend(EXCEPTION);
+    }
     let mut sentences = cause.evidence.iter().chain([&cause.summary]);
     let mut conditions = details.conditions.iter();
 
@@ -255,7 +274,7 @@ fn is_in_details(cause: &Cause, affects: impl Fn(&[ValueSubject<'_>], &str) -> b
         || in_detail(&ENDPOINT, &details.endpoint)
         || in_detail(&semconv::DB_STATEMENT.map(Attribute), &details.statement)
         || in_detail(&EXCEPTION, &details.exception)
-        || sentences.any(|it| affects(in_sentences, it))
+        || sentences.any(|it| affects(&in_sentences, it))
         || conditions.any(|it| {
             let (_scope, key) = it.key.split_once('.').unwrap_or_default();
             affects(&[Attribute(key)], &it.value)
@@ -311,6 +330,38 @@ mod tests {
         });
         assert!(in_symptom.contains("20270105-0630-3fa9c1"));
         assert!(!in_symptom.contains("bank7"));
+    }
+
+    #[test]
+    fn an_error_group_is_removed_with_any_part_of_its_description() {
+        for key in ["exception.message", "exception.stacktrace"] {
+            let query = format!(r#"{{ event.{key} =~ "[a-z]{{4}}[0-9]" }}"#);
+            let in_baseline = redact(&query, |record| {
+                record["baselines"][1]["signal"] = json!("errorGroup");
+                record["baselines"][1]["part"] = json!("Error\nbank7");
+            });
+            assert_eq!(in_baseline, "[]", "{key}");
+        }
+    }
+
+    #[test]
+    fn an_expired_record_keeps_only_times_counts_and_services() {
+        let mut document: Value = include_str!("../tests/records-1.json").parse().unwrap();
+        let mut records: IncidentRecords =
+            serde_json::from_value(document["records"].take()).unwrap();
+
+        records.expire(|_| true);
+
+        let text = serde_json::to_string(&records).unwrap();
+        for expired in ["GET /", "IOException", "3.2.0", "west", "1e79"] {
+            assert!(!text.contains(expired), "{expired}: {text}");
+        }
+        for kept in ["20270105-0630-3fa9c1", "web has more errors", "api", "120"] {
+            assert!(text.contains(kept), "{kept}: {text}");
+        }
+        let once = records.clone();
+        records.expire(|_| true);
+        assert_eq!(records, once);
     }
 
     #[test]

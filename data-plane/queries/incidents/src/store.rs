@@ -8,9 +8,10 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use takt_analysis::IncidentRecords;
 use takt_kit::blocking;
+use takt_lifecycle::Generation;
 use takt_model::TenantId;
 use takt_store::Store;
-use takt_store::incidents::Revision;
+use takt_store::incidents::{DIRECTORY, Revision};
 use tokio::time::timeout;
 
 const VERSION: u32 = 1;
@@ -33,6 +34,8 @@ pub enum RecordError {
     TooNew(u32),
     #[error("other processes keep changing the incident records; try again")]
     Contended,
+    #[error("a redaction has finished during the detection of incidents; try again")]
+    Redacted(Generation),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -55,6 +58,11 @@ pub(crate) struct RecordStore(Store);
 impl RecordStore {
     pub(crate) fn new(store: &Store) -> Self {
         Self(store.clone())
+    }
+
+    /// Returns the part of the store that has one directory of records for each tenant.
+    pub(crate) fn all_tenants(&self) -> Store {
+        self.0.with_sub_prefix(DIRECTORY)
     }
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<IncidentRecords, RecordError> {
@@ -103,6 +111,20 @@ impl RecordWriter {
         tenant: &TenantId,
         change: impl Fn(&mut IncidentRecords) -> T,
     ) -> Result<(IncidentRecords, T), RecordError> {
+        self.update_in(None, store, tenant, change).await
+    }
+
+    /// Like [`update`](Self::update), for a change that comes from spans that were read in
+    /// `generation`. Fails with [`RecordError::Redacted`] if the tenant has another generation.
+    ///
+    /// A redaction that finishes after this check writes the next revision, so that this write fails.
+    pub(crate) async fn update_in<T>(
+        &mut self,
+        generation: Option<Generation>,
+        store: &RecordStore,
+        tenant: &TenantId,
+        change: impl Fn(&mut IncidentRecords) -> T,
+    ) -> Result<(IncidentRecords, T), RecordError> {
         self.finish_write().await?;
 
         for _ in 0..MAX_ATTEMPTS {
@@ -112,6 +134,13 @@ impl RecordWriter {
             let result = change(&mut records);
             if records == before {
                 return Ok((records, result));
+            }
+
+            if let Some(expected) = generation {
+                let current = timeout(TIMEOUT, store.0.read_generation(tenant)).await??;
+                if current != expected {
+                    return Err(RecordError::Redacted(current));
+                }
             }
 
             let saved = self.save(store, tenant, stored.next, records.clone());

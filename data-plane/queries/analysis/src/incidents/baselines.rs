@@ -9,6 +9,7 @@ use takt_trace::rollup::tally;
 use takt_trace::services::NodeKind;
 
 use super::episodes::{Episode, EpisodeSymptom};
+use super::records::WatchedName;
 use super::report::CauseKind;
 use super::signals::Signal;
 use crate::harm::Tolerance;
@@ -55,15 +56,22 @@ impl FrozenBaseline {
         serious.filter_map(freeze).take(MAX_BASELINES).collect()
     }
 
-    pub(super) fn names(&self) -> [&str; 3] {
-        [&self.service, &self.namespace, &self.part]
+    /// Returns the names in this baseline, each with the part of a span that it comes from.
+    pub(super) fn names(&self) -> [WatchedName<'_>; 3] {
+        let part = match self.signal {
+            Signal::ErrorGroup => WatchedName::Error(&self.part),
+            signal if signal.has_dependency() => {
+                WatchedName::Dependency(self.dependency_kind, &self.part)
+            }
+            _ => WatchedName::Endpoint(&self.part),
+        };
+        let service = WatchedName::Service(&self.service);
+        [service, WatchedName::Namespace(&self.namespace), part]
     }
 
-    /// Returns the kind and the name of the callee or queue, if the symptom has one.
-    pub(super) fn dependency(&self) -> Option<(Option<CauseKind>, &str)> {
-        self.signal
-            .has_dependency()
-            .then_some((self.dependency_kind, &self.part))
+    /// Whether the baseline has no names except those of services.
+    pub(super) fn names_only_services(&self) -> bool {
+        self.part.is_empty() || self.dependency_kind == Some(CauseKind::Service)
     }
 
     pub(super) fn has_same_series(&self, other: &Self) -> bool {

@@ -51,12 +51,16 @@ pub enum AcceptError {
     HasEnded,
 }
 
-/// The names in the baselines of a record.
-#[derive(Debug)]
-pub struct WatchedNames<'a> {
-    pub all: Vec<&'a str>,
-    /// The callees and queues, with their kind if the record has it.
-    pub dependencies: Vec<(Option<CauseKind>, &'a str)>,
+/// A name in the baselines of a record.
+#[derive(Debug, Clone, Copy)]
+pub enum WatchedName<'a> {
+    Service(&'a str),
+    Namespace(&'a str),
+    Endpoint(&'a str),
+    /// A callee or a queue, with its kind if the record has it.
+    Dependency(Option<CauseKind>, &'a str),
+    /// The description of an error group.
+    Error(&'a str),
 }
 
 impl IncidentRecords {
@@ -80,15 +84,23 @@ impl IncidentRecords {
     }
 
     /// Returns each incident with the names of the services and endpoints whose recovery ends it.
-    pub fn with_watched_names(&self) -> impl Iterator<Item = (&Incident, WatchedNames<'_>)> {
+    pub fn with_watched_names(&self) -> impl Iterator<Item = (&Incident, Vec<WatchedName<'_>>)> {
         self.0.iter().map(|record| {
-            let baselines = || record.baselines.iter();
-            let names = WatchedNames {
-                all: baselines().flat_map(FrozenBaseline::names).collect(),
-                dependencies: baselines().filter_map(FrozenBaseline::dependency).collect(),
-            };
-            (&record.incident, names)
+            let names = record.baselines.iter().flat_map(FrozenBaseline::names);
+            (&record.incident, names.collect())
         })
+    }
+
+    /// Removes the span names, messages and values from each record whose start `has_expired`.
+    pub fn expire(&mut self, has_expired: impl Fn(u64) -> bool) {
+        for record in self
+            .0
+            .iter_mut()
+            .filter(|it| has_expired(it.incident.start))
+        {
+            record.incident.remove_span_data();
+            record.baselines.retain(FrozenBaseline::names_only_services);
+        }
     }
 
     /// Keeps the records for which `keep` is true. It can also change their incidents.

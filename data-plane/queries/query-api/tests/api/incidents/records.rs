@@ -540,7 +540,11 @@ async fn a_redaction_removes_its_traces_and_values_but_no_acceptance() {
 
     let trace = TraceId::parse(before[0].as_str().unwrap()).unwrap();
     let unrelated = Erasure::new(r#"{ .user = "somebody-else" }"#, [trace].into(), None);
-    frontend.incidents.erase(&tenant, &unrelated).await.unwrap();
+    frontend
+        .incidents
+        .erase_records(&tenant, &unrelated)
+        .await
+        .unwrap();
     let after = examples().await;
     assert_eq!(
         after.as_array().unwrap()[..],
@@ -550,13 +554,21 @@ async fn a_redaction_removes_its_traces_and_values_but_no_acceptance() {
     assert!(frontend.record(&id).await.to_string().contains("wendolyn"));
     assert_eq!(frontend.accept(&id).await, 200);
     let quoted = Erasure::new(r#"{ .user = "wendolyn" }"#, [].into(), None);
-    frontend.incidents.erase(&tenant, &quoted).await.unwrap();
+    frontend
+        .incidents
+        .erase_records(&tenant, &quoted)
+        .await
+        .unwrap();
     let incidents = world.step(&frontend, 3, Health::Failing).await;
     assert_eq!(periods(&incidents), [(ONSET, Some(ONSET + 5))]);
     assert!(!frontend.record(&id).await.to_string().contains("wendolyn"));
 
     let named = Erasure::new(r#"{ name = "GET /" }"#, [].into(), None);
-    frontend.incidents.erase(&tenant, &named).await.unwrap();
+    frontend
+        .incidents
+        .erase_records(&tenant, &named)
+        .await
+        .unwrap();
     let response = ask_of(&frontend.pages, &format!("/api/incidents/{id}")).await;
     assert_eq!(response.status, 404);
     assert_eq!(frontend.list("since=1h").await[0]["id"], Value::Null);

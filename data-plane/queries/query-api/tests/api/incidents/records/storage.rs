@@ -8,7 +8,10 @@ use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
-use takt_incidents::{Frontends, OwnerRequest, OwnerResponse};
+use takt_follower::{View, ViewHandle};
+use takt_incidents::{Frontends, IncidentMemory, OwnerRequest, OwnerResponse};
+use takt_kit::Clock as _;
+use takt_lifecycle::{Holders, LocalHolders, Redaction, Retention, Sweep, inventory};
 use takt_model::TenantId;
 use takt_query_log::Erasure;
 use takt_store::Store;
@@ -34,7 +37,7 @@ async fn two_owners_keep_each_others_changes() {
     let erasure = Erasure::new(r#"{ .user = "wendolyn" }"#, [].into(), None);
     let (status, erased) = tokio::join!(
         old_owner.accept(&id),
-        new_owner.incidents.erase(&tenant, &erasure)
+        new_owner.incidents.erase_records(&tenant, &erasure)
     );
     assert_eq!((status, erased), (200, Ok(())));
 
@@ -112,7 +115,11 @@ async fn a_redaction_deletes_a_revision_that_a_crash_has_left() {
 
     let tenant = TenantId::for_single_tenant_mode();
     let erasure = Erasure::new(r#"{ .user = "unrelated" }"#, [].into(), None);
-    frontend.incidents.erase(&tenant, &erasure).await.unwrap();
+    frontend
+        .incidents
+        .erase_records(&tenant, &erasure)
+        .await
+        .unwrap();
 
     assert!(objects.head(&leftover).await.is_err());
     assert!(frontend.record(&id).await["accepted"].is_object());
@@ -142,8 +149,66 @@ async fn damaged_records_are_reported_and_never_overwritten() {
     assert_eq!(stored, Some((Revision::FIRST, "damaged".into())));
 
     let erasure = Erasure::new(r#"{ .user = "wendolyn" }"#, [].into(), None);
-    frontend.incidents.erase(&tenant, &erasure).await.unwrap();
+    frontend
+        .incidents
+        .erase_records(&tenant, &erasure)
+        .await
+        .unwrap();
     let recorded = world.step(&frontend, 2, Health::Failing).await;
     assert!(recorded[0]["id"].is_string());
+    world.fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_process_that_has_missed_a_redaction_examines_the_spans_again() {
+    let world = World::new().await;
+    let (frontend, id) = world.open_incident().await;
+    let tenant = TenantId::for_single_tenant_mode();
+    let holders = Holders::empty(&world.store);
+    let holders = holders.with_shared(&inventory::INCIDENTS, world.start_frontend().incidents);
+    let redaction = Redaction {
+        query: r#"{ .user = "wendolyn" }"#.to_owned(),
+        ..Redaction::default()
+    };
+    Box::pin(holders.erase(&tenant, redaction)).await.unwrap();
+    assert!(!frontend.record(&id).await.to_string().contains("wendolyn"));
+
+    world.step(&frontend, 1, Health::Failing).await;
+
+    // The first attempt of the round was rejected, because it used explanations from memory.
+    assert_eq!(frontend.counter("rounds"), 3);
+    assert_eq!(frontend.counter("round_failures"), 0);
+    world.fixture.close().await;
+}
+
+#[tokio::test]
+async fn messages_and_endpoints_expire_in_the_store_and_in_memory() {
+    let world = World::new().await;
+    let (frontend, id) = world.open_incident().await;
+    let local = LocalHolders::new(&world.store, ViewHandle::default(), None);
+    local.register(
+        &inventory::INCIDENTS,
+        IncidentMemory(frontend.incidents.clone()),
+    );
+    let holders =
+        Holders::new(local).with_shared(&inventory::INCIDENTS, frontend.incidents.clone());
+
+    for (days, has_details) in [(13, true), (15, false)] {
+        let sweep = Sweep {
+            now: world.clock.now().plus(Duration::from_hours(24 * days)),
+            is_full: true,
+            ..Sweep::default()
+        };
+        let retention = Retention::new(sweep, Arc::new(View::default()));
+        Box::pin(holders.expire(&retention)).await.unwrap();
+
+        let listed = frontend.list("since=1h").await.remove(0);
+        for incident in [frontend.record(&id).await, listed] {
+            let text = incident.to_string();
+            assert_eq!(text.contains("wendolyn"), has_details, "{text}");
+            assert_eq!(text.contains("GET /"), has_details, "{text}");
+            assert_eq!(incident["symptoms"][0]["service"], "shop");
+        }
+    }
     world.fixture.close().await;
 }
