@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::alert::AlertNotification;
 use crate::deliver::{Outbox, StoredReceipt};
 use crate::group::RuleGroupState;
+use crate::removal::Removal;
 use crate::snapshot::{RuleStateSnapshot, RuleStateVersion, StoredNotification};
 
 /// How long a process serves its copy of the rule state after its last contact with a ruler. This is long enough for a
@@ -322,6 +323,52 @@ impl RuleStateStore {
         all.version.revision += 1;
         shown.revision = all.version.revision;
         Some(change(&mut GroupUpdate { contents: all, key }))
+    }
+
+    /// Applies a removal to all groups and waiting notifications. It can take long, so call it on a
+    /// blocking thread.
+    pub(crate) fn apply_removal(&self, removal: &Removal<'_>, now: UnixNano) {
+        let keys = Vec::from_iter(self.0.read().groups.keys().cloned());
+        for key in keys.iter().filter(|(tenant, _)| removal.applies_to(tenant)) {
+            let all = &mut *self.0.write();
+            let Some(entry) = all.groups.get_mut(key) else {
+                continue;
+            };
+            let entry = Arc::make_mut(entry);
+            // A copy keeps the revisions of the active ruler, from which it gets the next changes.
+            if removal.apply_to_group(&key.0, entry) && all.is_active {
+                all.version.revision += 1;
+                entry.revision = all.version.revision;
+            }
+        }
+
+        let all = &mut *self.0.write();
+        let keep = |tenant: &TenantId, notification: &mut AlertNotification| {
+            if !removal.applies_to(tenant) {
+                return true;
+            }
+            let groups = Vec::from_iter(all.tenant_groups(tenant).cloned());
+            !removal.drops(tenant, &groups, notification)
+        };
+        let mut resolutions = Vec::new();
+        for stored in all.resolutions.iter() {
+            let (tenant, mut notification) = (stored.tenant.clone(), stored.to_notification());
+            if keep(&tenant, &mut notification) {
+                resolutions.push(StoredNotification::new(
+                    &stored.receiver,
+                    tenant,
+                    notification,
+                ));
+            }
+        }
+        for outbox in &all.outboxes {
+            outbox.retain(keep);
+        }
+
+        all.resolutions = Arc::new(resolutions);
+        if all.is_active && !all.outboxes.is_empty() {
+            all.save_outboxes(now);
+        }
     }
 
     pub(crate) fn remove(&self, key: &RuleGroupKey) {

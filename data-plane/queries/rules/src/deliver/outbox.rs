@@ -212,6 +212,22 @@ impl Outbox {
         self.wake_worker.notify_one();
     }
 
+    /// Drops the alerts that have a notification for which `keep` is false. It can also change the
+    /// annotations.
+    pub(crate) fn retain(&self, keep: impl Fn(&TenantId, &mut AlertNotification) -> bool) {
+        let mut state = self.state.lock();
+        let mut dropped = Vec::new();
+        for (key, alert) in &mut state.alerts {
+            if !alert.notifications.iter_mut().all(|it| keep(&key.0, it)) {
+                dropped.push(key.clone());
+            }
+        }
+        for key in &dropped {
+            state.remove_alert(key);
+        }
+        self.update_length(&state);
+    }
+
     /// Returns the waiting notifications of each alert up to its last resolution, in order. Unlike
     /// alerts that still fire, the next ruler cannot derive them from its rules.
     pub(crate) fn resolutions(&self) -> Vec<(TenantId, AlertNotification)> {
