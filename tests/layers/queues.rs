@@ -169,6 +169,7 @@ const OTHER_USES: &[(&str, usize)] = &[
     // Channels of a few items between two tasks. The sender waits, or skips a periodic item.
     ("control-plane/log/src/backup.rs", 1),
     ("control-plane/log/src/digest.rs", 2),
+    ("data-plane/ingestion/generator/src/removal.rs", 1),
     ("data-plane/ingestion/lane/src/lane.rs", 1),
     ("data-plane/shared/follower/src/follower.rs", 1),
     ("src/send/replay.rs", 1),

@@ -12,10 +12,11 @@ use takt_follower::View;
 use takt_journal::{AppendError, Log, NewRecord, Offset, OpenedLog, ReadError};
 use takt_kit::Tasks;
 use takt_model::{TenantId, UnixNano};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::guarded_log::{LogReaderRequests, TruncationGuardedLog};
+use crate::removal::RemovalRequest;
 use crate::state::GeneratorCheckpoint;
 use crate::tenant::{duration_millis, unix_millis};
 use crate::{GeneratorState, GeneratorsInner};
@@ -53,6 +54,9 @@ pub struct Generator {
     checkpoint_failed_at: Option<Instant>,
     advanced_at: Instant,
     wake: Arc<Notify>,
+    removals: mpsc::Receiver<RemovalRequest>,
+    /// Whether the last checkpoint has series that were removed since then.
+    has_unsaved_removal: bool,
     finishing: Tasks,
     unread: watch::Sender<u64>,
 }
@@ -116,6 +120,7 @@ impl Generator {
             unread: unread.subscribe(),
         };
         let view = shared.deps.view.load();
+        let wake = Arc::<Notify>::default();
         let generator = Self {
             state,
             checkpoints,
@@ -129,7 +134,9 @@ impl Generator {
             interval: 0,
             checkpoint_failed_at: None,
             advanced_at: Instant::now(),
-            wake: Arc::default(),
+            removals: shared.removals.register(Arc::clone(&wake)),
+            has_unsaved_removal: false,
+            wake,
             finishing,
             unread,
             shared,
@@ -177,10 +184,14 @@ impl Generator {
                     .await;
                 is_caught_up = true;
             }
+            let is_saved = self.apply_next_removal().await;
             if let Err(AppendError::Fenced | AppendError::Closed) =
                 self.checkpoint_if_due(false).await
             {
                 return Ok(());
+            }
+            if let Some(is_saved) = is_saved {
+                let _no_longer_awaited = is_saved.send(!self.has_unsaved_removal);
             }
             if !has_read {
                 tokio::select! {
@@ -193,6 +204,14 @@ impl Generator {
             }
         }
         self.shut_down(&tasks).await
+    }
+
+    /// Applies a waiting removal to the state, and returns the channel for its result.
+    async fn apply_next_removal(&mut self) -> Option<oneshot::Sender<bool>> {
+        let RemovalRequest { removal, is_saved } = self.removals.try_recv().ok()?;
+        let apply = move |state: &mut GeneratorState| state.apply_removal(&removal);
+        self.has_unsaved_removal |= self.with_state_off_thread(apply).await;
+        Some(is_saved)
     }
 
     async fn shut_down(mut self, tasks: &Tasks) -> Result<(), ReadError> {
@@ -322,6 +341,7 @@ impl Generator {
         let is_due = interval != self.interval
             || self.is_used != self.was_used
             || self.is_reconfigured
+            || self.has_unsaved_removal
             || self.sources.iter().any(is_requested)
             || self
                 .state
@@ -331,12 +351,17 @@ impl Generator {
             .checkpoint_failed_at
             .is_none_or(|at| at.elapsed() >= RETRY);
         if !self.is_used && !self.was_used {
+            self.has_unsaved_removal = false;
             self.sources
                 .iter()
                 .for_each(SpanLogReader::mark_checkpointed);
         } else if is_last || is_due && may_try {
             match self.checkpoint_and_queue_samples(now, is_last).await {
-                Ok(()) => (self.interval, self.is_reconfigured) = (interval, false),
+                Ok(()) => {
+                    self.interval = interval;
+                    self.is_reconfigured = false;
+                    self.has_unsaved_removal = false;
+                }
                 Err(error) => self.handle_checkpoint_error(error)?,
             }
         }

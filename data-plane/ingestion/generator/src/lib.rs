@@ -22,6 +22,7 @@ mod histogram;
 mod labels;
 mod metrics;
 pub mod remote_write;
+mod removal;
 mod scrape;
 mod series;
 mod state;
@@ -96,6 +97,7 @@ struct GeneratorsInner {
     settings: Settings,
     deps: GeneratorDeps,
     scrapes: scrape::ScrapeRegistry,
+    removals: removal::RemovalSenders,
 }
 
 impl Generators {
@@ -105,6 +107,7 @@ impl Generators {
             settings,
             deps,
             scrapes: scrape::ScrapeRegistry::default(),
+            removals: removal::RemovalSenders::default(),
         }))
     }
 

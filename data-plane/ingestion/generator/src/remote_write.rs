@@ -6,6 +6,7 @@
 //! rejects them.
 
 mod encode;
+mod removal;
 mod send;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -29,6 +30,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 pub use self::encode::WriteRequest;
+pub use self::removal::QueuedSamples;
 use self::send::{DeliveryError, EndpointSender};
 pub use self::send::{SendError, client_builder, send_once};
 use crate::{Metrics, metrics};
@@ -89,6 +91,7 @@ impl Version {
 #[derive(Debug)]
 pub struct Queue {
     opened: OpenedLog,
+    queued: QueuedSamples,
     senders: Vec<Arc<EndpointSender>>,
     max_bytes: usize,
     metrics: Metrics,
@@ -170,8 +173,14 @@ impl Queue {
             next: open_log.checkpoints.low_watermark(),
             saved: earlier.clone(),
             earlier,
+            queued: QueuedSamples::new(Arc::clone(&open_log.log)),
             opened: open_log,
         }
+    }
+
+    #[must_use]
+    pub fn holder(&self) -> QueuedSamples {
+        self.queued.clone()
     }
 
     /// Sends requests until `tasks` stop, and then for a few more seconds while receivers accept them.
@@ -215,6 +224,7 @@ impl Queue {
         };
         self.next = batch.next;
         for record in batch.records {
+            self.queued.record(&record);
             self.pending.0.push_back((record.offset, record.size()));
             self.pending.1 += record.size();
             for (number, sender) in self.senders.iter().enumerate() {
@@ -325,6 +335,9 @@ impl Queue {
     /// Trims the queue, updates its gauges, and saves the sending progress if it has changed.
     async fn save_progress(&mut self) {
         let first = self.trim_queue();
+        if self.pending.0.is_empty() {
+            self.queued.clear();
+        }
         let mut progress = QueueProgress {
             next: self.next.0,
             behind: BTreeMap::new(),

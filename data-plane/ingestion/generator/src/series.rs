@@ -285,6 +285,13 @@ impl SeriesTable {
         self.series != before
     }
 
+    /// Removes each of the [label sets](Self::label_sets) whose entry in `is_removed` is true.
+    pub(crate) fn remove_label_sets(&mut self, is_removed: &[bool]) {
+        let mut is_removed = is_removed.iter();
+        self.groups.retain(|_| is_removed.next() != Some(&true));
+        self.retain(|_| true);
+    }
+
     /// Clears the flags that mark metric values and exemplars as new or changed. Returns whether any flag was set.
     pub(crate) fn mark_collected(&mut self) -> bool {
         let mut had_changes = false;

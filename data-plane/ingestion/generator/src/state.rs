@@ -9,6 +9,7 @@ use takt_journal::{NewRecord, Record};
 use takt_model::{TenantId, UnixNano};
 
 use crate::collection::SeriesSnapshot;
+use crate::removal::Removal;
 use crate::tenant::{TenantCheckpoint, TenantGenerator, unix_millis};
 use crate::{Format, Metrics, Settings, exposition, labels};
 
@@ -74,6 +75,8 @@ impl GeneratorState {
         for saved in tenants {
             if let Ok(tenant) = TenantId::new(&saved.tenant) {
                 self.add_tenant(&tenant, saved, view);
+                // The next checkpoint drops the series of a tenant that no longer has metrics.
+                self.has_changed |= !self.tenants.contains_key(&tenant);
             }
         }
     }
@@ -158,6 +161,28 @@ impl GeneratorState {
         });
         self.has_changed |= is_other;
         is_other
+    }
+
+    /// Removes the series that `removal` selects. Returns whether there were any.
+    pub(crate) fn apply_removal(&mut self, removal: &Removal) -> bool {
+        let mut has_removed = false;
+        match removal {
+            Removal::Expire(retention) => {
+                for (id, entry) in &mut self.tenants {
+                    has_removed |= entry.tenant.expire(|time| retention.has_expired(id, time));
+                    entry.update_gauges();
+                }
+            }
+            Removal::Erase(id, erasure) => {
+                if let Some(entry) = self.tenants.get_mut(id) {
+                    has_removed = entry.tenant.erase(erasure);
+                    entry.update_gauges();
+                }
+            }
+            Removal::Purge(id) => has_removed = self.tenants.remove(id).is_some(),
+        }
+        self.has_changed |= has_removed;
+        has_removed
     }
 
     /// Advances each tenant's clock to `now`, which expires unpaired service graph spans and other old state. All

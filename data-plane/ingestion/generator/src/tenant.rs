@@ -8,6 +8,7 @@ mod filter;
 mod graph;
 mod names;
 mod plan;
+mod removal;
 mod spans;
 
 use std::time::Duration;

@@ -174,6 +174,10 @@ impl EndpointSender {
             record.ok_or(std::io::ErrorKind::NotFound)?,
             self.endpoint.version,
         );
+        if record.body.is_empty() {
+            let reason = "a redaction or retention has removed its samples";
+            return Err(std::io::Error::other(reason));
+        }
         takt_kit::blocking(move || {
             let collection = SeriesSnapshot::decode(&*zstd::decode_all(&*record.body)?)?;
             Ok(snap::raw::Encoder::new()

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use takt_lifecycle::ValueSubject;
 use takt_trace::Dict;
 use takt_trace::label::format_value;
 use takt_trace::walk::{AnyValue, SpanHeader};
@@ -63,6 +64,11 @@ impl AttributeKeys {
     pub(super) fn intern(&mut self, name: &str) -> AttributeKeyIndex {
         self.bits |= bloom_filter_bit(name.as_bytes());
         AttributeKeyIndex(self.names.intern(name.as_bytes()) as usize)
+    }
+
+    pub(super) fn subject(&self, key: AttributeKeyIndex) -> ValueSubject<'_> {
+        let code = u32::try_from(key.0).expect("the index is a code of `names`");
+        ValueSubject::Attribute(self.names.text(code))
     }
 
     pub(super) fn intern_all<'n>(

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashTable;
+use takt_lifecycle::ValueSubject;
 use takt_model::{TraceId, semconv};
 use takt_trace::SpanStatusCode;
 use takt_trace::dict::hash;
@@ -201,6 +202,35 @@ impl ServiceGraphProcessor {
             .map(|it| keys.intern(it)),
             wait: super::duration_millis(wait),
         })
+    }
+
+    /// Returns the parts of a span from which a label comes, or `None` if there is no such label.
+    pub(super) fn subjects_of<'k>(
+        &self,
+        label: &str,
+        keys: &'k AttributeKeys,
+    ) -> Option<Vec<ValueSubject<'k>>> {
+        let (_, source) = self.labels.iter().find(|(name, _)| name == label)?;
+        let sources: Vec<AttributeKeyIndex> = match source {
+            EdgeLabelSource::Client | EdgeLabelSource::Server => {
+                let peers = [
+                    &self.callee,
+                    &self.caller,
+                    &self.database,
+                    &self.database_service,
+                ];
+                let peers = peers.into_iter().flatten().copied();
+                peers.chain(self.host).chain([self.service]).collect()
+            }
+            EdgeLabelSource::Connection | EdgeLabelSource::Virtual => Vec::new(),
+            EdgeLabelSource::Either(attribute)
+            | EdgeLabelSource::OfClient(attribute)
+            | EdgeLabelSource::OfServer(attribute) => {
+                let dimensions = self.dimensions.iter().filter(|(name, _)| name == attribute);
+                dimensions.map(|(_, key)| *key).collect()
+            }
+        };
+        Some(sources.into_iter().map(|it| keys.subject(it)).collect())
     }
 
     /// Adds a span to the service graph. Records an edge for each call that the span completes. If the other side of
@@ -481,6 +511,23 @@ impl PendingHalfEdges {
 
     pub(super) fn halves(&self) -> impl Iterator<Item = &HalfEdge> {
         self.halves.iter()
+    }
+
+    /// Removes the spans with a matching service, peer or attribute. Returns whether there were any.
+    pub(super) fn remove_matching(
+        &mut self,
+        is_service: impl Fn(&str) -> bool,
+        is_attribute: impl Fn(&str, &str) -> bool,
+    ) -> bool {
+        let before = self.halves.len();
+        for half in self.halves.extract_if(|half| {
+            is_service(&half.service)
+                || is_service(&half.peer)
+                || labels::pairs(&half.dimensions).any(|(key, value)| is_attribute(key, value))
+        }) {
+            self.bytes -= half.memory_bytes();
+        }
+        self.halves.len() < before
     }
 
     /// Stores a span to wait for the other side of its call. Returns false if too many spans of that call already wait.

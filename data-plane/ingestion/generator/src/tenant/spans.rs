@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use takt_lifecycle::ValueSubject;
 use takt_model::{DimensionMapping, TraceId};
 use takt_trace::walk::{self, pad_id};
 
@@ -141,6 +142,27 @@ impl SpanMetricsProcessor {
             multiplier: own.span_weight_calculator(keys),
             target,
             clustering,
+        })
+    }
+
+    /// Returns the parts of a span from which a label comes, or `None` if there is no such label.
+    pub(super) fn subjects_of<'k>(
+        &self,
+        label: &str,
+        keys: &'k AttributeKeys,
+    ) -> Option<Vec<ValueSubject<'k>>> {
+        let (_, source) = self.labels.iter().find(|(name, _)| name == label)?;
+        Some(match source {
+            SpanLabelSource::Name => vec![ValueSubject::Field("span:name")],
+            SpanLabelSource::Message => vec![ValueSubject::Field("span:statusMessage")],
+            SpanLabelSource::Kind | SpanLabelSource::Status => Vec::new(),
+            SpanLabelSource::Resource(key) | SpanLabelSource::Attribute(key) => {
+                vec![keys.subject(*key)]
+            }
+            SpanLabelSource::Job(namespace, service) => {
+                vec![keys.subject(*namespace), keys.subject(*service)]
+            }
+            SpanLabelSource::Joined(parts, _) => parts.iter().map(|it| keys.subject(*it)).collect(),
         })
     }
 

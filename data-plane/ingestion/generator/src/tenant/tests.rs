@@ -1,5 +1,6 @@
 mod graph;
 mod limits;
+mod removal;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
