@@ -12,6 +12,7 @@ mod cors;
 mod edge;
 mod first_view;
 mod generator;
+mod holders;
 mod incidents;
 mod ingestion;
 mod kafka;
@@ -114,6 +115,7 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let singletons =
         server.start_ruler_and_canary(&control, &storage, &frontend, &records.incidents)?;
     let node_routes = singletons.for_nodes.merge(record_routes);
+    let node_routes = node_routes.merge(server.serve_local_holders(&storage));
     let services = (distributor, &frontend);
     let node_port = ports.nodes.take();
     server.serve_node_port(node_port, &control, &storage, services, node_routes);
@@ -222,6 +224,8 @@ struct SpanStorage {
     dropped: Catalogue,
     leftovers: takt_placement::Leftovers,
     generators: Generators,
+    /// The components of this process that keep data which is derived from spans.
+    holders: takt_lifecycle::LocalHolders,
 }
 
 impl SpanStorage {

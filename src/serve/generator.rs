@@ -11,10 +11,11 @@ use axum::{Extension, Router};
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use takt_follower::ViewHandle;
-use takt_generator::remote_write::{Queue, client_builder};
+use takt_generator::remote_write::{Queue, QueuedSamples, client_builder};
 use takt_generator::{Format, GeneratorDeps, Generators, Metrics};
 use takt_journal::{Appender, JournalEngine as _, LocalJournals, Topic};
 use takt_kit::{ApiError, ErrorCode};
+use takt_lifecycle::{LocalHolders, inventory};
 use takt_model::TenantId;
 use takt_policy::access_filter::AccessFilter;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
@@ -34,19 +35,24 @@ struct ScrapeState {
 }
 
 impl ServerBuilder<'_> {
-    pub(super) async fn start_generators(&mut self, view: &ViewHandle) -> Result<Generators> {
+    pub(super) async fn start_generators(
+        &mut self,
+        view: &ViewHandle,
+        holders: &LocalHolders,
+    ) -> Result<Generators> {
         let (own, metrics) = (
             &self.settings.generator,
             Metrics::register(&mut self.registry),
         );
-        let samples = match own.endpoints.is_empty()
+        let queue = match own.endpoints.is_empty()
             || !self.settings.target.has(ProcessRole::MetricsGenerator)
         {
             true => None,
             false => Some(self.start_remote_write_queue(view, metrics.clone()).await?),
         };
+        let (samples, queued) = queue.unzip();
         let (view, clock) = (view.clone(), Arc::clone(&self.clock));
-        Ok(Generators::new(
+        let generators = Generators::new(
             own.settings.clone(),
             GeneratorDeps {
                 view,
@@ -54,15 +60,23 @@ impl ServerBuilder<'_> {
                 samples,
                 metrics,
             },
-        ))
+        );
+
+        // The series come first, because the generators keep adding them to the queue.
+        holders.register(&inventory::GENERATOR, generators.clone());
+        if let Some(queued) = queued {
+            holders.register(&inventory::GENERATOR, queued);
+        }
+        Ok(generators)
     }
 
-    /// Opens the remote write queue and starts sending its contents. Returns the handle for adding samples.
+    /// Opens the remote write queue and starts sending its contents. Returns the handles for adding and
+    /// removing samples.
     async fn start_remote_write_queue(
         &self,
         view: &ViewHandle,
         metrics: Metrics,
-    ) -> Result<Arc<dyn Appender>> {
+    ) -> Result<(Arc<dyn Appender>, QueuedSamples)> {
         let (own, journal) = (&self.settings.generator, &self.settings.journal);
         let mut endpoints = Vec::new();
         for (endpoint, ca_file) in own.endpoints.iter().cloned() {
@@ -86,8 +100,9 @@ impl ServerBuilder<'_> {
             .await?;
         let (intake, tasks) = (Arc::clone(&taken.appender), &self.stages.api);
         let queue = Queue::new(taken, endpoints, own.queue_bytes.as_usize(), view, metrics);
+        let queued = queue.holder();
         tasks.spawn("remote_write", queue.run(tasks.clone()));
-        Ok(intake)
+        Ok((intake, queued))
     }
 }
 

@@ -6,13 +6,12 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
-use takt_compact::RecordEraser;
 use takt_follower::Role;
-use takt_incidents::{Frontends, Incidents, OwnerRequest, OwnerResponse};
+use takt_incidents::{Frontends, IncidentMemory, Incidents, OwnerRequest, OwnerResponse};
+use takt_lifecycle::inventory;
 use takt_model::TenantId;
 use takt_peers::{LocalOrPeer, Peers};
 use takt_query::Executor;
-use takt_query_log::Erasure;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tonic::Status;
 
@@ -42,6 +41,8 @@ impl ServerBuilder<'_> {
         let settings = self.settings.incidents;
         let store = storage.catalogue.store();
         let incidents = Incidents::new(settings, executor, store, frontends, &mut self.registry);
+        let memory = IncidentMemory(incidents.clone());
+        storage.holders.register(&inventory::INCIDENTS, memory);
 
         if settings.is_enabled && self.settings.target.has(ProcessRole::QueryFrontend) {
             let detection = detect_periodically(incidents.clone(), traffic, settings.interval);
@@ -126,16 +127,5 @@ impl Frontends for ClusterFrontends {
 
         let is_done = |it: &OwnerResponse| matches!(it, OwnerResponse::Done);
         responses.failed_nodes.is_empty() && responses.documents.iter().all(is_done)
-    }
-}
-
-/// Lets redaction jobs reach the incident records.
-#[derive(Debug)]
-pub(super) struct IncidentEraser(pub(super) Incidents);
-
-#[tonic::async_trait]
-impl RecordEraser for IncidentEraser {
-    async fn erase(&self, tenant: &TenantId, erasure: &Erasure) -> Result<(), String> {
-        self.0.erase(tenant, erasure).await
     }
 }

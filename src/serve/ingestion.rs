@@ -60,7 +60,8 @@ impl ServerBuilder<'_> {
         };
         self.pause_ingestion_until_synced(&control.following).await;
         let view = control.following.view().clone();
-        let generators = self.start_generators(&view).await?;
+        let holders = self.create_local_holders(&view);
+        let generators = self.start_generators(&view, &holders).await?;
         let parts = takt_lane::LaneDeps {
             kept: self.stores.kept.clone(),
             dropped: self.stores.dropped.clone(),
@@ -92,6 +93,7 @@ impl ServerBuilder<'_> {
             dropped: self.stores.dropped.clone(),
             leftovers: self.start_leftover_tracking()?,
             generators,
+            holders,
         };
         Ok((control, storage))
     }

@@ -8,9 +8,10 @@ use takt_lane::quarantine::QuarantineDir;
 use takt_query::Executor;
 use takt_sampling_ops::DroppedTraceRestorer;
 
-use super::incidents::IncidentEraser;
 use super::records::TenantRecords;
-use super::{ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, wiring};
+use super::{
+    ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, holders, wiring,
+};
 use crate::config::ProcessRole;
 
 impl ServerBuilder<'_> {
@@ -54,9 +55,7 @@ impl ServerBuilder<'_> {
                 catalogue: storage.dropped.clone(),
                 quarantine: QuarantineDir::new(lanes.dropped.builder.quarantine_dir),
             }),
-            query_log: Some(records.query_log),
-            volume: Some(records.volume),
-            incidents: Some(Arc::new(IncidentEraser(records.incidents))),
+            holders: holders::all_holders(storage, records.clone()),
             clock: Arc::clone(&self.clock),
             metrics: takt_compact::Metrics::register(&mut self.registry),
             problems: self.problems.clone(),
@@ -65,6 +64,9 @@ impl ServerBuilder<'_> {
         let is_scheduler = self.settings.target.has(ProcessRole::BackendScheduler);
         let planner = is_scheduler
             .then(|| takt_compact::spawn_planner(parts.clone(), control.clone(), tasks));
+        if is_scheduler {
+            tasks.spawn_until_stopped("query_log_sorter", records.query_log.run_sorter());
+        }
         if self.settings.target.has(ProcessRole::BackendWorker) {
             takt_compact::spawn_worker(parts, control, tasks);
         }

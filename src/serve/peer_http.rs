@@ -16,6 +16,10 @@ use tower::ServiceExt as _;
 
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
+#[derive(Debug, thiserror::Error)]
+#[error("the process does not serve `{0}`")]
+struct UnknownRoute(String);
+
 /// Fetches a JSON document from another process.
 ///
 /// # Errors
@@ -39,8 +43,9 @@ async fn send<T: DeserializeOwned>(
         let response = peer.channel.clone().oneshot(request).await?;
         // A gRPC server reports an unknown path in a header. A control plane denies it.
         let code = Status::from_header_map(response.headers()).map(|status| status.code());
+        ensure!(code.is_none(), UnknownRoute(path.clone()));
         ensure!(
-            code.is_none() && response.status().is_success(),
+            response.status().is_success(),
             "the request for `{path}` failed"
         );
         let body = to_bytes(Body::new(response.into_body()), MAX_RESPONSE_BYTES).await?;
@@ -75,6 +80,8 @@ pub(super) struct Responses<T> {
     pub(super) documents: Vec<T>,
     /// The nodes that should have responded, and failed or timed out, sorted by name.
     pub(super) failed_nodes: Vec<String>,
+    /// The failed nodes that have responded, but do not serve the path.
+    pub(super) nodes_without_route: Vec<String>,
 }
 
 impl OtherProcesses {
@@ -90,6 +97,7 @@ impl OtherProcesses {
         let mut responses = Responses {
             documents: Vec::new(),
             failed_nodes: Vec::new(),
+            nodes_without_route: Vec::new(),
         };
         let Some(peers) = &self.peers else {
             return responses;
@@ -100,12 +108,14 @@ impl OtherProcesses {
             (peer.address, result)
         });
         let mut responded = Vec::new();
+        let mut without_route = Vec::new();
         for (address, result) in join_all(requests).await {
             match result {
                 Ok(document) => {
                     responses.documents.push(document);
                     responded.push(address);
                 }
+                Err(error) if error.is::<UnknownRoute>() => without_route.push(address),
                 Err(error) => tracing::debug!(peer = %address, %error, path, "no response"),
             }
         }
@@ -116,6 +126,9 @@ impl OtherProcesses {
                 && roles.iter().any(|role| member.has_role(*role));
             if is_expected && !responded.contains(&address) {
                 responses.failed_nodes.push(member.node.clone());
+                if without_route.contains(&address) {
+                    responses.nodes_without_route.push(member.node.clone());
+                }
             }
         }
         responses.failed_nodes.sort();

@@ -11,8 +11,9 @@ use axum::middleware::Next;
 use axum::response::Response;
 use futures::FutureExt as _;
 use takt_gateway::RejectedRead;
+use takt_lifecycle::inventory;
 use takt_query::{Executor, ReadApi};
-use takt_query_log_store::QueryLogStore;
+use takt_query_log_store::{QueryLogStore, UnstoredQueries};
 
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
 use admin::AdminQueryLog;
@@ -31,11 +32,15 @@ impl ServerBuilder<'_> {
         recorder.register_metrics(&mut self.registry);
         let others = RemoteQueries(storage.other_processes());
 
+        let unstored = UnstoredQueries(recorder.clone());
+        storage.holders.register(&inventory::QUERY_LOG, unstored);
+
         let flushed = others.clone();
         let log = QueryLogStore::new(
             self.settings.query_log,
             storage.catalogue.store().clone(),
             recorder,
+            storage.holders.clone(),
             storage.view.clone(),
             Arc::clone(&self.clock),
         )

@@ -3,20 +3,21 @@
 use std::sync::Arc;
 
 use axum::Router;
-use takt_compact::VolumeSaver;
-use takt_distributor::Distributor;
+use takt_distributor::{Distributor, TruncatedKeys};
 use takt_gateway::Gateway;
 use takt_incidents::Incidents;
+use takt_lifecycle::inventory;
 use takt_query::Executor;
 use takt_query_log_store::QueryLogStore;
 
+use super::volume::VolumeHolder;
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage, traffic};
 
-/// The records that a redaction covers too.
+/// The records in the object store, which retention, redactions and tenant deletions cover too.
 #[derive(Clone)]
 pub(super) struct TenantRecords {
     pub(super) query_log: QueryLogStore,
-    pub(super) volume: Arc<dyn VolumeSaver>,
+    pub(super) volume: VolumeHolder,
     pub(super) incidents: Incidents,
 }
 
@@ -37,6 +38,8 @@ impl ServerBuilder<'_> {
             traffic::share_traffic(control, storage, distributor, &self.clock);
         let (incidents, incident_routes) = self.start_incidents(storage, executor, traffic);
 
+        let keys = TruncatedKeys(Arc::clone(distributor));
+        storage.holders.register(&inventory::TRUNCATED_KEYS, keys);
         super::rule_preview::connect_admin_api(control, executor);
 
         let records = TenantRecords {

@@ -15,9 +15,11 @@ use axum::routing::get;
 use axum::{Json, Router};
 use futures::FutureExt as _;
 use takt_follower::{AsyncAction, ViewHandle};
+use takt_lifecycle::inventory;
 use takt_peers::{Peer, Peers};
 use takt_rules::{
-    RuleStateAvailability, RuleStateSnapshot, RuleStateStore, RuleStateVersion, Ruler, Settings,
+    RuleStateAvailability, RuleStateSnapshot, RuleStateStore, RuleStateVersion, Ruler,
+    SavedRuleState, Settings,
 };
 use tokio::time::sleep;
 
@@ -53,10 +55,17 @@ impl ServerBuilder<'_> {
         let (settings, board) = (self.settings, RuleStateStore::default());
         let peers = storage.peers();
         let peers = peers.filter(|_| settings.target.has(ProcessRole::QueryFrontend));
+        let file = settings.journal.dir.join("ruler.json");
+        let saved = SavedRuleState::new(board.clone(), file, Arc::clone(&self.clock));
+        storage.holders.register(&inventory::RULER, saved.clone());
+
         let mut rules = RulerSetup::default();
         match &settings.ruler {
             Some(ruler) => {
-                rules.work = Some(self.build_ruler_task(ruler, frontend, storage, &board)?)
+                rules.work = Some(self.build_ruler_task(ruler, frontend, storage, &board)?);
+                saved.load();
+                let tasks = &self.stages.api;
+                tasks.spawn("ruler_state", saved.save_periodically(tasks.clone()));
             }
             None if peers.is_none() => return Ok(rules),
             None => {}
@@ -98,11 +107,6 @@ impl ServerBuilder<'_> {
         };
         let (tasks, board) = (&self.stages.api, board.clone());
         let ruler = Arc::new(Ruler::new(settings, parts, tasks)?);
-        let file = self.settings.journal.dir.join("ruler.json");
-        board.load(&file);
-        let clock = Arc::clone(&self.clock);
-        let saving = board.clone().save_periodically(file, clock, tasks.clone());
-        tasks.spawn("ruler_state", saving);
         Ok(Box::new(move || {
             let (ruler, board, peers) = (Arc::clone(&ruler), board.clone(), peers.clone());
             async move {

@@ -11,18 +11,20 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::HeaderMap;
 use serde::de::DeserializeOwned;
-use takt_compact::VolumeSaver;
 use takt_distributor::Distributor;
-use takt_follower::{Role, TenantState};
+use takt_follower::Role;
 use takt_gateway::Gateway;
 use takt_http::Peer;
 use takt_kit::{ApiError, ErrorCode, FairSemaphore, ReadCaller, blocking};
+use takt_lifecycle::{Erasure, Holder, HolderError, LocalHolders, Retention, inventory};
 use takt_model::{TenantId, TimeRange};
 use takt_policy::recommendation::KeptBytes;
 use takt_query::{Executor, QueryError, ReadRequest};
 use takt_sampling_ops::{compare_policy_sets, run_admin_query};
 use takt_server::{AttributeRates, CurrentVolume, MeasuredNames, VolumeQuery, VolumeReader};
-use takt_volume::{Profile, ProfileStore, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder};
+use takt_volume::{
+    Profile, ProfileStore, StoredProfiles, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder,
+};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
 use tonic::Status;
@@ -42,10 +44,19 @@ const CONCURRENT_ANALYSES: usize = 1;
 struct VolumeSource {
     recorder: VolumeRecorder,
     store: ProfileStore,
+    holders: LocalHolders,
     others: OtherProcesses,
     gateway: Gateway,
     executor: Executor,
     permits: FairSemaphore,
+}
+
+/// The stored profiles. A redaction first makes all processes save theirs, because it needs all
+/// counts to find the uncommon span names, and a process of release 0.3.0 erases none by itself.
+#[derive(Debug, Clone)]
+pub(super) struct VolumeHolder {
+    source: Arc<VolumeSource>,
+    stored: Arc<StoredProfiles>,
 }
 
 impl ServerBuilder<'_> {
@@ -58,24 +69,23 @@ impl ServerBuilder<'_> {
         distributor: &Distributor,
         gateway: &Gateway,
         executor: &Executor,
-    ) -> (Arc<dyn VolumeSaver>, Router) {
+    ) -> (VolumeHolder, Router) {
         let recorder = distributor.volume();
         let store = ProfileStore::new(storage.catalogue.store());
-        let view = storage.view.clone();
-        let is_deleted = move |tenant: &TenantId| {
-            let state = view.load().tenants.get(tenant).map(|it| it.state);
-            state == Some(TenantState::Deleted)
-        };
+        let holders = storage.holders.clone();
+        holders.register(&inventory::VOLUME, recorder.clone());
         // This stage stops after the receivers, and after the spans are safe.
         let tasks = &self.stages.api;
         let interval = self.settings.report_every;
         let saver = recorder.clone();
-        let saver = saver.save_periodically(store.clone(), interval, is_deleted, tasks.clone());
+        let saver =
+            saver.save_periodically(store.clone(), holders.clone(), interval, tasks.clone());
         tasks.spawn("volume", saver);
 
         let source = Arc::new(VolumeSource {
             recorder: recorder.clone(),
             store,
+            holders,
             others: storage.other_processes(),
             gateway: gateway.clone(),
             executor: executor.clone(),
@@ -88,7 +98,8 @@ impl ServerBuilder<'_> {
             .route(UNSAVED_PATH, post(serve_unsaved))
             .route(SAVE_PATH, post(serve_save))
             .with_state(Arc::clone(&source));
-        (source, routes)
+        let stored = Arc::new(StoredProfiles::new(storage.catalogue.store()));
+        (VolumeHolder { source, stored }, routes)
     }
 }
 
@@ -184,22 +195,38 @@ impl VolumeSource {
     }
 
     async fn save_here(&self, tenant: &TenantId) -> bool {
-        let saved = self.recorder.save(&self.store, tenant).await;
+        let saved = self.recorder.save(&self.store, &self.holders, tenant).await;
         if let Err(error) = &saved {
             tracing::warn!(%tenant, %error, "cannot save the samples of a tenant's volume for a redaction");
         }
         saved.is_ok()
     }
-}
 
-#[tonic::async_trait]
-impl VolumeSaver for VolumeSource {
+    /// Returns whether every process has saved its samples of a tenant.
     async fn save_everywhere(&self, tenant: &TenantId) -> bool {
         let saved = self
             .call_distributors(SAVE_PATH, tenant, SAVE_TIMEOUT)
             .await;
         let is_saved_here = self.save_here(tenant).await;
         is_saved_here && saved.failed_nodes.is_empty() && !saved.documents.contains(&false)
+    }
+}
+
+#[tonic::async_trait]
+impl Holder for VolumeHolder {
+    async fn expire(&self, retention: &Retention) -> Result<(), HolderError> {
+        self.stored.expire(retention).await
+    }
+
+    async fn erase(&self, tenant: &TenantId, erasure: &Arc<Erasure>) -> Result<(), HolderError> {
+        if !self.source.save_everywhere(tenant).await {
+            return Err("a process has not saved its samples of the tenant's volume".into());
+        }
+        self.stored.erase(tenant, erasure).await
+    }
+
+    async fn purge(&self, tenant: &TenantId) -> Result<(), HolderError> {
+        self.stored.purge(tenant).await
     }
 }
 

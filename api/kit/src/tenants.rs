@@ -25,6 +25,12 @@ impl<M> Default for PerTenantMetrics<M> {
 }
 
 impl<M: Clone> PerTenantMetrics<M> {
+    /// Returns the cached metrics of `tenant`, if it has any.
+    #[must_use]
+    pub fn get(&self, tenant: &TenantId) -> Option<M> {
+        self.0.read().get(tenant).cloned()
+    }
+
     /// Returns the cached metrics of `tenant`, or else calls `make` with the value for the tenant label. That value is
     /// the tenant's ID, or [`OTHER`] if the cache is full.
     pub fn get_or_create_for_tenant(&self, tenant: &TenantId, make: impl FnOnce(&str) -> M) -> M {

@@ -6,6 +6,7 @@
 //!
 //! The receivers in `takt-receive` call [`Distributor::push`]. Start reading there.
 
+mod holder;
 mod metrics;
 mod owner;
 mod service;
@@ -31,6 +32,7 @@ use takt_trace::scan::{RequestScan, ScannedSpan, memory_budget, scan};
 use takt_volume::VolumeRecorder;
 use tokio::time::Instant;
 
+pub use crate::holder::TruncatedKeys;
 use crate::metrics::DistributorMetrics;
 pub use crate::service::IngestService;
 pub use crate::traffic::{AcceptedTraffic, TrafficLog};

@@ -129,6 +129,23 @@ impl DistributorMetrics {
             .inc_by(count);
     }
 
+    /// Removes the tenant's series of truncated attributes whose key `is_removed`.
+    pub(crate) fn remove_truncated_keys(
+        &self,
+        tenant: &TenantId,
+        is_removed: impl Fn(&str) -> bool,
+    ) {
+        let Some(counters) = self.tenants.get(tenant) else {
+            return;
+        };
+        let mut known = counters.truncated_keys.lock();
+        for key in known.extract_if(.., |key| is_removed(key)) {
+            let tenant = counters.name.clone();
+            self.truncated_attributes
+                .remove(&TenantKeyLabels { key, tenant });
+        }
+    }
+
     pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Arc<TenantCounters> {
         self.tenants.get_or_create_for_tenant(tenant, |name| {
             let tenant = TenantLabel {

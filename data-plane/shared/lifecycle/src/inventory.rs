@@ -127,6 +127,12 @@ pub const SAMPLER: Owner = Owner {
     ],
 };
 
+pub const TRUNCATED_KEYS: Owner = Owner {
+    name: "metric of truncated attributes",
+    content: Content::Derived,
+    paths: &[],
+};
+
 pub const REJECTIONS: Owner = Owner {
     name: "IDs of rejected traces",
     content: Content::Bookkeeping,
@@ -203,6 +209,7 @@ pub const OWNERS: &[Owner] = &[
     RULER,
     GENERATOR,
     SAMPLER,
+    TRUNCATED_KEYS,
     REJECTIONS,
     GENERATIONS,
     METER,

@@ -1,5 +1,4 @@
 //! Retention for the traces that sampling dropped. Their blocks last `sampling.dropped_retention`.
-//! The same task deletes the samplers' expired counts of decisions, and compacts the volume profiles.
 //!
 //! The periodic verification skips the blocks and partitions of dropped traces.
 
@@ -10,7 +9,7 @@ use takt_follower::TenantState;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
-use takt_store::{BlockDisposal, Catalogue, TenantBlocks, decision_counts};
+use takt_store::{BlockDisposal, Catalogue, TenantBlocks};
 
 use crate::CompactorContext;
 use crate::index::{IndexStep, plan_partition_removal, remove_partitions};
@@ -19,8 +18,6 @@ use crate::planner::TENANTS_AT_ONCE;
 
 /// How often the blocks of dropped traces are checked for expiry.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
-/// How often the counts of decisions are checked for expiry, which takes one request per tenant.
-const SWEEP_COUNTS_EVERY: Duration = Duration::from_hours(1);
 /// A merged block expires with its newest span, so it covers at most this part of the retention.
 const WINDOWS_PER_RETENTION: u32 = 24;
 
@@ -59,39 +56,11 @@ impl CompactorContext {
             ..kept
         }
     }
-
-    /// Deletes the counts of sampling decisions that have expired or belong to a deleted tenant.
-    async fn delete_expired_counts(&self) -> Result<(), takt_store::Error> {
-        let store = self.catalogue.store();
-        let counts = store.with_sub_prefix(decision_counts::DIRECTORY);
-        for tenant in self.list_own_tenants(&counts).await? {
-            let state = self.view.load().tenants.get(&tenant).map(|it| it.state);
-            if state == Some(TenantState::Deleted) {
-                counts.delete_tenant(&tenant).await?;
-                continue;
-            }
-            let mut keys = store.list_decision_counts(&tenant).await?;
-            let now = self.clock.now();
-            keys.retain(|key| key.has_expired(now));
-            if keys.is_empty() {
-                continue;
-            }
-            let confirmed = self.now_unless_clock_skewed().await?;
-            if confirmed.is_none_or(|time| time < now) {
-                continue;
-            }
-            for key in keys {
-                store.delete_decision_counts(&tenant, key).await?;
-            }
-        }
-        Ok(())
-    }
 }
 
 impl DroppedTraceStore {
     /// Periodically deletes the expired blocks of dropped traces. A failed deletion is logged and retried in the next cycle.
     pub(crate) async fn run_retention(self, parts: CompactorContext) {
-        let mut counts_due = tokio::time::Instant::now();
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
             if self.catalogue.store().ensure_may_delete_blocks().is_err() {
@@ -100,14 +69,6 @@ impl DroppedTraceStore {
             if let Err(error) = self.clean_up_own_tenants(&parts).await {
                 tracing::warn!(%error, "cannot list the tenants that have dropped traces; retrying");
             }
-            if tokio::time::Instant::now() < counts_due {
-                continue;
-            }
-            counts_due = tokio::time::Instant::now() + SWEEP_COUNTS_EVERY;
-            if let Err(error) = Box::pin(parts.delete_expired_counts()).await {
-                tracing::warn!(%error, "cannot delete expired counts of sampling decisions; retrying");
-            }
-            Box::pin(parts.compact_volume_profiles()).await;
         }
     }
 
@@ -202,23 +163,6 @@ impl DroppedTraceStore {
 mod tests {
     use super::*;
     use crate::fixture::{Fixture, YEAR};
-
-    #[tokio::test]
-    async fn only_expired_counts_of_decisions_are_deleted() {
-        let fixture = Fixture::new(Duration::ZERO).await;
-        let (parts, tenant) = (&fixture.parts, &fixture.tenant);
-        let (store, now) = (parts.catalogue.store(), parts.clock.now());
-        let [recent, expired] = [now, now.minus(YEAR)].map(|day| decision_counts::CountsKey {
-            day: day.as_secs(),
-            id: 1,
-        });
-        for key in [recent, expired] {
-            let put = store.put_decision_counts(tenant, key, "{}".into());
-            put.await.unwrap();
-        }
-        Box::pin(parts.delete_expired_counts()).await.unwrap();
-        assert_eq!(store.list_decision_counts(tenant).await.unwrap(), [recent]);
-    }
 
     #[tokio::test]
     async fn a_clock_that_is_ahead_deletes_no_dropped_traces() {

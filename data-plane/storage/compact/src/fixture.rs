@@ -16,7 +16,7 @@ use takt_trace::decode::{DecodeLimits, Decoder};
 use tempfile::TempDir;
 use tonic::service::Routes;
 
-use crate::{CompactorContext, JobClient};
+use crate::{CompactorContext, Holders, JobClient};
 
 pub(crate) const YEAR: Duration = Duration::from_hours(365 * 24);
 
@@ -44,15 +44,14 @@ impl Fixture {
         let store = Store::open(&local, Metrics::default()).unwrap();
         store.put_block(&encoded).await.unwrap();
         let settings = catalogue::Settings::default();
+        let holders = Holders::empty(&store);
         let parts = CompactorContext {
             settings: crate::Settings::default(),
             catalogue: Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default()),
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
             quarantine: QuarantineDir::new(dir.path().join("set-aside")),
-            query_log: None,
-            volume: None,
-            incidents: None,
+            holders,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(clock.clone()),

@@ -8,6 +8,7 @@
 //!   same blocks, because the commit happens in the object store ([`takt_store::Catalogue::commit`]).
 //! - [Partitions](index) index a tenant's blocks, both of traces that sampling kept and of traces that it dropped. The
 //!   planner registers the partitions of sampled traces with the control plane, which calls them decision segments.
+//! - Retention, redactions and tenant deletions reach all other data through the [`Holders`].
 //! - Replaced blocks stay readable until all readers have switched to the new ones.
 //!
 //! Start reading at [`plan`], then `worker`.
@@ -20,12 +21,12 @@ mod dropped;
 #[cfg(test)]
 mod fixture;
 mod grace_period;
+mod holders;
 pub mod index;
 mod job_memory;
 mod metrics;
 pub mod plan;
 mod planner;
-mod query_log;
 mod redaction_criteria;
 pub mod retention;
 mod rewrite;
@@ -33,9 +34,9 @@ mod select;
 mod sizes;
 mod split_traces;
 mod striped;
+mod sweep;
 #[cfg(test)]
 mod tests;
-mod volume;
 mod worker;
 
 use std::sync::Arc;
@@ -47,8 +48,6 @@ use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockFormat, RollupAttributes, TenantId};
 use takt_peers::{JournalTracker, LocalOrPeer, Peers};
 use takt_placement::{Leftovers, Placement};
-use takt_query_log::Erasure;
-use takt_query_log_store::QueryLogStore;
 use takt_recent::RecentSpanLocator as _;
 use takt_store::{Catalogue, Store};
 
@@ -57,12 +56,13 @@ use worker::CompactionWorker;
 
 pub use control::JobClient;
 pub use dropped::DroppedTraceStore;
+pub use holders::{DecisionCounts, RedactionCriteria};
 pub use metrics::Metrics;
 pub use planner::progress::PlannerProgress;
 pub use rewrite::{RewriteError, RewriteOptions, RewriteStats};
 pub use sizes::SizeLimits;
 pub use striped::SpanFilterFn;
-pub use volume::VolumeSaver;
+pub use takt_lifecycle::Holders;
 
 /// Settings for compaction, retention and block verification.
 #[derive(Debug, Clone, Copy)]
@@ -129,14 +129,6 @@ impl TenantCompactor<'_> {
     }
 }
 
-/// Removes redacted data from records that were derived from a tenant's spans.
-#[tonic::async_trait]
-pub trait RecordEraser: std::fmt::Debug + Send + Sync {
-    /// # Errors
-    /// Returns the reason why the data may remain.
-    async fn erase(&self, tenant: &TenantId, erasure: &Erasure) -> Result<(), String>;
-}
-
 /// The dependencies that the compaction planner and the workers share.
 #[derive(Debug, Clone)]
 pub struct CompactorContext {
@@ -151,12 +143,8 @@ pub struct CompactorContext {
     pub leftovers: Leftovers,
     /// The store of the traces that sampling dropped, if such traces are retained.
     pub dropped: Option<DroppedTraceStore>,
-    /// The query log, which redactions and the deletion of a tenant cover too.
-    pub query_log: Option<QueryLogStore>,
-    /// Reaches the unsaved samples of the tenants' volume, which redactions cover too.
-    pub volume: Option<Arc<dyn VolumeSaver>>,
-    /// The tenants' incident records, which redactions cover too.
-    pub incidents: Option<Arc<dyn RecordEraser>>,
+    /// The data that is derived from spans, which retention, redactions and tenant deletions cover too.
+    pub holders: Holders,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
     pub problems: Problems,
@@ -205,7 +193,7 @@ impl CompactorContext {
     }
 }
 
-/// Spawns the compaction planner, and the tasks that maintain dropped traces and the query log.
+/// Spawns the compaction planner, and the tasks that expire dropped traces and derived data.
 #[must_use]
 pub fn spawn_planner<S: ControlChannel>(
     parts: CompactorContext,
@@ -215,12 +203,7 @@ pub fn spawn_planner<S: ControlChannel>(
     if let Some(dropped) = parts.dropped.clone() {
         tasks.spawn_until_stopped("dropped_traces", dropped.run_retention(parts.clone()));
     }
-    if let Some(log) = parts.query_log.clone() {
-        tasks.spawn_until_stopped(
-            "query_log_upkeep",
-            query_log::run_maintenance(log, parts.clone()),
-        );
-    }
+    tasks.spawn_until_stopped("derived_data", sweep::run_sweeps(parts.clone()));
     let planner = CompactionPlanner::new(parts, control);
     let progress = planner.progress.clone();
     tasks.spawn_until_stopped("maintenance_planner", planner.run());

@@ -53,12 +53,9 @@ enum JobError {
     Control(Box<tonic::Status>),
 }
 
-impl From<takt_query_log_store::Error> for JobError {
-    fn from(error: takt_query_log_store::Error) -> Self {
-        match error {
-            takt_query_log_store::Error::Store(error) => error.into(),
-            other => Self::Retryable(other.to_string()),
-        }
+impl From<takt_lifecycle::Error> for JobError {
+    fn from(error: takt_lifecycle::Error) -> Self {
+        Self::Retryable(error.to_string())
     }
 }
 
@@ -472,18 +469,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             dropped.delete_tenant_data(tenant).await?;
         }
         self.delete_tenant_data(tenant).await?;
-        let store = self.parts.catalogue.store();
-        let counts = store.with_sub_prefix(takt_store::decision_counts::DIRECTORY);
-        counts.delete_tenant(tenant).await?;
-        let profiles = store.with_sub_prefix(takt_store::volume::DIRECTORY);
-        profiles.delete_tenant(tenant).await?;
-        let incidents = store.with_sub_prefix(takt_store::incidents::DIRECTORY);
-        incidents.delete_tenant(tenant).await?;
-        if let Some(log) = &self.parts.query_log {
-            Box::pin(log.purge(tenant)).await?;
-        }
-        let criteria = store.with_sub_prefix(takt_store::redactions::DIRECTORY);
-        criteria.delete_tenant(tenant).await?;
+        Box::pin(self.parts.holders.purge(tenant)).await?;
         copies.ensure_none()?;
         let finished = Step::Finished(wire::PurgeEnd {});
         self.control

@@ -157,15 +157,14 @@ impl World {
             verify_within: DAY,
             ..takt_compact::Settings::default()
         };
+        let catalogue = new_catalogue(&self.shim, &self.clock);
         let parts = takt_compact::CompactorContext {
             settings,
-            catalogue: new_catalogue(&self.shim, &self.clock),
+            holders: takt_compact::Holders::empty(catalogue.store()),
+            catalogue,
             view: self.view.clone(),
             placement: Placement::Local(self.lane.clone().into()),
             quarantine: QuarantineDir::new(self.dir.path().join("set-aside")),
-            query_log: None,
-            volume: None,
-            incidents: None,
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),
