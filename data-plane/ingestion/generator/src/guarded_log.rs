@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use takt_journal::{AppendError, Checkpoint, Log, LogBatch, LogId, Offset, ReadError};
+use takt_model::TenantId;
 use tokio::sync::{Notify, watch};
 
 #[derive(Debug)]
@@ -50,6 +51,10 @@ impl Log for TruncationGuardedLog {
         self.wake.notify_one();
         let is_saved = saved.wait_for(|saved| *saved >= to).await.is_ok();
         is_saved.then_some(to).ok_or(AppendError::Closed)
+    }
+
+    async fn erase(&self, tenant: &TenantId, before: Offset) -> Result<(), AppendError> {
+        self.log.erase(tenant, before).await
     }
 
     fn id(&self) -> LogId {

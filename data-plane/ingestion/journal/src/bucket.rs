@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! open/<name>                      empty marker; exists from before the first entry until all spans are in blocks
-//! logs/<name>/<topic>/<number>     entries, numbered consecutively; each is created once and never changed
+//! logs/<name>/<topic>/<number>     entries, numbered consecutively; each is created once, and only `erase` changes it
 //! ```
 //! A process needs no lease to [create](BucketJournals::create_journal) a journal. Any process can
 //! [take it over](BucketJournals::take_over) by writing a *fence*, an entry with the number that the owner would use
@@ -15,6 +15,7 @@
 
 mod check;
 mod entry;
+mod erase;
 mod follow;
 mod latency;
 mod log;

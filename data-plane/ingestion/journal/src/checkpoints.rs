@@ -101,6 +101,14 @@ impl CheckpointState {
             .fold(self.low_watermark, Offset::max)
     }
 
+    /// Returns the highest end offset of a tenant's stored blocks, or 0 if none is after the low watermark.
+    #[must_use]
+    pub fn stored_end_offset(&self, tenant: &TenantId) -> Offset {
+        let ranges = self.tenants.get(tenant).into_iter().flatten();
+        let stored = ranges.filter(|range| range.is_stored);
+        stored.map(|range| range.to).max().unwrap_or_default()
+    }
+
     /// Returns the offset after the last record that was copied from `log`, or 0 if there is none.
     #[must_use]
     pub fn next_offset_to_copy(&self, log: LogId) -> Offset {

@@ -69,6 +69,23 @@ impl Record {
     pub fn size(&self) -> usize {
         record::HEADER + record::FIXED + self.tenant.as_str().len() + self.body.len()
     }
+
+    fn has_spans_of(&self, tenant: &TenantId) -> bool {
+        self.tenant == *tenant && !self.body.is_empty()
+    }
+
+    /// Returns the record for writing it again, with an empty body if it belongs to `tenant`.
+    fn without_spans_of(self, tenant: &TenantId) -> NewRecord {
+        NewRecord {
+            body: match self.tenant == *tenant {
+                true => Bytes::new(),
+                false => self.body,
+            },
+            tenant: self.tenant,
+            received: self.received,
+            origin: self.origin,
+        }
+    }
 }
 
 /// A record that is to be appended.
@@ -292,6 +309,15 @@ pub trait Log: fmt::Debug + Send + Sync {
     /// Prepares the log so that [`truncate`](Self::truncate) can delete the records written so far, and returns the
     /// offset after them. A log on the local disk starts a new segment file for this.
     async fn roll(&self) -> Result<Offset, AppendError>;
+
+    /// Empties the bodies of a tenant's records before the offset `before`, which [`roll`](Self::roll) has returned.
+    /// All offsets and the other tenants' records stay. The records' spans must be in blocks that checkpoints record
+    /// as stored.
+    ///
+    /// The default does nothing. It is for logs whose records this process cannot change, such as a Kafka partition.
+    async fn erase(&self, _tenant: &TenantId, _before: Offset) -> Result<(), AppendError> {
+        Ok(())
+    }
 
     /// Closes the log at shutdown. A log on the local disk completes its pending writes and rejects all later ones.
     async fn close(&self);

@@ -7,6 +7,8 @@
 //! - When the disk is full, appends fail without leaving a partial record. They succeed again when space is free. The
 //!   journal leaves some disk space unused, because it cannot delete records until blocks and checkpoints are written.
 //! - A segment file is deleted when its records are no longer needed, for example because their spans are in blocks.
+//!   The log starts a new file once half of the newest one's records are obsolete, so that low traffic does not keep
+//!   them on the disk.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,7 +19,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use takt_model::{TenantId, UnixNano};
 use tokio::sync::watch;
 
@@ -152,13 +154,15 @@ struct Inner {
     shared: Arc<SharedSegmentFiles>,
     pub(crate) writer: Writer,
     max_record_bytes: usize,
-    /// Maximum size of a client's request. A log with a size limit never deletes its newest segment, so a record of
-    /// more than a third of that limit might never fit.
+    /// Maximum size of a client's request. A log with a size limit deletes only whole segments, so a record of more
+    /// than a third of that limit might never fit.
     max_append_bytes: usize,
     log: LogId,
     metrics: Metrics,
     /// The bytes that this log last added to the gauge of bytes on disk, which several logs share.
     disk_bytes: AtomicI64,
+    /// Locked while segment files are deleted or rewritten, so that a rewrite cannot bring a deleted file back.
+    changing_files: Mutex<()>,
     _lock: File,
 }
 
@@ -191,6 +195,7 @@ impl LocalLog {
         let io = io_error(&settings.dir);
         fs::create_dir_all(&settings.dir).map_err(io)?;
         let lock = lock_dir(&settings.dir)?;
+        delete_unfinished_rewrites(&settings.dir).map_err(io)?;
         let (mut segments, notes) = open_segment_files(&settings.dir, &metrics)?;
         let mut cuts = CheckpointState::default();
         notes.iter().for_each(|note| cuts.apply(note));
@@ -228,6 +233,7 @@ impl LocalLog {
             log,
             metrics,
             disk_bytes: AtomicI64::new(0),
+            changing_files: Mutex::default(),
             _lock: lock,
         };
         let journal = Self {
@@ -280,7 +286,49 @@ impl LocalLog {
         Some((segment, segments.get(after).map(|after| after.first)))
     }
 
+    /// Returns whether at least half of the records in the newest segment are before `mark`.
+    fn is_newest_file_mostly_before(&self, mark: Offset) -> bool {
+        let segments = self.inner.shared.segments.read();
+        segments.last().is_some_and(|newest| {
+            let obsolete = mark.0.saturating_sub(newest.first.0);
+            obsolete > 0 && obsolete >= newest.end_offset().0.saturating_sub(mark.0)
+        })
+    }
+
+    /// Rewrites the segments that end at or before `before`, without the tenant's spans. Blocks on disk I/O.
+    fn erase_blocking(&self, tenant: &TenantId, before: Offset) -> io::Result<()> {
+        let segments = &self.inner.shared.segments;
+        let mut next = Offset(0);
+        loop {
+            let _changing = self.inner.changing_files.lock();
+            let is_due = |it: &&Arc<SegmentFile>| (next..before).contains(&it.first);
+            let Some(old) = segments.read().iter().find(is_due).cloned() else {
+                return Ok(());
+            };
+            if old.end_offset() > before {
+                return Err(io::Error::other("the segment still receives records"));
+            }
+            next = Offset(old.first.0 + 1);
+
+            let erased = old.erase(tenant);
+            if erased.is_err()
+                && let Some(dir) = old.path.parent()
+            {
+                delete_unfinished_rewrites(dir)?;
+            }
+            let Some(new) = erased? else {
+                continue;
+            };
+            let mut segments = segments.write();
+            if let Some(slot) = segments.iter_mut().find(|it| it.first == old.first) {
+                *slot = Arc::new(new);
+            }
+            self.update_size_gauge(&segments);
+        }
+    }
+
     fn delete_files_before(&self, mark: Offset) {
+        let _changing = self.inner.changing_files.lock();
         let mut segments = self.inner.shared.segments.write();
         // Always keep the newest segment, because it determines the next offset.
         while segments.len() > 1 && segments[0].end_offset() <= mark {
@@ -353,9 +401,21 @@ impl Log for LocalLog {
     async fn truncate(&self, before: Offset) -> Result<(), AppendError> {
         self.write_checkpoints(vec![Checkpoint::Mark(before)])
             .await?;
+        let rolled = match self.is_newest_file_mostly_before(before) {
+            true => self.roll().await.map(drop),
+            false => Ok(()),
+        };
+
+        // Delete even after a failure, which a full disk can cause.
         let this = self.clone();
         takt_kit::blocking(move || this.delete_files_before(before)).await;
-        Ok(())
+        rolled
+    }
+
+    async fn erase(&self, tenant: &TenantId, before: Offset) -> Result<(), AppendError> {
+        let (this, tenant) = (self.clone(), tenant.clone());
+        let erased = takt_kit::blocking(move || this.erase_blocking(&tenant, before)).await;
+        erased.map_err(|error| AppendError::Failed(error.to_string()))
     }
 
     async fn roll(&self) -> Result<Offset, AppendError> {
@@ -376,6 +436,17 @@ pub(crate) fn lock_dir(dir: &Path) -> Result<File, OpenError> {
         Err(fs::TryLockError::WouldBlock) => Err(OpenError::InUse(dir.to_owned())),
         Err(fs::TryLockError::Error(source)) => Err(OpenError::Io { path, source }),
     }
+}
+
+/// Deletes the temporary files that an interrupted [`SegmentFile::erase`] has left in a directory.
+fn delete_unfinished_rewrites(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|found| found == "new") {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Lists the segment files in a directory, oldest first.

@@ -1,5 +1,7 @@
 //! A segment: one file of a log on the local disk.
 
+mod erase;
+
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::ops::Range;
@@ -78,17 +80,19 @@ impl SegmentFile {
         cuts: &CheckpointState,
     ) -> io::Result<Self> {
         let path = dir.join(format!("{:020}.{EXTENSION}", first.0));
-        let mut head = Vec::new();
-        head.extend_from_slice(MAGIC);
-        head.extend_from_slice(&first.0.to_le_bytes());
-        head.extend_from_slice(log.0.as_bytes());
-        record::encode_checkpoints(&mut head, &[Checkpoint::All(cuts.clone())]);
+        let head = encode_file_start(log, first, cuts);
         let mut options = OpenOptions::new();
         let options = options.read(true).write(true).create(true).truncate(true);
         let file = options.open(&path)?;
-        file.write_all_at(&head, 0)?;
-        file.sync_all()?;
-        File::open(dir)?.sync_all()?;
+        let written = file
+            .write_all_at(&head, 0)
+            .and_then(|()| file.sync_all())
+            .and_then(|()| File::open(dir)?.sync_all());
+        if let Err(error) = written {
+            // The file would claim offsets that the previous segment may still use.
+            let _already_failed = std::fs::remove_file(&path);
+            return Err(error);
+        }
         let bytes = head.len() as u64;
         Ok(Self {
             path,
@@ -256,6 +260,16 @@ impl SegmentFile {
             bytes: read_bytes,
         })
     }
+}
+
+/// Encodes the file header, and the snapshot of the checkpoint state that follows it.
+fn encode_file_start(log: LogId, first: Offset, state: &CheckpointState) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    bytes.extend_from_slice(MAGIC);
+    bytes.extend_from_slice(&first.0.to_le_bytes());
+    bytes.extend_from_slice(log.0.as_bytes());
+    record::encode_checkpoints(&mut bytes, &[Checkpoint::All(state.clone())]);
+    bytes
 }
 
 fn decode_header(bytes: &[u8]) -> (usize, u32) {

@@ -39,6 +39,8 @@ pub(super) struct BucketLog {
     pub(super) settings: Settings,
     budget: QueueBudget,
     state: Mutex<BucketLogState>,
+    /// Locked while entries are deleted or rewritten, so that a rewrite cannot undo a deletion or another rewrite.
+    changing_entries: tokio::sync::Mutex<()>,
     /// Wakes the writer when an item is queued.
     wake: Notify,
     end: watch::Sender<Offset>,
@@ -105,6 +107,18 @@ impl StoredEntry {
         })
     }
 
+    fn may_have_spans_of(&self, tenant: &TenantId) -> bool {
+        let cached = self.records.as_deref();
+        cached.is_none_or(|records| records.iter().any(|it| it.has_spans_of(tenant)))
+    }
+
+    fn erase_cached_spans(&mut self, tenant: &TenantId) {
+        let erase = |it: &Record| it.clone().without_spans_of(tenant).at_offset(it.offset);
+        if let Some(records) = &mut self.records {
+            *records = records.iter().map(erase).collect();
+        }
+    }
+
     /// Decodes the records of `found`. Returns `None` unless it is this entry, and undamaged.
     pub(super) async fn decode_records(&self, found: EntryReadResult) -> Option<Vec<Record>> {
         let EntryReadResult::Entry(entry) = found else {
@@ -140,6 +154,7 @@ impl BucketLog {
             budget: QueueBudget::new(settings.queue_bytes),
             settings,
             state: Mutex::new(state),
+            changing_entries: tokio::sync::Mutex::default(),
             wake: Notify::new(),
             end: watch::Sender::new(Offset(head.first + head.records)),
             fenced,
@@ -471,6 +486,7 @@ impl Log for BucketLog {
             self.write_checkpoints(vec![Checkpoint::Mark(before)])
                 .await?;
         }
+        let _changing = self.changing_entries.lock().await;
         let (from, mut to) = self.state.lock().deletable;
         if self.end.borrow().0 == 0 {
             to = to.saturating_sub(self.settings.checkpoints_kept);
@@ -484,6 +500,27 @@ impl Log for BucketLog {
         deleted.map_err(|error| AppendError::Failed(error.to_string()))?;
         let mut state = self.state.lock();
         state.deletable.0 = state.deletable.0.max(to);
+        Ok(())
+    }
+
+    async fn erase(&self, tenant: &TenantId, before: Offset) -> Result<(), AppendError> {
+        let _changing = self.changing_entries.lock().await;
+        // This fails if another process has taken the log over.
+        self.write_checkpoints(Vec::new()).await?;
+
+        let is_due = |it: &StoredEntry| it.end <= before.0 && it.may_have_spans_of(tenant);
+        let numbers: Vec<u64> = {
+            let state = self.state.lock();
+            let due = state.stored.iter().filter(|it| is_due(it));
+            due.map(|it| it.number).collect()
+        };
+        let erased = self.objects.erase(tenant, &numbers).await;
+        erased.map_err(|error| AppendError::Failed(error.to_string()))?;
+
+        let mut state = self.state.lock();
+        for stored in state.stored.iter_mut().filter(|it| is_due(it)) {
+            stored.erase_cached_spans(tenant);
+        }
         Ok(())
     }
 

@@ -293,12 +293,20 @@ impl SnapshotLog {
             match self.objects.read_entry(stored.number).await {
                 Ok(found) => {
                     let records = stored.decode_records(found).await;
+                    let records = records.filter(|it| !self.has_newly_erased_record(it));
                     return records.ok_or(ReadError::Gone(Offset(stored.first)));
                 }
                 Err(error) => tracing::debug!(%error, "cannot read a journal entry; retrying"),
             }
             sleep(READ_RETRY_DELAY).await;
         }
+    }
+
+    /// Returns whether the owner has erased one of `records`, whose spans are in a block that the snapshot lacks.
+    fn has_newly_erased_record(&self, records: &[Record]) -> bool {
+        let mark = self.checkpoints.low_watermark();
+        let mut erased = records.iter().filter(|it| it.body.is_empty());
+        erased.any(|it| it.offset >= mark.max(self.checkpoints.stored_end_offset(&it.tenant)))
     }
 
     /// Removes and returns the oldest appended records.

@@ -461,6 +461,57 @@ async fn a_snapshot_is_complete_until_the_owner_accepts_a_request() {
     }
 }
 
+async fn bodies(open_log: &OpenedLog) -> Vec<Bytes> {
+    let batch = open_log.log.read(Offset(0), usize::MAX).await.unwrap();
+    batch.records.into_iter().map(|it| it.body).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn erasing_a_tenant_keeps_the_other_records_for_the_next_owner() {
+    let world = World::new();
+    let (held, owner) = world.begin().await;
+    let [erased, other] = ["erased", "other"].map(|it| TenantId::new(it).unwrap());
+    let appends = [(&erased, "secret"), (&other, "kept")]
+        .map(|(tenant, body)| owner.appender.append(tenant, UnixNano(1), body.into()));
+    assert_eq!(join_all(appends).await, [Ok(()), Ok(())]);
+    let snapshot = world.bucket.snapshot(held.name()).await.unwrap();
+
+    let end = owner.log.roll().await.unwrap();
+    owner.log.erase(&erased, end).await.unwrap();
+    assert_eq!(bodies(&owner).await, ["", "kept"]);
+
+    // The snapshot does not know the block that now has the erased spans.
+    let outdated = snapshot.open(Topic::SPANS).await.unwrap();
+    outdated.log.read(Offset(0), usize::MAX).await.unwrap_err();
+
+    let heir = world.heir(&held);
+    let taken = heir.open(Topic::SPANS).await.unwrap();
+    assert_eq!(bodies(&taken).await, ["", "kept"]);
+    assert_eq!(owner.log.erase(&other, end).await, Err(AppendError::Fenced));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_former_owner_deletes_an_entry_that_it_has_brought_back() {
+    let world = World::new();
+    let (held, owner) = world.begin().await;
+    append(&owner, 1).await.unwrap();
+    let entries = world.spans(&held);
+    let first = world.store.get(&entries.path(0)).await.unwrap();
+    let first = first.bytes().await.unwrap();
+
+    let heir = world.heir(&held);
+    let taken = heir.open(Topic::SPANS).await.unwrap();
+    taken.log.truncate(Offset(1)).await.unwrap();
+    heir.finalize().await.unwrap();
+    let remaining = entries.list_entry_numbers().await.unwrap();
+
+    let brought_back = entries.path(0);
+    world.store.put(&brought_back, first.into()).await.unwrap();
+    let other = TenantId::new("other").unwrap();
+    entries.erase(&other, &[0]).await.unwrap();
+    assert_eq!(entries.list_entry_numbers().await.unwrap(), remaining);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_stays_complete_during_a_takeover() {
     let world = World::new();

@@ -340,6 +340,64 @@ fn what_is_forgotten_is_deleted_and_offsets_go_on() {
     assert_eq!(open(small(dir.path())).id(), log);
 }
 
+fn is_on_disk(dir: &Path, text: &[u8]) -> bool {
+    fs::read_dir(dir).unwrap().any(|entry| {
+        let bytes = fs::read(entry.unwrap().path()).unwrap();
+        bytes.windows(text.len()).any(|window| window == text)
+    })
+}
+
+#[test]
+fn obsolete_records_leave_the_disk_although_their_segment_is_not_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let journal = open(Settings::in_dir(dir.path()));
+    append(&journal, b"first secret").unwrap();
+    append(&journal, b"second secret").unwrap();
+
+    forget(&journal, 1);
+    append(&journal, b"still needed").unwrap();
+    forget(&journal, 2);
+
+    assert!(!is_on_disk(dir.path(), b"secret"));
+    assert_eq!(bodies(&journal, 2), [b"still needed"]);
+}
+
+#[test]
+fn erasing_a_tenant_keeps_the_offsets_the_checkpoints_and_the_other_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let erased = TenantId::new("erased").unwrap();
+    let append_erased = |journal: &LocalLog, body: &'static str| {
+        let appended = journal.append(&erased, UnixNano(7), body.into());
+        runtime().block_on(appended).unwrap();
+    };
+    {
+        let journal = open(Settings::in_dir(dir.path()));
+        append(&journal, b"stored").unwrap();
+        append_erased(&journal, "secret");
+        append_erased(&journal, "damaged secret");
+        append(&journal, b"kept").unwrap();
+        forget(&journal, 1);
+    }
+    let file = &files(dir.path())[0];
+    flip(file, place(file, b"damaged"));
+    fs::write(file.with_extension("new"), "secret from a crash").unwrap();
+
+    let journal = open(Settings::in_dir(dir.path()));
+    let end = runtime().block_on(journal.roll()).unwrap();
+    append_erased(&journal, "later");
+    runtime().block_on(journal.erase(&erased, end)).unwrap();
+
+    let expected = [&b""[..], b"", b"kept", b"later"];
+    assert!(!is_on_disk(dir.path(), b"secret"));
+    assert_eq!(bodies(&journal, 1), expected);
+
+    drop(journal);
+    let metrics = Metrics::default();
+    let (journal, state) = LocalLog::open(Settings::in_dir(dir.path()), metrics.clone()).unwrap();
+    assert_eq!((state.low_watermark(), metrics.lost.get()), (Offset(1), 0));
+    assert_eq!(bodies(&journal, 1), expected);
+}
+
 #[test]
 fn two_processes_cannot_share_a_directory() {
     let dir = tempfile::tempdir().unwrap();
