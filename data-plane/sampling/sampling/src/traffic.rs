@@ -10,8 +10,10 @@ pub(crate) mod rates;
 mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use takt_model::UnixNano;
 use takt_policy::sampling::{PolicyId, Threshold};
 
 use crate::DailySamplingCounts;
@@ -62,6 +64,9 @@ pub struct TrafficStats {
     kinds: BTreeMap<RuleStateId, diversity::FingerprintCounts>,
     baselines: BTreeMap<RuleStateId, AnomalyBaselines>,
     pub(crate) operations: OperationNames,
+    /// When the names in `operations` last expired.
+    #[serde(skip)]
+    names_since: Option<UnixNano>,
     /// The counts of decisions that earlier releases saved here. A sampler imports them when it starts.
     #[serde(default, skip_serializing)]
     pub(crate) days: Vec<DailySamplingCounts>,
@@ -70,6 +75,9 @@ pub struct TrafficStats {
     /// Whether a rule has reached its limit on groups, operations or call patterns since this flag was cleared.
     #[serde(skip)]
     pub(crate) has_full_rule: bool,
+    /// Traces that began before this offset of the arrivals log do not wait for a late root span.
+    #[serde(skip)]
+    pub(crate) no_hold_before: u64,
     /// The number of other samplers that get an equal part of the tenant's traces.
     #[serde(skip)]
     others: u32,
@@ -220,12 +228,26 @@ impl TrafficStats {
         }
     }
 
+    /// Forgets the service names and span names of all operations, until each has another span.
+    pub fn forget_names(&mut self) {
+        self.operations.forget();
+    }
+
+    /// Forgets all names once in each `retention`, so that none outlives its spans. Zero keeps them forever.
+    pub fn expire_names(&mut self, now: UnixNano, retention: Duration) {
+        let since = *self.names_since.get_or_insert(now);
+        if !retention.is_zero() && now.abs_diff(since) >= retention {
+            self.forget_names();
+            self.names_since = Some(now);
+        }
+    }
+
     /// Returns the detected anomalies, the newest first.
     #[must_use]
     pub fn anomalies(&self) -> Vec<(PolicyId, Anomaly)> {
         let found = self.baselines.iter().flat_map(|(slot, baselines)| {
-            let found = baselines.found.iter();
-            found.map(|anomaly| (slot.policy(), anomaly.clone()))
+            let found = baselines.anomalies(&self.operations);
+            found.map(move |anomaly| (slot.policy(), anomaly))
         });
         let mut found: Vec<_> = found.collect();
         found.sort_by_key(|(_, anomaly)| std::cmp::Reverse(anomaly.since));

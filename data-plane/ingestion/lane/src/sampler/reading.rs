@@ -134,6 +134,10 @@ impl Sampler {
         let view = self.deps.view.load();
         let samples = |tenant: &TenantId| view.sampling.tail_policies(tenant).is_some();
         self.window.lock().clear_obsolete_root_waits(samples);
+        let now = self.deps.clock.now();
+        for (tenant, stats) in &mut *self.window.lock().traffic_stats_mut() {
+            stats.expire_names(now, view.limits(tenant).block_retention);
+        }
         let detected = self.window.lock().take_issues();
         self.deps.warnings.update(detected, Instant::now());
 

@@ -7,6 +7,7 @@
 
 mod baseline;
 mod histogram;
+mod names;
 mod quota;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use takt_stored::{AnomalyDetector, AnomalyRule};
 
 use super::CandidateTrace;
-use crate::features::{
-    BatchFeatureExtractor, OperationHash, TraceFeatures, call_pattern_fingerprint,
-};
+use crate::features::{OperationHash, TraceFeatures, call_pattern_fingerprint};
 use baseline::{OperationBaseline, SymptomRateTest};
+pub(crate) use names::OperationNames;
+use names::{RecordedAnomaly, UNNAMED_CALLEE};
 use quota::AnomalyQuota;
 
 pub(super) const HOUR: u64 = 3600;
@@ -28,8 +29,6 @@ const BILLION: u64 = 1_000_000_000;
 /// they do `MAX_PATTERNS`.
 const MAX_OPERATIONS: usize = 2000;
 const MAX_PATTERNS: usize = 20_000;
-/// Maximum length of a service name or span name in a reported anomaly, in bytes.
-const NAME_BYTES: usize = 200;
 /// Maximum number of anomalies that are remembered per rule.
 const MAX_ANOMALIES: usize = 100;
 /// Seconds after an anomaly rule starts learning during which it reports no new call patterns (which operations call
@@ -64,10 +63,6 @@ pub enum Symptom {
     NewPattern,
 }
 
-/// The service name and span name of each tracked operation.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct OperationNames(BTreeMap<OperationHash, (String, String)>);
-
 /// The usual behaviour of operations and the known call patterns, as learned by one anomaly rule.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct AnomalyBaselines {
@@ -75,7 +70,7 @@ pub(super) struct AnomalyBaselines {
     patterns: BTreeMap<u64, KnownCallPattern>,
     /// The Unix second in which the first call pattern was recorded.
     began: Option<u64>,
-    pub(super) found: VecDeque<Anomaly>,
+    found: VecDeque<RecordedAnomaly>,
     #[serde(default)]
     quota: AnomalyQuota,
 }
@@ -119,15 +114,14 @@ impl AnomalySampler {
             for trial in &trace_observation.trials {
                 let all = &mut baselines.series;
                 let is_watched = all.contains_key(&trial.operation)
-                    || all.len() < MAX_OPERATIONS / sharing
-                        && names.0.contains_key(&trial.operation);
+                    || all.len() < MAX_OPERATIONS / sharing && names.contains(trial.operation);
                 if is_watched {
                     let series = all.entry(trial.operation).or_default();
                     series.add_to_recent_counts(self, now, trial, &trace_observation.edges);
                 }
             }
         }
-        self.detect_operation_anomalies(baselines, now, names);
+        self.detect_operation_anomalies(baselines, now);
         let scores =
             candidates
                 .iter()
@@ -139,7 +133,7 @@ impl AnomalySampler {
                         score = score.max(self.score_new_call_pattern(
                             baselines,
                             now,
-                            (names, sharing),
+                            sharing,
                             root,
                             trace_observation,
                         ));
@@ -190,12 +184,7 @@ impl AnomalySampler {
     }
 
     /// Tests the operations that occurred in this second, and raises alarms.
-    fn detect_operation_anomalies(
-        &self,
-        baselines: &mut AnomalyBaselines,
-        now: u64,
-        names: &OperationNames,
-    ) {
+    fn detect_operation_anomalies(&self, baselines: &mut AnomalyBaselines, now: u64) {
         let mut hypotheses = 0;
         let mut tests = Vec::new();
         for (operation, series) in &mut baselines.series {
@@ -226,14 +215,10 @@ impl AnomalySampler {
             let is_suspect = symptom == Symptom::Latency && watch.is_anomaly_suspected(p_value);
             watch.set_baseline_frozen(now, is_significant || is_suspect);
             if watch.update_alarm(self, now, is_significant) {
-                let why = describe_evidence(symptom, about, watch, names);
-                self.record_anomaly(
-                    &mut baselines.found,
-                    now,
-                    symptom,
-                    names.lookup(operation),
-                    why,
-                );
+                let why = describe_evidence(symptom, about, watch);
+                let mut anomaly = self.new_anomaly(now, symptom, operation, why);
+                anomaly.callee = (symptom == Symptom::MissingCall).then_some(about);
+                record_anomaly(&mut baselines.found, anomaly);
             }
         }
     }
@@ -247,7 +232,7 @@ impl AnomalySampler {
         &self,
         baselines: &mut AnomalyBaselines,
         now: u64,
-        (names, sharing): (&OperationNames, usize),
+        sharing: usize,
         root: OperationHash,
         trace_observation: &TraceObservation,
     ) -> f64 {
@@ -275,34 +260,27 @@ impl AnomalySampler {
         if is_new {
             let operations = trace_observation.trials.len();
             let why = format!("a new call pattern of {operations} operations was seen");
-            self.record_anomaly(
-                &mut baselines.found,
-                now,
-                Symptom::NewPattern,
-                names.lookup(root),
-                why,
-            );
+            let anomaly = self.new_anomaly(now, Symptom::NewPattern, root, why);
+            record_anomaly(&mut baselines.found, anomaly);
         }
         if is_new { FIRST_EXAMPLE_SCORE } else { 0.0 }
     }
 
-    fn record_anomaly(
+    fn new_anomaly(
         &self,
-        found: &mut VecDeque<Anomaly>,
         now: u64,
         symptom: Symptom,
-        (service, operation): (String, String),
+        operation: OperationHash,
         why: String,
-    ) {
-        found.truncate(MAX_ANOMALIES - 1);
-        found.push_front(Anomaly {
+    ) -> RecordedAnomaly {
+        RecordedAnomaly {
             symptom,
-            service,
             operation,
+            callee: None,
             why,
             since: now,
             until: now + self.alarm_duration_seconds(),
-        });
+        }
     }
 
     fn detects(&self, symptom: Symptom) -> bool {
@@ -325,21 +303,17 @@ impl AnomalySampler {
     }
 }
 
-/// Describes the evidence for an anomaly. `about` is the latency limit in microseconds for a latency anomaly, and the
-/// hash of the callee for a missing call.
-fn describe_evidence(
-    symptom: Symptom,
-    about: u64,
-    watch: &SymptomRateTest,
-    names: &OperationNames,
-) -> String {
+fn record_anomaly(found: &mut VecDeque<RecordedAnomaly>, anomaly: RecordedAnomaly) {
+    found.truncate(MAX_ANOMALIES - 1);
+    found.push_front(anomaly);
+}
+
+/// Describes the evidence for an anomaly. `about` is the latency limit in microseconds for a latency anomaly.
+fn describe_evidence(symptom: Symptom, about: u64, watch: &SymptomRateTest) -> String {
     let does = match symptom {
         Symptom::Latency => format!("takes longer than {:.1} ms", about as f64 / 1000.0),
         Symptom::Errors => "fails".to_owned(),
-        Symptom::MissingCall | Symptom::NewPattern => {
-            let (service, name) = names.lookup(about);
-            format!("does not call {service}: {name}")
-        }
+        Symptom::MissingCall | Symptom::NewPattern => format!("does not call {UNNAMED_CALLEE}"),
     };
     format!("the operation {does} {watch}")
 }
@@ -365,9 +339,14 @@ impl TraceObservation {
 }
 
 impl AnomalyBaselines {
+    /// Returns the detected anomalies, with the `names` of their operations.
+    pub(super) fn anomalies(&self, names: &OperationNames) -> impl Iterator<Item = Anomaly> {
+        self.found.iter().map(move |it| it.with_names(names))
+    }
+
     /// Returns whether the rule ignores new operations or call patterns. `sharing` rules share the limits.
     pub(super) fn is_full(&self, names: &OperationNames, sharing: usize) -> bool {
-        names.0.len() >= MAX_OPERATIONS
+        names.is_full()
             || self.series.len() >= MAX_OPERATIONS / sharing
             || self.patterns.len() >= MAX_PATTERNS / sharing
     }
@@ -400,33 +379,5 @@ impl AnomalyBaselines {
         });
         self.patterns
             .retain(|_, pattern| now.abs_diff(pattern.seen) < WEEK);
-    }
-}
-
-impl OperationNames {
-    /// Records the service name and span name of a span's operation, unless the table is full.
-    pub(crate) fn record(&mut self, probed: &BatchFeatureExtractor<'_>, row: u32) {
-        if self.0.len() < MAX_OPERATIONS {
-            let columns = probed.columns;
-            let short = |text: &str| text[..text.floor_char_boundary(NAME_BYTES)].to_owned();
-            self.0.entry(probed.operation_hash(row)).or_insert_with(|| {
-                let name = columns.names.text(columns.name[row as usize]);
-                (short(columns.service(row)), short(name))
-            });
-        }
-    }
-
-    pub(super) fn retain_tracked<'a>(
-        &mut self,
-        all: impl Iterator<Item = &'a AnomalyBaselines> + Clone,
-    ) {
-        if self.0.len() >= MAX_OPERATIONS {
-            self.0
-                .retain(|operation, _| all.clone().any(|one| one.series.contains_key(operation)));
-        }
-    }
-
-    fn lookup(&self, operation: OperationHash) -> (String, String) {
-        self.0.get(&operation).cloned().unwrap_or_default()
     }
 }

@@ -345,6 +345,30 @@ fn what_is_unusual_is_kept_for_a_while_and_said_also_after_a_restart() {
     }
 }
 
+#[test]
+fn names_are_never_saved_and_expire_with_their_spans() {
+    let mut tenant = watching(AnomalyDetector::MissingPattern);
+    let (usual, lacking) = (calls(USUAL), calls(&["checkout"]));
+    let traffic = [(&usual[..], 2), (&lacking[..], 3)];
+    tenant.send(1200..1300, traffic);
+    let has_names = |text: String| ["shop", "checkout", "pay"].map(|it| text.contains(it));
+    let report = |tenant: &Tenant| format!("{:?}", tenant.traffic.anomalies());
+    assert_eq!(has_names(report(&tenant)), [true; 3]);
+
+    let saved = serde_json::to_string(&tenant.traffic).unwrap();
+    assert_eq!(has_names(saved), [false; 3]);
+
+    let retention = std::time::Duration::from_secs(60);
+    for (second, is_named) in [(0, true), (59, true), (60, false)] {
+        let now = takt_model::UnixNano::from_secs(second);
+        tenant.traffic.expire_names(now, retention);
+        assert_eq!(has_names(report(&tenant)), [is_named; 3], "{second}");
+    }
+
+    tenant.send(1300..1301, traffic);
+    assert_eq!(has_names(report(&tenant)), [true; 3]);
+}
+
 fn watching_within(max_share: u32) -> Tenant {
     Tenant::with(&[within(max_share)])
 }

@@ -4,8 +4,7 @@
 //! The sampler still copies the other spans in a held trace's records on time, so that the trace delays no other
 //! trace. It skips the spans of the held trace, and a separate pass copies them later.
 //!
-//! Holding ends early if the memory for decisions is full, and when traces of any tenant are
-//! redacted.
+//! Holding ends early if the memory for decisions is full, and when the tenant's traces are redacted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,6 +47,13 @@ impl SamplingWindow {
     /// traces can then be discarded from the arrivals log.
     pub fn end_root_waits_before(&mut self, before: u64) {
         self.no_hold_before = self.no_hold_before.max(before);
+    }
+
+    /// Like [`end_root_waits_before`](Self::end_root_waits_before), but only for the traces of one tenant.
+    pub fn end_tenant_root_waits_before(&mut self, tenant: &TenantId, before: u64) {
+        if let Some(traffic) = self.traffic_stats.get_mut(tenant) {
+            traffic.no_hold_before = traffic.no_hold_before.max(before);
+        }
     }
 
     /// Forgets the learned root span delays of tenants that have waiting traces but no longer use sampling. Their root
@@ -116,7 +122,7 @@ impl SamplingWindow {
             let age = waited + round;
             !trace.has_root
                 && age + round <= self.settings.max_wait.as_secs()
-                && from >= self.no_hold_before
+                && from >= self.no_hold_before.max(traffic.no_hold_before)
                 && (was_held || age <= traffic.waits.wait_seconds(trace.entry, turn.second))
         };
         let held: Vec<_> = batch.traces.extract_if(.., goes_on).collect();

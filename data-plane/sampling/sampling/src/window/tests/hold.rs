@@ -158,6 +158,20 @@ fn nothing_is_held_for_who_waits_to_empty_the_log() {
 }
 
 #[test]
+fn a_redaction_ends_only_the_holds_of_its_own_tenant() {
+    let held_after_redacting = |tenant: &str| {
+        let mut run = keeping_whole(&[job("a", 0, 30), job("a", 40, 30)]);
+        (0..2 * 40).for_each(|_| run.read());
+        let tenant = TenantId::new(tenant).unwrap();
+        run.window.end_tenant_root_waits_before(&tenant, u64::MAX);
+        (0..2 * 25).for_each(|_| run.read());
+        run.window.take_postponed_trace_count()
+    };
+    assert_eq!(held_after_redacting("other"), 1);
+    assert_eq!(held_after_redacting("single-tenant"), 0);
+}
+
+#[test]
 fn a_hold_ends_when_decisions_take_all_their_room_or_the_tenant_has_no_policies() {
     let jobs = [job("a", 0, 40), job("a", 45, 40)];
     let ends: [fn(&mut SamplingWindow); 2] = [
