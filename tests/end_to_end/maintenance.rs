@@ -18,7 +18,7 @@ use tempfile::TempDir;
 use tonic::Code;
 
 use super::cluster::{complete_count, finds};
-use super::{AT_ONCE, FREQUENT_JOBS, directory, start};
+use super::{AT_ONCE, FREQUENT_JOBS, LIVE, directory, start};
 
 pub(super) const TENANT: &str = "single-tenant";
 
@@ -145,6 +145,19 @@ async fn submit_dry_run(
     Ok(response.into_inner().batch_id)
 }
 
+/// Submits a redaction that only counts the traces that match `query`, and returns the job's ID.
+async fn submit_count(server: &Server, query: &str) -> String {
+    let request = v1::RedactTracesRequest {
+        tenant: TENANT.to_owned(),
+        query: query.to_owned(),
+        count_only: true,
+        ..Default::default()
+    };
+    let response = server.admin().call(request).await;
+    let job = response.expect("the count is accepted").job;
+    job.expect("the response has the job").job
+}
+
 #[tokio::test]
 async fn small_blocks_are_merged_without_changing_query_results() {
     let dir = directory();
@@ -232,6 +245,32 @@ async fn a_redaction_removes_a_trace_from_every_file_and_its_dry_run_only_counts
     let remaining = files_with(&data, secret);
     assert!(remaining.is_empty(), "{remaining:?}");
     assert!(files_with(&data, b"order-number-1").contains(&quarantine_file));
+}
+
+#[tokio::test]
+async fn a_redaction_erases_its_tenant_from_the_journal_and_stores_no_other() {
+    let dir = directory();
+    let config = format!("{LIVE}{FREQUENT_JOBS}multitenancy: {{ enabled: true }}\n");
+    let mut server = start(&dir, &config).await;
+    let data = dir.path().join("data");
+    for (tenant, order) in [("other", 1), (TENANT, 0), ("other", 2)] {
+        let mut sender = server.sender().await.unwrap().with_tenant(tenant);
+        sender.send(orders(order..order + 1).into()).await.unwrap();
+    }
+
+    let count = submit_count(&server, "{ true }").await;
+    let count = jobs::wait_until_done(&server, &count).await;
+    assert_eq!(count.result.unwrap().traces, 1);
+    jobs::redact(&server, "{ true }").await;
+
+    assert_eq!(files_with(&data, b"order-number-0"), [] as [PathBuf; 0]);
+    assert!(!server.data_path("blocks/other").exists());
+
+    // The journal still has the other tenant's spans, which a clean stop stores.
+    server.kill().unwrap();
+    server.run().await.unwrap();
+    server.stop().await.unwrap();
+    assert_eq!(block_totals(&server).spans, 4);
 }
 
 #[tokio::test]

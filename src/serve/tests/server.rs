@@ -16,8 +16,8 @@ use takt_journal::bucket::BucketJournals;
 use takt_kit::{ApiError, Clock, SystemClock};
 use takt_model::{TenantId, UnixNano};
 use takt_peers::LossRegistry;
-use takt_placement::Placement;
 use takt_placement::kafka::DataLossReports;
+use takt_placement::{FlushScope, Placement};
 use takt_query_api::ApiState;
 use takt_receive::{Receiver, Transport};
 use takt_server::VoterAllowlist;
@@ -192,7 +192,8 @@ impl SimulatedServer {
 
     /// Writes the acknowledged spans to a block.
     pub(super) async fn flush(&self) {
-        Box::pin(self.placement.flush_local()).await.unwrap();
+        let flushed = self.placement.flush_local(&FlushScope::All);
+        Box::pin(flushed).await.unwrap();
     }
 
     pub(super) async fn get(&self, path: &str) -> Response {

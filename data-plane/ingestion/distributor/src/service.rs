@@ -6,7 +6,7 @@ use takt_journal::AppendError;
 use takt_kit::Tasks;
 use takt_model::TenantId;
 use takt_peers::Peers;
-use takt_placement::{Leftovers, Placement, RouteError, TraceOwner as _};
+use takt_placement::{Leftovers, Placement, RouteError, TraceOwner as _, parse_flush_request};
 use takt_wire::takt::ingest::v1 as wire;
 use takt_wire::takt::ingest::v1::ingest_service_server::{self, IngestServiceServer};
 use tonic::codec::CompressionEncoding;
@@ -97,9 +97,10 @@ impl ingest_service_server::IngestService for IngestService {
 
     async fn flush(
         &self,
-        _: Request<wire::FlushRequest>,
+        request: Request<wire::FlushRequest>,
     ) -> Result<Response<wire::FlushResponse>, Status> {
-        let logs = self.distributor.placement.flush_local().await;
+        let scope = parse_flush_request(request.get_ref()).map_err(Status::invalid_argument)?;
+        let logs = self.distributor.placement.flush_local(&scope).await;
         let logs = logs.ok_or_else(|| {
             Status::unavailable("recent spans have not been flushed to blocks yet")
         })?;

@@ -101,8 +101,20 @@ pub struct BlockBuilder {
     quarantine: QuarantineDir,
     write_budget: WriteBudget,
     is_store_unavailable: Arc<AtomicBool>,
+    unrecorded: UnrecordedBlocks,
     /// The tenants whose last attempt to store a block has failed.
     stuck_tenants: Mutex<BTreeSet<TenantId>>,
+}
+
+/// The tenants with a block whose spans have left memory, but whose `Stored` checkpoint is not written yet. Clones
+/// share the set.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct UnrecordedBlocks(Arc<Mutex<BTreeSet<TenantId>>>);
+
+impl UnrecordedBlocks {
+    pub(crate) fn contains(&self, tenant: &TenantId) -> bool {
+        self.0.lock().contains(tenant)
+    }
 }
 
 /// The dependencies of a block builder.
@@ -126,6 +138,7 @@ impl BlockBuilder {
             settings,
             deps,
             is_store_unavailable: Arc::default(),
+            unrecorded: UnrecordedBlocks::default(),
             stuck_tenants: Mutex::default(),
         }
     }
@@ -134,6 +147,10 @@ impl BlockBuilder {
     #[must_use]
     pub fn store_unavailable_flag(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.is_store_unavailable)
+    }
+
+    pub(crate) fn unrecorded_blocks(&self) -> UnrecordedBlocks {
+        self.unrecorded.clone()
     }
 
     /// Resolves the blocks that the journal's previous owner left unfinished, and then writes blocks until `tasks`
@@ -379,6 +396,7 @@ impl BlockBuilder {
         }
         // The block is in the catalogue, and a restart finds it through the first checkpoint. Its spans can therefore
         // leave memory before the second checkpoint is written.
+        self.unrecorded.0.lock().insert(tenant.clone());
         live.release_sealed_segment(tenant, block);
         let mut backoff = BACKOFF;
         while let Err(error) = log
@@ -387,9 +405,10 @@ impl BlockBuilder {
         {
             tracing::warn!(%tenant, %block, %error, "cannot record in the journal that a block is stored; retrying");
             if !wait_before_retry(backoff.next_delay(), tasks).await {
-                break;
+                return Ok(());
             }
         }
+        self.unrecorded.0.lock().remove(tenant);
         Ok(())
     }
 

@@ -1,31 +1,26 @@
 //! A lane: one journal with the components that read it. Each kind of lane has its own constructor.
 
+mod flush;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use takt_follower::ViewHandle;
-use takt_journal::{Appender, Offset, OpenedLog};
+use takt_journal::{AppendError, Appender, Offset, OpenedLog};
 use takt_live::LiveStore;
 use takt_meter::Meter;
 use takt_peers::JournalEpoch;
 use takt_recent::{LaneReader, LiveStoreReader};
 use takt_store::Catalogue;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
+pub use self::flush::{DiscardStoredSpansRequest, FlushScope};
 use crate::QueryAdapter;
-use crate::builder::{self, BlockBuilder};
+use crate::builder::{self, BlockBuilder, UnrecordedBlocks};
 use crate::count_saver::CountSaver;
 use crate::sampler::{self, Sampler, SamplerGroup, SamplerHandle};
 use crate::setup::LaneMetrics;
 use crate::{JournalTopics, LaneDeps, LaneStageTasks, LiveAndBuilderSettings, Settings};
-
-/// How often a flush checks whether it is complete.
-const FLUSH_CHECK: Duration = Duration::from_millis(50);
-
-/// A request to a lane that only reads a Kafka partition: discard the spans in memory that are already in blocks. To
-/// signal completion, the handler drops this sender without sending.
-pub type DiscardStoredSpansRequest = oneshot::Sender<()>;
 
 /// The running components of one journal. Clones refer to the same lane.
 #[derive(Debug, Clone)]
@@ -40,6 +35,7 @@ pub struct Lane {
     /// The end of the journal when this process opened it. The lane has caught up once it has read to this offset.
     replay_end: Offset,
     is_store_unavailable: Arc<AtomicBool>,
+    unrecorded: UnrecordedBlocks,
 }
 
 #[derive(Debug, Clone)]
@@ -156,6 +152,7 @@ impl Lane {
             kind: LaneKind::Builder,
             replay_end,
             is_store_unavailable: Arc::default(),
+            unrecorded: UnrecordedBlocks::default(),
         }
     }
 }
@@ -227,50 +224,15 @@ impl Lane {
         Err(format!("replaying the journal: at record {read} of {end}"))
     }
 
-    /// Writes the spans acknowledged before this call to blocks, and removes them from the journal. Returns false after
-    /// a failure or `timeout`. The timeout starts only after the sampler has made its decisions for those spans.
-    pub async fn flush(&self, timeout: Duration) -> bool {
-        // The timeout excludes the wait for sampling decisions, because a long wait there is normal.
-        if let Some(sampler) = self.sampler_handle()
-            && sampler.flush().await.is_err()
-        {
-            return false;
-        }
-        let dropped = async {
-            match &self.kind {
-                LaneKind::Complete { dropped, .. } => dropped.flush_live_store(timeout).await,
-                _ => true,
-            }
-        };
-        futures::join!(self.flush_live_store(timeout), dropped) == (true, true)
-    }
-
-    async fn flush_live_store(&self, timeout: Duration) -> bool {
+    /// Checks that no other process has taken over the journal. Otherwise a redaction may have passed this lane by.
+    ///
+    /// # Errors
+    /// Fails if the journal is fenced or closed.
+    pub async fn confirm_ownership(&self) -> Result<(), AppendError> {
         let log = self.live.log();
-        let flushed = async {
-            let end = log.roll().await?;
-            self.live.wait_for_offset(end, timeout).await;
-            while self.live.low_watermark() < end {
-                let live = self.live.clone();
-                takt_kit::blocking(move || live.seal_before(end)).await;
-                tokio::time::sleep(FLUSH_CHECK).await;
-            }
-            if let Some(meter) = self.live.meter() {
-                meter.save_or_warn().await;
-            }
-            log.truncate(end).await
-        };
-        matches!(tokio::time::timeout(timeout, flushed).await, Ok(Ok(())))
-    }
-
-    /// Makes the live store discard every span that is already in a block, even if the span's trace has received more
-    /// spans since. Applies only to a lane that reads a Kafka partition without writing blocks.
-    pub async fn discard_stored_spans(&self) {
-        let (request, done) = oneshot::channel();
-        if let LaneKind::Reader(requests) = &self.kind
-            && requests.send(request).await.is_ok()
-        {
-            let _dropped_when_done = done.await;
+        match log.may_have_stale_owner() {
+            true => log.write_checkpoints(Vec::new()).await,
+            false => Ok(()),
         }
     }
 
@@ -325,6 +287,7 @@ fn spawn_builder(
     let lane = Lane {
         epoch: cx.epoch.clone(),
         is_store_unavailable: builder.store_unavailable_flag(),
+        unrecorded: builder.unrecorded_blocks(),
         ..Lane::from_live_store(live.clone(), spans.appender)
     };
     let (stages, first_view) = (cx.stages, &cx.stages.first_view);

@@ -21,7 +21,7 @@ mod setup;
 mod standby;
 
 pub use for_queries::QueryAdapter;
-pub use lane::{DiscardStoredSpansRequest, Lane, LaneContext};
+pub use lane::{DiscardStoredSpansRequest, FlushScope, Lane, LaneContext};
 pub use lanes::Lanes;
 pub use setup::{
     JournalTopics, LaneDeps, LaneStageTasks, LiveAndBuilderSettings, Metrics, Settings,

@@ -312,11 +312,16 @@ impl LiveStore {
     /// replaying records that the tenant's stored blocks partly cover.
     pub fn seal_before(&self, offset: Offset) {
         for tenant in self.tenants() {
-            let live = self.tenant_segments(&tenant);
-            let first = live.and_then(|live| live.open_segment_start_offset());
-            if first.is_some_and(|first| first < offset) {
-                self.seal_all(&tenant);
-            }
+            self.seal_tenant_before(&tenant, offset);
+        }
+    }
+
+    /// Like [`seal_before`](Self::seal_before), but only for one tenant.
+    pub fn seal_tenant_before(&self, tenant: &TenantId, offset: Offset) {
+        let live = self.tenant_segments(tenant);
+        let first = live.and_then(|live| live.open_segment_start_offset());
+        if first.is_some_and(|first| first < offset) {
+            self.seal_all(tenant);
         }
     }
 
@@ -383,6 +388,34 @@ impl LiveStore {
             .filter_map(|live| live.first_offset())
             .min()
             .map_or(consumed, |first| first.min(consumed))
+    }
+
+    /// Returns the offset before which all of a tenant's spans are in blocks.
+    #[must_use]
+    pub fn tenant_low_watermark(&self, tenant: &TenantId) -> Offset {
+        // Read this first, as in `low_watermark`.
+        let consumed = self.consumed_offset();
+        let first = self
+            .tenant_segments(tenant)
+            .and_then(|it| it.first_offset());
+        first.map_or(consumed, |first| first.min(consumed))
+    }
+
+    /// Returns whether the store has, or may still read, spans of a tenant that `checkpoint_state` shows as written to
+    /// blocks by another process. Blocks the thread while a record is being appended.
+    #[must_use]
+    pub fn has_stored_spans(&self, tenant: &TenantId, checkpoint_state: &CheckpointState) -> bool {
+        let mark = checkpoint_state.low_watermark();
+        let covered = checkpoint_state.stored_ranges().remove(tenant);
+        let covered = covered.unwrap_or_default();
+
+        let skipped = self.inner.stored_ranges.get().and_then(|it| it.get(tenant));
+        let skipped_to = skipped.map(StoredBlockRanges::end_offset);
+        let next_read = self.consumed_offset().max(skipped_to.unwrap_or_default());
+        next_read < covered.end_offset().max(mark)
+            || self
+                .tenant_segments(tenant)
+                .is_some_and(|live| live.has_stored_spans(mark, &covered))
     }
 
     fn tenant_segments(&self, tenant: &TenantId) -> Option<Arc<TenantSegments>> {

@@ -444,6 +444,22 @@ impl TenantSegments {
         state.publish_size(&mut published);
     }
 
+    /// Returns whether some spans may be in the blocks that `mark` and `covered` describe.
+    pub(crate) fn has_stored_spans(&self, mark: Offset, covered: &StoredBlockRanges) -> bool {
+        let state = self.state.lock();
+        let is_partly_stored = |chunk: &Arc<SpanChunk>| {
+            let ids = chunk.columns.traces.id.iter();
+            ids.zip(&chunk.arrivals.first_offset)
+                .any(|(id, first)| *first < mark || covered.contains(*first, *id))
+        };
+
+        let stored_to = covered.end_offset().max(mark);
+        let published = self.published.read();
+        let mut sealed = published.sealed.iter();
+        state.open.chunks().iter().any(is_partly_stored)
+            || sealed.any(|waiting| waiting.first_offset < stored_to)
+    }
+
     pub(crate) fn release_sealed_segment(&self, block: BlockId) {
         self.published
             .write()

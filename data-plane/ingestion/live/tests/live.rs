@@ -134,6 +134,37 @@ fn earlier(to: u64, carried: u8) -> CheckpointState {
 }
 
 #[tokio::test]
+async fn a_reader_knows_which_tenant_still_has_stored_spans_in_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let (journal, tasks) = (journal(dir.path()), Tasks::default());
+    let mut state = CheckpointState::default();
+    let live = start(&journal, &state, Settings::default(), &tasks).live;
+    let [redacted, other] = ["redacted", "other"].map(|it| TenantId::new(it).unwrap());
+    append_for(&journal, &other, 100, 1, 1).await;
+    append_for(&journal, &redacted, 100, 2, 1).await;
+    append_for(&journal, &redacted, 100, 2, 2).await;
+    assert!(live.catch_up(WAIT).await);
+
+    // The block has the first span of a trace that has received another.
+    let range = BlockRecordRange {
+        block: BlockId(uuid::Uuid::nil()),
+        from: Offset(1),
+        to: Offset(2),
+        carried: BTreeSet::new(),
+        is_stored: true,
+    };
+    state.apply(&Checkpoint::Begun(redacted.clone(), range));
+    live.release_spans_in_blocks(&state);
+    assert!(live.has_stored_spans(&redacted, &state));
+    assert!(!live.has_stored_spans(&other, &state));
+
+    let reopened = start(&journal, &state, Settings::default(), &tasks).live;
+    assert!(!reopened.has_stored_spans(&redacted, &state));
+    assert!(reopened.catch_up(WAIT).await);
+    assert!(!reopened.has_stored_spans(&redacted, &state));
+}
+
+#[tokio::test]
 async fn what_is_acknowledged_is_found_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let (journal, tasks) = (journal(dir.path()), Tasks::default());

@@ -22,7 +22,7 @@ use takt_journal::OpenError;
 use takt_journal::bucket::BucketJournals;
 use takt_journal::bucket::JournalName;
 use takt_kit::Tasks;
-use takt_lane::{JournalTopics, Lane, Lanes};
+use takt_lane::{FlushScope, JournalTopics, Lane, Lanes};
 use takt_meter::Meter;
 use takt_peers::{JournalEpoch, JournalRegistry, Peers};
 use tokio::time::{sleep, timeout};
@@ -349,7 +349,7 @@ impl BucketCluster {
         let (life, meter) = (&journal.lifecycle, Some(&journal.meter));
         life.run_until_fenced(async {
             life.journal.stop_appends().await;
-            while !journal.lane.flush(FLUSH_TIMEOUT).await {
+            while !journal.lane.flush(&FlushScope::All, FLUSH_TIMEOUT).await {
                 sleep(RETRY).await;
             }
             if let Some(generator) = &journal.generator {

@@ -24,6 +24,7 @@ use async_trait::async_trait;
 use takt_journal::bucket::BucketJournals;
 use takt_journal::bucket::JournalName;
 pub use takt_journal::bucket::SPOOL_MARKERS;
+pub use takt_lane::FlushScope;
 use takt_lane::QueryAdapter;
 use takt_lane::{JournalTopics, Lane, LaneContext, LaneStageTasks, Lanes};
 use takt_live::DiscardedSpansMetric;
@@ -33,6 +34,7 @@ use takt_recent::{LaneReader, ReadMeter, RecentSpanLocator};
 
 use crate::bucket::BucketCluster;
 pub use crate::control::{ControlClient, GrpcControlClient};
+pub use crate::flush::parse_flush_request;
 use crate::kafka::KafkaCluster;
 pub use crate::leftovers::{LeftoverError, Leftovers};
 pub use crate::lifecycle::LaneError;

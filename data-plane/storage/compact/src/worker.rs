@@ -17,6 +17,7 @@ use takt_block::BlockMeta;
 use takt_follower::{ControlChannel, TenantState};
 use takt_kit::Tasks;
 use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
+use takt_placement::FlushScope;
 use takt_store::{BlockDisposal, TenantBlocks};
 use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
@@ -271,7 +272,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
                 // Flush first, because spans that await a sampling decision may still go to the store of dropped traces.
-                let copies = self.flush_recent_spans(&tenant).await?;
+                let copies = self.flush_recent_spans(&tenant, false).await?;
                 self.reservation.reserve_tenant(tenant.as_str()).await;
                 self.purge_tenant(&tenant, &copies).await
             }
@@ -312,11 +313,20 @@ impl<S: ControlChannel> CompactionWorker<S> {
         })
     }
 
-    /// Makes all processes flush their recent spans, both kept and dropped, to blocks. Fails if some spans remain unflushed.
+    /// Makes all processes flush the tenant's recent spans, both kept and dropped, to blocks. Unless `is_dry_run`, they also
+    /// erase them from the journals. Fails if some spans remain unflushed.
     ///
     /// Returns the copies of the tenant's spans that a flush does not reach.
-    async fn flush_recent_spans(&self, tenant: &TenantId) -> Result<RemainingCopies, JobError> {
-        let Some(flushed) = self.parts.placement.flush().await else {
+    async fn flush_recent_spans(
+        &self,
+        tenant: &TenantId,
+        is_dry_run: bool,
+    ) -> Result<RemainingCopies, JobError> {
+        let scope = match is_dry_run {
+            true => FlushScope::Store(tenant.clone()),
+            false => FlushScope::Erase(tenant.clone()),
+        };
+        let Some(flushed) = Box::pin(self.parts.placement.flush(&scope)).await else {
             return Err(JobError::Retryable(
                 "the job must wait until all recent spans are stored in blocks: some are not flushed to blocks yet, or a process that has recent spans is not responding".to_owned(),
             ));

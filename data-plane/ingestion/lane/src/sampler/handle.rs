@@ -11,6 +11,7 @@ use takt_sampling::{DecisionsByTenant, SamplingDecision, SamplingWindow};
 use tokio::sync::watch;
 
 use super::admission::Admission;
+use crate::FlushScope;
 
 /// How far a sampler had come in the journal of arrivals at the end of its last round. The effects
 /// of that round are complete: its decisions are saved, its spans copied and its metrics updated.
@@ -50,19 +51,28 @@ impl SamplerHandle {
     }
 
     /// Waits until every span acknowledged before this call is decided, copied, and removed from the journal of
-    /// arrivals.
-    pub(crate) async fn flush(&self) -> Result<(), AppendError> {
+    /// arrivals. Only the traces in `scope` stop waiting for their root spans.
+    pub(crate) async fn flush(&self, scope: &FlushScope) -> Result<(), AppendError> {
         let end = self.log.roll().await?;
-        self.window.lock().end_root_waits_before(end.0);
+        match scope.tenant() {
+            Some(it) => self.window.lock().end_tenant_root_waits_before(it, end.0),
+            None => self.window.lock().end_root_waits_before(end.0),
+        }
+
         let mut progress = self.truncated_to.clone();
         let _or_stopped = progress.wait_for(|at| *at >= end).await.is_ok();
         let truncated_to = *progress.borrow();
         self.log.truncate(truncated_to).await?;
         if truncated_to < end {
-            Err(AppendError::Closed)
-        } else {
-            Ok(())
+            return Err(AppendError::Closed);
         }
+
+        if let FlushScope::Erase(tenant) = scope
+            && let Some(stats) = self.window.lock().traffic_stats_mut().get_mut(tenant)
+        {
+            stats.forget_names();
+        }
+        Ok(())
     }
 
     /// Makes the sampler keep the later spans of a trace that a user has restored.

@@ -1,15 +1,17 @@
 //! The job of a live store: it reads a partition, and discards the spans that the block builder's checkpoints show as
 //! stored.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use takt_journal::bucket::{CheckpointFollower, MissedCheckpoints, PartitionRole};
-use takt_journal::{Checkpoint, Topic};
+use takt_journal::{Checkpoint, CheckpointState, Topic};
 use takt_kafka::{OffsetGenerations, PartitionCheckpoints};
 use takt_kit::Tasks;
 use takt_lane::{DiscardStoredSpansRequest, Lane};
+use takt_lifecycle::Generation;
 use takt_live::LiveStore;
-use takt_model::UnixNano;
+use takt_model::{TenantId, UnixNano};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
@@ -27,12 +29,16 @@ const MAX_SEGMENT_BLOCKS: usize = 4;
 /// How long a live store waits for the block builder to store spans that Kafka has lost. After this time, the live
 /// store writes its in-memory copy of the spans to blocks.
 const RESCUE_AFTER: Duration = Duration::from_secs(15);
+/// How long a live store waits for the tenants' generations, which count their finished redactions.
+const GENERATIONS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Signals that a partition has to be reopened.
 struct ReopenPartitionRequest {
     /// Whether the live store must first write its spans to blocks, because Kafka has lost some of their records and
     /// the block builder has skipped those.
     needs_rescue: bool,
+    /// The block builder's checkpoints, up to any loss.
+    checkpoints: CheckpointState,
     /// A redaction's request to discard stored spans. The redaction waits until this field is dropped.
     _purge: Option<DiscardStoredSpansRequest>,
 }
@@ -48,15 +54,16 @@ impl KafkaCluster {
         // Read this time first. The checkpoints then include the spans of all redactions up to it.
         let redacted_at = self.view().redacted_at;
         let open = async {
+            let generations = self.read_generations().await.unwrap_or_default();
             let checkpoints = self.deps.checkpoints.follow_checkpoints(&name).await?;
             let opened = PartitionCheckpoints::Followed(
                 name.log_id(Topic::SPANS),
                 checkpoints.state().clone(),
             );
             let spans = self.open_partition(&name, Topic::SPANS, opened, &source);
-            Ok::<_, LaneError>((spans.await?, checkpoints))
+            Ok::<_, LaneError>((spans.await?, checkpoints, generations))
         };
-        let (spans, checkpoints) = tokio::select! {
+        let (spans, checkpoints, generations) = tokio::select! {
             () = stop.stopped() => return Ok(()),
             opened = open => opened?,
         };
@@ -81,12 +88,15 @@ impl KafkaCluster {
         let result = tokio::select! {
             () = self.linger_after_stop(stop) => Ok(None),
             () = failed => Err(LaneError::Failed),
-            reopen = self.apply_builder_checkpoints(checkpoints, &live, &mut purges, &source, redacted_at) => reopen.map(Some).map_err(LaneError::from),
+            reopen = self.apply_builder_checkpoints(checkpoints, &live, &mut purges, &source, redacted_at, generations.clone()) => reopen.map(Some).map_err(LaneError::from),
         };
         let is_lost = source.is_stopped();
         if is_lost || matches!(&result, Ok(Some(reopen)) if reopen.needs_rescue) {
             stop_consumer(&tasks).await;
-            self.store_live_spans(&live).await;
+            let reopen = result.as_ref().ok().and_then(Option::as_ref);
+            let checkpoints = reopen.map(|it| &it.checkpoints);
+            self.store_live_spans(&live, &generations, checkpoints)
+                .await;
         }
         if is_lost {
             self.report_loss_with_retries(&name).await;
@@ -98,7 +108,7 @@ impl KafkaCluster {
     /// be reopened: after Kafka has lost records, or when a redaction's request from `purges` cannot be met otherwise.
     ///
     /// A redaction that finishes after `redacted_at` also counts as a request, because a redaction does not wait for a
-    /// live store that the control plane has marked as lost.
+    /// live store that the control plane has marked as lost. Its tenant's generation is then not in `generations`.
     async fn apply_builder_checkpoints(
         &self,
         mut checkpoints: CheckpointFollower,
@@ -106,6 +116,7 @@ impl KafkaCluster {
         purges: &mut mpsc::Receiver<DiscardStoredSpansRequest>,
         source: &Tasks,
         mut redacted_at: UnixNano,
+        mut generations: BTreeMap<TenantId, Generation>,
     ) -> Result<ReopenPartitionRequest, MissedCheckpoints> {
         // The checkpoint state before any loss. After a loss, the builder's low watermark also skips records that are
         // in no block.
@@ -116,7 +127,14 @@ impl KafkaCluster {
         loop {
             let purge = timeout(POLL_EVERY, purges.recv()).await.ok().flatten();
             let previous = std::mem::replace(&mut redacted_at, self.view().redacted_at);
-            let is_purge_due = purge.is_some() || redacted_at != previous;
+            let redacted = match &purge {
+                None if redacted_at == previous => Some(Vec::new()),
+                Some(request) if redacted_at == previous => {
+                    request.tenant.clone().map(|it| vec![it])
+                }
+                None => self.newly_redacted_tenants(&mut generations).await,
+                Some(_) => None,
+            };
             let mut after_loss = None;
             while let Some(notes) = checkpoints.read_next_checkpoints().await? {
                 after_loss = Some(OffsetGenerations::from_checkpoints(checkpoints.state()))
@@ -158,13 +176,57 @@ impl KafkaCluster {
                     || lost_at.get_or_insert_with(Instant::now).elapsed() >= RESCUE_AFTER);
             // A trace that received more spans stays in memory as a whole, but a redaction must not leave its stored
             // spans here.
-            let must_purge = is_purge_due && in_memory.start < cuts.low_watermark();
+            let must_purge = has_stored_spans(live, redacted, &cuts).await;
             if after_loss.is_some() || has_waited || must_purge {
                 return Ok(ReopenPartitionRequest {
                     needs_rescue: after_loss.is_some_and(|now| !now.is_range_retained(&in_memory)),
+                    checkpoints: cuts,
                     _purge: purge,
                 });
             }
         }
     }
+
+    async fn read_generations(&self) -> Option<BTreeMap<TenantId, Generation>> {
+        let listing = Box::pin(self.deps.lane.kept.store().list_generations());
+        timeout(GENERATIONS_TIMEOUT, listing).await.ok()?.ok()
+    }
+
+    /// Updates `known` after a redaction, and returns the tenants whose generation has changed. Returns `None` if the
+    /// store does not tell which tenant was redacted.
+    async fn newly_redacted_tenants(
+        &self,
+        known: &mut BTreeMap<TenantId, Generation>,
+    ) -> Option<Vec<TenantId>> {
+        let previous = std::mem::replace(known, self.read_generations().await?);
+        let changed = known
+            .iter()
+            .filter(|(it, now)| previous.get(*it) != Some(*now));
+        let changed: Vec<TenantId> = changed.map(|(tenant, _)| tenant.clone()).collect();
+        // A worker of release 0.3.0 does not change the generation.
+        (!changed.is_empty()).then_some(changed)
+    }
+}
+
+/// Returns whether `live` has, or may still read, spans of `tenants` that are in blocks. `None` stands for all tenants.
+pub(super) async fn has_stored_spans(
+    live: &LiveStore,
+    tenants: Option<Vec<TenantId>>,
+    checkpoints: &CheckpointState,
+) -> bool {
+    if tenants.as_ref().is_some_and(Vec::is_empty) {
+        return false;
+    }
+    let (live, checkpoints) = (live.clone(), checkpoints.clone());
+    takt_kit::blocking(move || {
+        let tenants = tenants.unwrap_or_else(|| {
+            let stored = checkpoints.stored_ranges().into_keys();
+            stored.chain(live.tenants()).collect()
+        });
+        live.consumed_offset() < checkpoints.low_watermark()
+            || tenants
+                .iter()
+                .any(|it| live.has_stored_spans(it, &checkpoints))
+    })
+    .await
 }

@@ -3,19 +3,22 @@
 //! Spans that a live store has read, but no block builder has, are stored without being billed.
 //! Spans that waited for a sampling decision in a lost arrivals topic cannot be rescued.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
 use takt_block::{BlockSpec, EncodedBlock, write};
 use takt_journal::bucket::JournalName;
-use takt_journal::{OpenError, OpenedLog, Topic};
+use takt_journal::{CheckpointState, OpenError, OpenedLog, Topic};
 use takt_kafka::PartitionCheckpoints;
 use takt_kit::Tasks;
+use takt_lifecycle::Generation;
 use takt_live::{LiveStore, Segment};
 use takt_model::{TenantId, TimeRange};
 use takt_peers::SpanLoss;
 use tokio::time::sleep;
 
+use super::reader::has_stored_spans;
 use super::{DRAIN_TIMEOUT, KafkaCluster};
 use crate::LaneError;
 use crate::lifecycle::{JournalWithTasks, LaneTasks, RETRY};
@@ -110,8 +113,26 @@ impl KafkaCluster {
     ///
     /// A live store in another zone, or the block builder, may store the same spans. Queries return each span once, and
     /// compaction removes the duplicates.
-    pub(super) async fn store_live_spans(&self, live: &LiveStore) {
+    ///
+    /// `generations` are those at the live store's start, and `checkpoints` are the block builder's, if they are known.
+    pub(super) async fn store_live_spans(
+        &self,
+        live: &LiveStore,
+        generations: &BTreeMap<TenantId, Generation>,
+        checkpoints: Option<&CheckpointState>,
+    ) {
         for tenant in live.tenants() {
+            // A redaction has stored all earlier spans, so the spans that are in no block are newer.
+            let may_have_old_spans = match checkpoints {
+                Some(it) => has_stored_spans(live, Some(vec![tenant.clone()]), it).await,
+                None => true,
+            };
+            let at_start = generations.get(&tenant).copied().unwrap_or_default();
+            if may_have_old_spans && self.may_be_redacted_since(&tenant, at_start).await {
+                tracing::error!(%tenant, "Kafka has lost spans, and the copy in memory may predate a redaction; these spans are not stored");
+                continue;
+            }
+
             let (live, of) = (live.clone(), tenant.clone());
             for segment in takt_kit::blocking(move || live.segments(&of)).await {
                 let spans = segment.columns().len();
@@ -122,6 +143,17 @@ impl KafkaCluster {
                     }
                 }
             }
+        }
+    }
+
+    async fn may_be_redacted_since(&self, tenant: &TenantId, generation: Generation) -> bool {
+        loop {
+            match self.deps.lane.kept.store().read_generation(tenant).await {
+                Ok(current) => return current != generation,
+                Err(_) if self.tasks.is_stopped() => return true,
+                Err(error) => tracing::warn!(%error, "cannot check for redactions; retrying"),
+            }
+            sleep(RETRY).await;
         }
     }
 

@@ -144,7 +144,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let selector = criteria.selector(time_window(job))?;
         let began = self.parts.clock.now();
         let stores = self.store_redactions(tenant, job);
-        let mut copies = self.flush_recent_spans(tenant).await?;
+        let mut copies = self.flush_recent_spans(tenant, job.dry_run).await?;
         // A job that is limited to one block does not cover other copies.
         if target_block(job).is_some() {
             copies.0.clear();
