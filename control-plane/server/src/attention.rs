@@ -23,6 +23,8 @@ use crate::rows::subject_to_wire;
 
 /// Maximum number of problems of one kind that are listed individually. More are summarised in one entry.
 const MAX_LISTED: usize = 3;
+/// Number of failed attempts from which a redaction is reported. One failure is normal during a restart.
+const MIN_REDACTION_FAILURES: u32 = 2;
 /// How long the control plane may take to assign a new partition before the partition is reported as unowned.
 const ASSIGNMENT_GRACE: Duration = Duration::from_secs(30);
 /// How long to keep reporting that a voided invoice has no replacement. After that, this is assumed to be intended.
@@ -89,6 +91,9 @@ fn collect_problems(
             "jobs failed permanently",
         );
         needs.extend(failed);
+        let failing = failing_redaction_problems(state);
+        let suffix = "redactions keep failing";
+        needs.extend(collapse_long_list(failing, ResourceKind::Job, suffix));
     }
     if may(PermissionVerb::Read, PermissionResource::Tenant)? {
         let stuck = stuck_deletion_problems(state);
@@ -256,17 +261,44 @@ fn failed_job_problems(state: &State) -> Vec<wire::Need> {
     failed
         .map(|(id, job)| {
             let kind = job.kind().name().replace('_', " ");
-            let subject = ResourceKey {
-                name: id.to_string(),
-                ..ResourceKey::for_tenant(ResourceKind::Job, &job.tenant)
-            };
             let what = format!("A job of {} failed permanently: {kind}", job.tenant);
             wire::Need {
                 since: job.since.0,
-                ..critical_problem(&subject, what, job.error.as_str())
+                ..job_problem(&id.to_string(), job, what)
             }
         })
         .collect()
+}
+
+/// Reports the redactions that are still being retried. Their attempts last for hours, and the data stays meanwhile.
+fn failing_redaction_problems(state: &State) -> Vec<wire::Need> {
+    let is_failing = |job: &jobs::Job| {
+        let failures = match job.status {
+            jobs::JobStatus::Waiting => job.attempts,
+            jobs::JobStatus::Leased(_) => job.attempts.saturating_sub(1),
+            jobs::JobStatus::Done(_) | jobs::JobStatus::Poisoned | jobs::JobStatus::Cancelled => 0,
+        };
+        job.kind() == jobs::JobKind::Redaction && failures >= MIN_REDACTION_FAILURES
+    };
+
+    let all = state.jobs.iter_after(None);
+    all.filter(|(_, job)| is_failing(job))
+        .map(|(id, job)| {
+            let what = format!("A redaction of {} keeps failing", job.tenant);
+            wire::Need {
+                since: job.planned_at.0,
+                ..job_problem(&id.to_string(), job, what)
+            }
+        })
+        .collect()
+}
+
+fn job_problem(id: &str, job: &jobs::Job, what: String) -> wire::Need {
+    let subject = ResourceKey {
+        name: id.to_owned(),
+        ..ResourceKey::for_tenant(ResourceKind::Job, &job.tenant)
+    };
+    critical_problem(&subject, what, job.error.as_str())
 }
 
 fn stuck_deletion_problems(state: &State) -> Vec<wire::Need> {

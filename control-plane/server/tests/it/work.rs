@@ -353,6 +353,52 @@ async fn a_worker_takes_a_job_and_ends_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_redaction_that_keeps_failing_needs_a_person_until_it_is_done() {
+    let voter = Voter::founded().await;
+    let mut jobs = JobServiceClient::new(voter.routes.clone());
+    let mut worker = WorkerServiceClient::new(voter.routes.clone());
+    let redact = wire::RedactTracesRequest {
+        tenant: "team".into(),
+        trace_ids: vec!["01".repeat(16)],
+        ..wire::RedactTracesRequest::default()
+    };
+    jobs.redact_traces(redact).await.unwrap();
+
+    let failing = ["A redaction of team keeps failing"];
+    for attempt in 1..=3 {
+        let lease = control::LeaseJobsRequest {
+            worker: "w".into(),
+            ..control::LeaseJobsRequest::default()
+        };
+        let leased = worker.lease_jobs(lease).await.unwrap().into_inner().jobs;
+        let (job, fence) = (leased[0].job.clone(), leased[0].fence);
+        let needs = crate::needs(&voter.routes).await;
+        if attempt < 3 {
+            assert_eq!(needs, [""; 0], "attempt {attempt}");
+            let fail = control::FailJobRequest {
+                job,
+                fence,
+                error: "a process is not responding".into(),
+                ..control::FailJobRequest::default()
+            };
+            worker.fail_job(fail).await.unwrap();
+            voter.clock.advance(Duration::from_secs(25));
+        } else {
+            assert_eq!(needs, failing);
+            let complete = control::CompleteJobRequest {
+                job,
+                fence,
+                ..control::CompleteJobRequest::default()
+            };
+            worker.complete_job(complete).await.unwrap();
+        }
+    }
+
+    assert_eq!(crate::needs(&voter.routes).await, [""; 0]);
+    voter.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn workers_empty_a_tenant_that_was_deleted() {
     let voter = Voter::founded().await;
     let mut tenants = TenantServiceClient::new(voter.routes.clone());
