@@ -28,6 +28,8 @@ pub struct TraceSpans {
     pub spans: Option<SpanColumns>,
     /// Reasons why spans may be missing.
     pub partial_reasons: Vec<String>,
+    /// Whether one of the reasons is a damaged block. The other reasons are temporary, such as a failover.
+    has_damaged_blocks: bool,
     /// Whether the sampler still buffers spans of the trace, which are missing from `spans`.
     pub has_buffered_spans: bool,
 }
@@ -38,10 +40,14 @@ impl TraceSpans {
     /// # Errors
     /// When a source could not be read.
     pub fn require_complete(self) -> Result<Option<SpanColumns>, QueryError> {
-        match self.partial_reasons.is_empty() {
-            true => Ok(self.spans),
-            false => Err(QueryError::Unreadable(self.partial_reasons.join("; "))),
+        if self.partial_reasons.is_empty() {
+            return Ok(self.spans);
         }
+        let reasons = self.partial_reasons.join("; ");
+        Err(match self.has_damaged_blocks {
+            true => QueryError::Unreadable(reasons),
+            false => QueryError::StoreUnavailable(reasons),
+        })
     }
 }
 
@@ -171,7 +177,27 @@ pub async fn read_trace(
     });
     Ok(TraceSpans {
         partial_reasons: running.partial_reasons()?,
+        has_damaged_blocks: running.has_damaged_blocks(),
         has_buffered_spans: sources.trace.has_buffered_spans,
         spans: spans.map(reorder::dedup_spans),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_incomplete_trace_is_a_temporary_error_unless_a_block_is_damaged() {
+        let status = |has_damaged_blocks| {
+            let trace = TraceSpans {
+                spans: None,
+                partial_reasons: vec!["spans may be missing".to_owned()],
+                has_damaged_blocks,
+                has_buffered_spans: false,
+            };
+            trace.require_complete().unwrap_err().status().as_u16()
+        };
+        assert_eq!([status(false), status(true)], [503, 500]);
+    }
 }

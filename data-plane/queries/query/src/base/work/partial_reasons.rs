@@ -100,6 +100,13 @@ impl RunningQuery {
         missing.unlisted.insert((tenant.clone(), *block), reason);
     }
 
+    /// Whether the query has left out a block that stays unreadable until it is repaired.
+    pub(crate) fn has_damaged_blocks(&self) -> bool {
+        let missing = self.0.query.partial_reasons.lock();
+        !missing.unlisted.is_empty()
+            || (!missing.unread.is_empty() && !missing.is_store_unavailable)
+    }
+
     /// Returns the reasons why the result is partial.
     ///
     /// # Errors
@@ -154,6 +161,19 @@ mod tests {
 
     fn broken() -> Result<(), QueryError> {
         Err(QueryError::Unreadable("x".repeat(1000)))
+    }
+
+    #[test]
+    fn only_an_unreadable_block_counts_as_damage() {
+        let query = running();
+        query
+            .handle()
+            .mark_partial("a journal has no owner".to_owned());
+        assert!(!query.has_damaged_blocks());
+
+        let skipped = query.handle().tolerate_block_error(block(1), broken());
+        assert!(skipped.unwrap().is_none());
+        assert!(query.has_damaged_blocks());
     }
 
     #[test]
