@@ -18,6 +18,7 @@ use takt_follower::ViewHandle;
 use takt_journal::bucket::{JournalName, PartitionRole};
 use takt_journal::{OpenError, ReadError};
 use takt_kit::{Problem, Problems, Tasks};
+use takt_lane::quarantine::QuarantineDir;
 use takt_model::UnixNano;
 use takt_peers::{LossRegistry, SpanLoss};
 use takt_placement::bucket::Spool;
@@ -33,6 +34,7 @@ use crate::config::{ClusterConfig, Settings};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the process looks for the [`SpoolMarker`]s of stopped nodes.
 const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const MOVE_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Maximum time by which the removal of a [`SpoolMarker`] delays a shutdown.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(6);
 
@@ -119,13 +121,23 @@ impl ServerBuilder<'_> {
             }
             None => None,
         };
-        let lanes = wiring::ingestion_lane_settings(settings);
-        let quarantine_dirs = vec![
-            lanes.kept.builder.quarantine_dir,
-            lanes.dropped.builder.quarantine_dir,
+        let quarantine_dirs = [
+            ("set-aside", &self.stores.kept),
+            ("set-aside-dropped", &self.stores.dropped),
         ];
+        let quarantine_dirs = quarantine_dirs.map(|(name, catalogue)| QuarantineDir {
+            path: settings.journal.dir.join(name),
+            store: catalogue.store().clone(),
+        });
         let node = wiring::node_name(settings);
-        let leftovers = Leftovers::new(node, &settings.journal.dir, quarantine_dirs, bucket);
+        let leftovers = Leftovers::new(node, &settings.journal.dir, quarantine_dirs.into(), bucket);
+
+        if !settings.storage.read_only {
+            let moving = move_quarantine_files(leftovers.clone());
+            self.stages
+                .cluster
+                .spawn_until_stopped("quarantine_files", moving);
+        }
         if settings.cluster.is_some() {
             let tasks = &self.stages.cluster;
             tasks.spawn("leftovers", leftovers.clone().run(tasks.clone()));
@@ -218,6 +230,14 @@ impl SpoolMarker {
             }
         }
         Ok(())
+    }
+}
+
+/// Moves the quarantine files of release 0.3.0 to the store, and retries until that succeeds.
+async fn move_quarantine_files(leftovers: Leftovers) {
+    while let Err(error) = leftovers.move_quarantine_files().await {
+        tracing::warn!(%error, "cannot move quarantined spans to the store; retrying");
+        sleep(MOVE_RETRY_DELAY).await;
     }
 }
 

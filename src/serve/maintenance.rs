@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use takt_follower::ReplicaSelector;
-use takt_lane::quarantine::QuarantineDir;
 use takt_query::Executor;
 use takt_sampling_ops::DroppedTraceRestorer;
 
@@ -43,17 +42,14 @@ impl ServerBuilder<'_> {
     ) -> Option<takt_compact::PlannerProgress> {
         let tasks = &self.stages.pipeline.build;
         let settings = self.settings.compaction?;
-        let lanes = wiring::ingestion_lane_settings(self.settings);
         let parts = takt_compact::CompactorContext {
             settings,
             catalogue: storage.catalogue.clone(),
             view: storage.view.clone(),
             placement: storage.placement.clone(),
-            quarantine: QuarantineDir::new(lanes.kept.builder.quarantine_dir),
             leftovers: storage.leftovers.clone(),
             dropped: Some(takt_compact::DroppedTraceStore {
                 catalogue: storage.dropped.clone(),
-                quarantine: QuarantineDir::new(lanes.dropped.builder.quarantine_dir),
             }),
             holders: holders::all_holders(storage, records.clone()),
             clock: Arc::clone(&self.clock),

@@ -224,7 +224,6 @@ fn block_builder_settings(settings: &Settings) -> builder::Settings {
         max_block_age: settings.ingest.max_block_age,
         check_period: BUILDER_CHECK,
         write_bytes: settings.server.max_memory.as_usize() / WRITERS_MEMORY_DIVISOR,
-        quarantine_dir: settings.journal.dir.join("set-aside"),
     }
 }
 
@@ -263,7 +262,6 @@ fn dropped_lane_settings(settings: &Settings) -> LiveAndBuilderSettings {
     let builder = builder::Settings {
         max_block_age: builder.max_block_age * DROPPED_BLOCK_AGES,
         write_bytes: builder.write_bytes / 4,
-        quarantine_dir: settings.journal.dir.join("set-aside-dropped"),
         ..builder
     };
     LiveAndBuilderSettings { live, builder }

@@ -1,6 +1,7 @@
 """The scenario `quarantine`: a file of spans that are not in any block."""
 
 from functools import cache
+from pathlib import Path
 from uuid import UUID
 
 import harness
@@ -12,7 +13,9 @@ from writer import BASE, Writer
 TENANT = "shop"
 # Each request in the file has up to 1,000 spans, so these traces need two.
 TRACES = 260
+# Release 0.3.0 and earlier ones keep the spans in this file, and later ones move it to the store.
 FILE = f"data/journal/set-aside/{TENANT}.{UUID(int=1)}.otlp"
+OBJECTS = f"data/blocks/{TENANT}/takt/quarantine/*.otlp"
 # The worker asks for a job at least once in each cycle.
 QUICK_JOBS: Json = {"compaction": {"cycle": "1s"}}
 
@@ -24,6 +27,12 @@ def as_request(tenant: str, trace: str) -> bytes:
     if status != 200:
         raise RuntimeError(f"cannot fetch the trace {trace}: {status} {body!r}")
     return len(body).to_bytes(4, "little") + body
+
+
+def find_spans(box: Sandbox) -> Path:
+    """Returns the only file with quarantined spans."""
+    [path] = [*box.directory.glob(FILE), *box.directory.glob(OBJECTS)]
+    return path
 
 
 def write(box: Sandbox) -> Json:
@@ -41,8 +50,9 @@ def write(box: Sandbox) -> Json:
     file.parent.mkdir()
     file.write_bytes(seed)
     box.ctl("job", "redact-traces", "--tenant", TENANT, "--trace-ids", identifier("quarantined/5", 16))
-    wait_for("the rewritten file", lambda: file.read_bytes() != seed)
     wait_for("the end of the redaction", lambda: "JOB_STATE_DONE" in box.ctl("job", "list", "--kinds", "redaction"))
+    if find_spans(box).read_bytes() == seed:
+        raise RuntimeError("the redaction has not rewritten the quarantined spans")
     box.stop()
     return writer.fixture("data")
 
@@ -57,7 +67,8 @@ def count_and_restore(fixture: Fixture) -> Json:
         return job if "result" in job or "error" in job else None
 
     job = wait_for("the count of a redaction", finished)
-    fixture.box.run("send", FILE, "--tenant", TENANT, "--endpoint", f"http://{HOST}:{harness.OTLP_HTTP}")
+    file = str(find_spans(fixture.box))
+    fixture.box.run("send", file, "--tenant", TENANT, "--endpoint", f"http://{HOST}:{harness.OTLP_HTTP}")
     return {"traces": job.get("result", {}).get("traces"), "error": job.get("error")}
 
 

@@ -380,6 +380,23 @@ async fn sampling_policies_shard_sizes_and_redactions_apply_to_all_processes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_redaction_deletes_the_copies_of_damaged_journal_entries() {
+    let fixture = Fixture::new(FREQUENT_JOBS).await;
+    let [a] = fixture.start(["a"]).await;
+    send(&[&a], &shop_requests(1), 0..1).await;
+    let damaged = "takt-cluster/logs/crashed.1.0/spans/00000000000000000007.damaged";
+    fixture.bucket.insert(damaged, bytes::Bytes::new()).await;
+
+    jobs::redact(&a, "{ true }").await;
+
+    let names = fixture.bucket.object_names().await;
+    assert!(
+        !names.iter().any(|it| it.ends_with(".damaged")),
+        "{names:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "restarts a process of a cluster; run by `make test-all`"]
 async fn a_redaction_names_the_copies_that_it_cannot_remove_in_a_cluster() {
     let fixture = Fixture::new(FREQUENT_JOBS).await;
@@ -388,7 +405,7 @@ async fn a_redaction_names_the_copies_that_it_cannot_remove_in_a_cluster() {
     let [mut b] = cluster.start(["b"]).await.unwrap();
     send(&[&a], &shop_requests(1), 0..1).await;
 
-    // A stopped process has quarantined spans of two tenants.
+    // A stopped process has quarantine files of release 0.3.0, for two tenants.
     let quarantine = b.data_path("journal/set-aside");
     let file_name = |tenant: &str| format!("{tenant}.{}.otlp", uuid::Uuid::nil());
     fs::create_dir_all(&quarantine).unwrap();
@@ -397,24 +414,20 @@ async fn a_redaction_names_the_copies_that_it_cannot_remove_in_a_cluster() {
     }
     b.stop().await.unwrap();
 
-    // A crashed node leaves its spool marker. A journal's decisions contain no spans.
+    // A crashed node leaves its spool marker.
     let spool = "takt-cluster/spools/crashed";
-    let spans = "takt-cluster/logs/crashed.1.0/spans/00000000000000000007.damaged";
-    let decisions = "takt-cluster/logs/crashed.1.0/decisions/00000000000000000007.damaged";
-    for name in [spool, spans, decisions] {
-        fixture.bucket.insert(name, bytes::Bytes::new()).await;
-    }
+    fixture.bucket.insert(spool, bytes::Bytes::new()).await;
 
     jobs::submit_redaction(&a, "{ true }").await;
-    let job = jobs::wait_for_failure(&a, "redaction", "(3 in total)").await;
-    for name in [spool, spans, &file_name(TENANT)] {
+    let job = jobs::wait_for_failure(&a, "redaction", "(2 in total)").await;
+    for name in [spool, &file_name(TENANT)] {
         assert!(job.error.contains(name), "{name}: {}", job.error);
     }
 
-    fs::remove_file(quarantine.join(file_name(TENANT))).unwrap();
+    // The process moves its files to the store.
     b.run().await.unwrap();
     jobs::retry(&a, &job.job).await;
-    jobs::wait_for_failure(&a, "redaction", "(2 in total)").await;
+    jobs::wait_for_failure(&a, "redaction", "(1 in total)").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -105,7 +105,8 @@ fn file_contains(file: &[u8], text: &[u8]) -> bool {
     contains(file) || frames.any(|frame| contains(&frame))
 }
 
-/// Writes a quarantine file, as Takt does for a block that it cannot encode, and returns its path.
+/// Writes a quarantine file, as release 0.3.0 does for a block that it cannot encode, and returns its
+/// path. The next redaction moves it to the store.
 pub(super) fn write_quarantine_file(server: &Server, request: &[u8]) -> PathBuf {
     let dir = server.data_path("journal/set-aside");
     fs::create_dir_all(&dir).expect("the directory is created");
@@ -244,7 +245,9 @@ async fn a_redaction_removes_a_trace_from_every_file_and_its_dry_run_only_counts
 
     let remaining = files_with(&data, secret);
     assert!(remaining.is_empty(), "{remaining:?}");
-    assert!(files_with(&data, b"order-number-1").contains(&quarantine_file));
+    let quarantine = server.data_path("blocks/single-tenant/takt/quarantine");
+    assert_eq!(files_with(&quarantine, b"order-number-1").len(), 1);
+    assert!(!quarantine_file.exists());
 }
 
 #[tokio::test]
@@ -274,29 +277,44 @@ async fn a_redaction_erases_its_tenant_from_the_journal_and_stores_no_other() {
 }
 
 #[tokio::test]
-async fn a_damaged_journal_file_keeps_a_redaction_and_a_tenant_deletion_from_finishing() {
+async fn a_redaction_retention_and_a_tenant_deletion_each_delete_damaged_journal_files() {
     let dir = directory();
     let server = start_with_jobs(&dir).await;
     server.admin().create_tenant(TENANT).await.unwrap();
     server.send(orders(0..2)).await.unwrap();
     server.settle().await.unwrap();
-    let name = "spans/00000000000000000007.damaged";
-    let damaged = server.data_path("journal").join(name);
+    let damaged = server.data_path("journal/spans/00000000000000000007.damaged");
+    let without_spans = server.data_path("journal/usage.damaged");
     fs::write(&damaged, "spans").unwrap();
-    fs::write(server.data_path("journal/usage.damaged"), "no spans").unwrap();
+    fs::write(&without_spans, "no spans").unwrap();
 
-    jobs::submit_redaction(&server, "{ true }").await;
-    jobs::wait_for_failure(&server, "redaction", name).await;
-    assert_eq!(complete_count(&server, "").await, 4);
+    let count = submit_count(&server, "{ true }").await;
+    jobs::wait_until_done(&server, &count).await;
+    assert!(damaged.exists());
+    jobs::redact(&server, "{ true }").await;
+    assert!(!damaged.exists());
 
+    fs::write(&damaged, "spans").unwrap();
+    let set_retention = async |period: &str| {
+        let overrides = [("compaction.block_retention", period)];
+        let admin = server.admin();
+        admin.set_overrides(TENANT, &overrides).await.unwrap();
+    };
+    set_retention("1s").await;
+    let expired = eventually(TIMEOUT, || async {
+        ensure!(!damaged.exists(), "the file is still there");
+        Ok(())
+    });
+    expired.await.unwrap();
+    set_retention("14d").await;
+    server.settle().await.unwrap();
+
+    fs::write(&damaged, "spans").unwrap();
     jobs::delete_tenant(&server).await;
-    let purge = jobs::wait_for_failure(&server, "tenant_purge", name).await;
-    assert_eq!(block_totals(&server).blocks, 0);
-    assert_eq!(jobs::tenant_state(&server).await, v1::TenantState::Deleting);
-
-    fs::remove_file(damaged).unwrap();
-    jobs::retry(&server, &purge.job).await;
-    jobs::wait_until_done(&server, &purge.job).await;
+    server.settle_for(Work::Jobs).await.unwrap();
+    assert_eq!(jobs::tenant_state(&server).await, v1::TenantState::Deleted);
+    assert!(!damaged.exists());
+    assert!(without_spans.exists());
 }
 
 #[tokio::test]

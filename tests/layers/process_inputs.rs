@@ -55,6 +55,7 @@ const DATA_FILES: &[&str] = &[
     "data-plane/ingestion/meter/src/lib.rs",
     "data-plane/ingestion/meter/src/recent.rs",
     "data-plane/ingestion/placement/src/leftovers.rs",
+    "data-plane/ingestion/placement/src/leftovers/damaged.rs",
     "data-plane/queries/recent/src/rejections.rs",
     "data-plane/queries/rules/src/state_file.rs",
     "data-plane/shared/follower/src/disk.rs",

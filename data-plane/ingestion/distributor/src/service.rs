@@ -104,7 +104,7 @@ impl ingest_service_server::IngestService for IngestService {
         let logs = logs.ok_or_else(|| {
             Status::unavailable("recent spans have not been flushed to blocks yet")
         })?;
-        // The flush may have quarantined spans, and the caller reads the list next.
+        // The caller reads the list of leftovers and the quarantined spans next.
         let published = self.leftovers.publish().await;
         published.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(wire::FlushResponse { logs }))

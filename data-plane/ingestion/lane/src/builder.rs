@@ -13,7 +13,7 @@
 //!
 //! The builder writes tenants concurrently within a memory limit, and each tenant's segments in order. It retries a
 //! failed step until the process stops, without blocking other tenants. If a segment cannot be encoded as a block, the
-//! builder writes its spans to a quarantine file.
+//! builder quarantines its spans in the store.
 
 pub mod metrics;
 mod write_budget;
@@ -21,7 +21,6 @@ mod write_budget;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::Future;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -29,7 +28,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{self, FuturesUnordered, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
-use takt_block::{BlockSpec, JournalRange, write};
+use takt_block::{BlockMeta, BlockSpec, JournalRange, write};
 use takt_follower::ViewHandle;
 use takt_journal::faults::JournalFault;
 use takt_journal::{AppendError, Checkpoint, CheckpointState, Log, Offset};
@@ -37,11 +36,12 @@ use takt_kit::{Backoff, Tasks};
 use takt_live::{LiveStore, SealedSegment};
 use takt_meter::Meter;
 use takt_model::{BlockId, TenantId};
-use takt_store::Catalogue;
+use takt_store::quarantine::QuarantineKey;
+use takt_store::{Catalogue, StoredMeta};
 
 use self::metrics::Metrics;
 use self::write_budget::WriteBudget;
-use crate::quarantine::QuarantineDir;
+use crate::quarantine;
 
 /// When and how segments become blocks.
 #[derive(Debug, Clone)]
@@ -52,8 +52,6 @@ pub struct Settings {
     pub check_period: Duration,
     /// Maximum memory for the blocks that are being written, in addition to their segments.
     pub write_bytes: usize,
-    /// The directory for spans that cannot be encoded as a block.
-    pub quarantine_dir: PathBuf,
 }
 
 /// How often the builder saves the tenants' usage and then truncates the journal.
@@ -76,7 +74,7 @@ enum WriteError {
     Encode(#[from] takt_block::Error),
     #[error("cannot write the block to the object store: {0}")]
     Put(#[from] takt_store::Error),
-    #[error("cannot write the block's spans to a quarantine file: {0}")]
+    #[error("cannot encode the block's spans for the quarantine: {0}")]
     Quarantine(#[from] std::io::Error),
     #[error("the block encoding thread stopped unexpectedly: {0}")]
     Thread(#[from] tokio::task::JoinError),
@@ -98,7 +96,6 @@ impl WriteError {
 pub struct BlockBuilder {
     settings: Settings,
     deps: BuilderDeps,
-    quarantine: QuarantineDir,
     write_budget: WriteBudget,
     is_store_unavailable: Arc<AtomicBool>,
     unrecorded: UnrecordedBlocks,
@@ -133,7 +130,6 @@ impl BlockBuilder {
     #[must_use]
     pub fn new(settings: Settings, deps: BuilderDeps) -> Self {
         Self {
-            quarantine: QuarantineDir::new(settings.quarantine_dir.clone()),
             write_budget: WriteBudget::new(settings.write_bytes),
             settings,
             deps,
@@ -163,10 +159,6 @@ impl BlockBuilder {
         mut checkpoint_state: CheckpointState,
         tasks: Tasks,
     ) -> Result<(), Infallible> {
-        let set_aside = self.quarantine.clone();
-        if let Err(error) = takt_kit::blocking(move || set_aside.delete_incomplete()).await {
-            tracing::warn!(%error, "cannot clean up partly written files of quarantined spans");
-        }
         let mut backoff = BACKOFF;
         let mut attempts = self.deps.catalogue.store().track_write_attempts();
         while self.deps.log.may_have_stale_owner()
@@ -367,23 +359,22 @@ impl BlockBuilder {
     ) -> Result<(), WriteError> {
         let BuilderDeps { log, live, .. } = &self.deps;
         let block = sealed.range.block;
+        let mut earlier = None;
         if *is_begun {
-            // Encoding is expensive, so first check with a cheap request that the store is available.
-            self.track_store_availability(self.deps.catalogue.store().has_block(tenant, block))
-                .await?;
+            earlier = self.find_earlier_attempt(tenant, block).await?;
         } else {
             let begun = Checkpoint::Begun(tenant.clone(), sealed.range.clone());
             log.write_checkpoints(vec![begun]).await?;
             *is_begun = true;
         }
-        match self.encode_and_upload(tenant, sealed).await {
+
+        let stored = match earlier {
+            Some(meta) => Box::pin(self.publish_block(meta, sealed)).await,
+            None => self.encode_and_upload(tenant, sealed).await,
+        };
+        match stored {
             Err(error) if error.is_permanent() => {
-                let (aside, of) = (self.quarantine.clone(), tenant.clone());
-                let segment = sealed.segment.clone();
-                let written = move || aside.write(&of, block, segment.columns());
-                let path = takt_kit::spawn_blocking(written).await??;
-                self.deps.metrics.set_aside.inc();
-                tracing::error!(%tenant, %block, path = %path.display(), %error, "cannot write a block; its spans are quarantined in this file, restore them with `takt send`");
+                Box::pin(self.quarantine(tenant, sealed, error)).await?
             }
             // The journal's new owner has voided the block. Writing a checkpoint makes this process notice the fence.
             Err(error @ WriteError::Put(takt_store::Error::BlockExists(_)))
@@ -412,6 +403,53 @@ impl BlockBuilder {
         Ok(())
     }
 
+    /// Returns the metadata of `block` if an attempt that seemed to fail has stored it. Encoding is expensive, so this
+    /// cheap request also checks that the store is available.
+    async fn find_earlier_attempt(
+        &self,
+        tenant: &TenantId,
+        block: BlockId,
+    ) -> Result<Option<BlockMeta>, WriteError> {
+        let read = self.deps.catalogue.store().read_meta(tenant, block);
+        if let StoredMeta::Block(meta) = self.track_store_availability(read).await? {
+            return Ok(Some(Arc::unwrap_or_clone(meta)));
+        }
+
+        // After a takeover, the block can be missing because a redaction has deleted it.
+        if self.deps.log.may_have_stale_owner() {
+            self.deps.log.write_checkpoints(Vec::new()).await?;
+        }
+        Ok(None)
+    }
+
+    /// Stores the spans of a segment that cannot be encoded as a block, because of `error`.
+    async fn quarantine(
+        &self,
+        tenant: &TenantId,
+        sealed: &SealedSegment,
+        error: WriteError,
+    ) -> Result<(), WriteError> {
+        let (store, log) = (self.deps.catalogue.store(), &self.deps.log);
+        let segment = sealed.segment.clone();
+        let encode = move || quarantine::encode(segment.columns());
+        let spans = takt_kit::spawn_blocking(encode).await??;
+        let key = QuarantineKey::new(sealed.range.block, sealed.arrived.end);
+        store.put_quarantined(tenant, key, spans).await?;
+
+        // The journal's next owner replays the spans, and may already have redacted them.
+        if log.may_have_stale_owner()
+            && log.write_checkpoints(Vec::new()).await == Err(AppendError::Fenced)
+        {
+            store.delete_quarantined(tenant, key).await?;
+            return Err(AppendError::Fenced.into());
+        }
+
+        self.deps.metrics.set_aside.inc();
+        let (block, object) = (key.block, store.quarantine_path(tenant, key));
+        tracing::error!(%tenant, %block, %object, %error, "cannot write a block; its spans are quarantined in this object, restore them with `takt send`");
+        Ok(())
+    }
+
     #[tracing::instrument(level = "debug", name = "store_block", skip_all, fields(%tenant, block = %sealed.range.block))]
     async fn encode_and_upload(
         &self,
@@ -419,7 +457,6 @@ impl BlockBuilder {
         sealed: &SealedSegment,
     ) -> Result<(), WriteError> {
         let columns = sealed.segment.columns();
-        let spans = columns.len();
         let memory = WRITE_MEMORY_FACTOR * columns.memory();
         let mut reserved = self.write_budget.reserve(memory).await;
         let formats = self.deps.formats.as_ref();
@@ -438,20 +475,28 @@ impl BlockBuilder {
         let segment = sealed.segment.clone();
         let encoded = takt_kit::spawn_blocking(move || write(segment.columns(), &spec));
         let encoded = encoded.await??;
-        let bytes = encoded.data.len() + encoded.index.len();
-        reserved.shrink_to(bytes);
+        reserved.shrink_to(encoded.data.len() + encoded.index.len());
 
         self.track_store_availability(self.deps.catalogue.store().put_block(&encoded))
             .await?;
-        let announced = self
-            .deps
-            .catalogue
-            .ensure_block_discoverable(tenant, sealed.range.block);
+        self.publish_block(encoded.meta, sealed).await
+    }
+
+    /// Makes the stored block of a segment visible to queries.
+    async fn publish_block(
+        &self,
+        meta: BlockMeta,
+        sealed: &SealedSegment,
+    ) -> Result<(), WriteError> {
+        let (catalogue, tenant, block) = (&self.deps.catalogue, &meta.tenant, meta.block);
+        let announced = catalogue.ensure_block_discoverable(tenant, block);
         self.track_store_availability(announced).await?;
-        let (block, carried) = (sealed.range.block, sealed.range.carried.len());
+
+        let (spans, carried) = (sealed.segment.columns().len(), sealed.range.carried.len());
+        let bytes = meta.size + meta.takt.index_size;
         tracing::info!(%tenant, %block, spans, bytes, carried, "block stored");
         self.deps.metrics.count_stored_block(spans, bytes);
-        self.deps.catalogue.add_block(encoded.meta);
+        catalogue.add_block(meta);
         Ok(())
     }
 

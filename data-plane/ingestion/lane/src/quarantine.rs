@@ -1,190 +1,178 @@
-//! Quarantines spans that cannot be encoded as a block, in files that `takt send` can read.
+//! The format of spans that cannot be encoded as a block, which the block builder *quarantines* in the store.
+//!
+//! An object has OTLP export requests, each preceded by its length (u32, little endian). `takt send` can read it.
 
-use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+use std::{fs, io};
 
-use takt_model::{BlockId, TenantId};
+use bytes::Bytes;
+use takt_model::{BlockId, TenantId, UnixNano};
+use takt_store::Store;
+use takt_store::quarantine::QuarantineKey;
+use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::{SpanColumns, encode};
-use uuid::Uuid;
+use takt_trace::encode::encode_trace_proto;
 
-/// Maximum number of spans in each export request of a quarantine file.
+/// Maximum number of spans in each export request.
 const SPANS_PER_REQUEST: usize = 1000;
 
-/// The directory of quarantine files, which contain spans that could not be encoded as a block.
-#[derive(Debug, Clone)]
-pub struct QuarantineDir {
-    dir: PathBuf,
-}
-
-/// A file with the spans of one block that could not be encoded. It contains OTLP export requests, each preceded by its
-/// length (u32, little endian).
-#[derive(Debug, PartialEq, Eq)]
-pub struct QuarantineFile {
-    pub block: BlockId,
-    path: PathBuf,
-}
-
-impl QuarantineDir {
-    #[must_use]
-    pub fn new(dir: PathBuf) -> Self {
-        Self { dir }
-    }
-
-    /// Writes spans durably to a new file, and returns its path.
-    pub(crate) fn write(
-        &self,
-        tenant: &TenantId,
-        block: BlockId,
-        columns: &SpanColumns,
-    ) -> io::Result<PathBuf> {
-        fs::create_dir_all(&self.dir)?;
-        let path = self.dir.join(format!("{tenant}.{block}.otlp"));
-        write(&path, columns)?;
-        Ok(path)
-    }
-
-    /// Lists the files of a tenant.
-    ///
-    /// # Errors
-    /// Fails if the directory cannot be read.
-    pub fn list_files(&self, tenant: &TenantId) -> io::Result<Vec<QuarantineFile>> {
-        let spans = |path: PathBuf| {
-            let name = path.file_name()?.to_str()?.strip_prefix(tenant.as_str())?;
-            let block = name.strip_prefix('.')?.strip_suffix(".otlp")?;
-            let block = BlockId(Uuid::parse_str(block).ok()?);
-            Some(QuarantineFile { block, path })
-        };
-        Ok(self.all_paths()?.into_iter().filter_map(spans).collect())
-    }
-
-    /// Deletes files that a crash has left incomplete. No write may be in progress.
-    pub(crate) fn delete_incomplete(&self) -> io::Result<()> {
-        let mut files = self.all_paths()?;
-        files.retain(|path| path.extension().is_some_and(|kind| kind == "new"));
-        files.iter().try_for_each(fs::remove_file)
-    }
-
-    fn all_paths(&self) -> io::Result<Vec<PathBuf>> {
-        match fs::read_dir(&self.dir) {
-            Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            Err(error) => Err(error),
-        }
-    }
-}
-
-impl QuarantineFile {
-    /// Reads the spans in the file.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read, or is damaged.
-    pub fn read(&self) -> io::Result<SpanColumns> {
-        read(&self.path).map_err(|error| self.add_path_to_error(&error))
-    }
-
-    /// Replaces the spans of the file, or deletes the file if `columns` is empty.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be written or deleted.
-    pub fn replace(&self, columns: &SpanColumns) -> io::Result<()> {
-        let replaced = match columns.is_empty() {
-            true => remove(&self.path),
-            false => write(&self.path, columns),
-        };
-        replaced.map_err(|error| self.add_path_to_error(&error))
-    }
-
-    fn add_path_to_error(&self, error: &io::Error) -> io::Error {
-        io::Error::new(error.kind(), format!("`{}`: {error}", self.path.display()))
-    }
-}
-
-fn write(path: &Path, columns: &SpanColumns) -> io::Result<()> {
+/// Encodes spans as the content of a quarantine object.
+///
+/// # Errors
+/// Fails if a request exceeds 4 GiB.
+pub fn encode(columns: &SpanColumns) -> io::Result<Bytes> {
     let rows: Vec<u32> = (0..).take(columns.len()).collect();
-    takt_kit::file::replace_atomically(path, |file| {
-        let mut file = BufWriter::new(file);
-        for rows in rows.chunks(SPANS_PER_REQUEST) {
-            let request = encode::encode_trace_proto(columns, rows);
-            let length = u32::try_from(request.len()).map_err(io::Error::other)?;
-            file.write_all(&length.to_le_bytes())?;
-            file.write_all(&request)?;
-        }
-        file.flush()
-    })
-}
-
-/// Deletes a file durably, so that it stays deleted after a power failure.
-fn remove(path: &Path) -> io::Result<()> {
-    fs::remove_file(path)?;
-    match path.parent() {
-        Some(dir) => File::open(dir)?.sync_all(),
-        None => Ok(()),
+    let mut encoded = Vec::new();
+    for rows in rows.chunks(SPANS_PER_REQUEST) {
+        let request = encode_trace_proto(columns, rows);
+        let length = u32::try_from(request.len()).map_err(io::Error::other)?;
+        encoded.extend_from_slice(&length.to_le_bytes());
+        encoded.extend_from_slice(&request);
     }
+    Ok(encoded.into())
 }
 
-fn read(path: &Path) -> io::Result<SpanColumns> {
-    let mut file = BufReader::new(File::open(path)?);
+/// Decodes the content of a quarantine object.
+///
+/// # Errors
+/// Fails if it is damaged.
+pub fn decode(mut encoded: &[u8]) -> io::Result<SpanColumns> {
     let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
-    let mut request = Vec::new();
-    while !file.fill_buf()?.is_empty() {
-        let mut length = [0; 4];
-        file.read_exact(&mut length)?;
-        let length = u32::from_le_bytes(length).into();
-        request.clear();
-        if file.by_ref().take(length).read_to_end(&mut request)? as u64 != length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        let appended = decoder.append(&mut columns, &request, &DecodeLimits::UNLIMITED);
+    while !encoded.is_empty() {
+        let (request, rest) = encoded
+            .split_first_chunk()
+            .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize))
+            .ok_or(io::ErrorKind::UnexpectedEof)?;
+        let appended = decoder.append(&mut columns, request, &DecodeLimits::UNLIMITED);
         appended.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        encoded = rest;
     }
     Ok(columns)
 }
 
+/// A local directory in which release 0.3.0 and earlier ones have quarantined spans, in files named
+/// `TENANT.BLOCK.otlp`.
+#[derive(Debug, Clone)]
+pub struct QuarantineDir {
+    pub path: PathBuf,
+    /// The store to which the spans belong.
+    pub store: Store,
+}
+
+impl QuarantineDir {
+    /// Moves the directory's files to the store. Calls must not overlap.
+    ///
+    /// # Errors
+    /// Fails if the disk or the store fails. The call is safe to retry.
+    pub async fn move_to_store(&self) -> io::Result<()> {
+        let dir = self.path.clone();
+        for path in takt_kit::blocking(move || list_files(&dir)).await? {
+            if let Some((tenant, block)) = parse_file_name(&path) {
+                let file = path.clone();
+                let (spans, written) = takt_kit::blocking(move || read_file(&file)).await?;
+                let key = QuarantineKey::new(block, written);
+                let stored = self.store.put_quarantined(&tenant, key, spans).await;
+                stored.map_err(io::Error::other)?;
+
+                let object = self.store.quarantine_path(&tenant, key);
+                tracing::info!(file = %path.display(), %object, "moved quarantined spans to the store");
+            } else if path.extension().is_none_or(|it| it != "new") {
+                continue;
+            }
+
+            // A file that ends in `.new` is an interrupted write, whose spans were replayed.
+            takt_kit::blocking(move || remove_durably(&path)).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the tenant and the block of a file in a [`QuarantineDir`].
+#[must_use]
+pub fn parse_file_name(path: &Path) -> Option<(TenantId, BlockId)> {
+    let name = path.file_name()?.to_str()?.strip_suffix(".otlp")?;
+    let (tenant, block) = name.rsplit_once('.')?;
+    Some((TenantId::new(tenant).ok()?, block.parse().ok()?))
+}
+
+fn list_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    match fs::read_dir(dir) {
+        Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the content of a file, and when it was written.
+fn read_file(path: &Path) -> io::Result<(Bytes, UnixNano)> {
+    let modified = fs::metadata(path)?.modified()?;
+    let since_epoch = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+    Ok((fs::read(path)?.into(), UnixNano::MIN.plus(since_epoch)))
+}
+
+/// Deletes a file so that it stays deleted after a power failure.
+fn remove_durably(path: &Path) -> io::Result<()> {
+    fs::remove_file(path)?;
+    match path.parent() {
+        Some(dir) => fs::File::open(dir)?.sync_all(),
+        None => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use takt_test_spans::prelude::*;
-    use takt_trace::decode::{DecodeLimits, Decoder};
+    use std::sync::Arc;
+
+    use object_store::memory::InMemory;
+    use takt_test_spans::{SpanExt as _, resource, span};
 
     use super::*;
 
     #[test]
-    fn what_is_set_aside_comes_back() {
+    fn quarantined_spans_are_decoded_unchanged() {
         let count = 2 * SPANS_PER_REQUEST + 1;
         let spans = (1..=count).map(|id| span(1, id).named(format!("span {id}")));
-        let request = encode([resource(spans)]);
+        let request = takt_test_spans::encode([resource(spans)]);
         let mut sent = SpanColumns::default();
         let limits = DecodeLimits::UNLIMITED;
         let mut decoder = Decoder::default();
         decoder.append(&mut sent, &request, &limits).unwrap();
 
-        let dir = tempfile::tempdir().unwrap();
-        let aside = QuarantineDir::new(dir.path().join("set-aside"));
-        let block = takt_kit::ids::new_block_id(&takt_kit::SystemClock);
-        let tenant = TenantId::new("a.b").unwrap();
-        let path = aside.write(&tenant, block, &sent).unwrap();
-        let other = TenantId::new("a").unwrap();
-        assert_eq!(aside.list_files(&other).unwrap(), []);
-        let [spans] = &aside.list_files(&tenant).unwrap()[..] else {
-            panic!("there is one file");
-        };
-        let back = spans.read().unwrap();
-        assert_eq!((spans.block, &back.span_id), (block, &sent.span_id));
+        let encoded = encode(&sent).unwrap();
+        let back = decode(&encoded).unwrap();
+
         let names = |columns: &SpanColumns| -> Vec<Vec<u8>> {
             let codes = columns.name.iter();
             codes
                 .map(|code| columns.names.get(*code).to_vec())
                 .collect()
         };
+        assert_eq!(back.span_id, sent.span_id);
         assert_eq!(names(&back), names(&sent));
+        assert!(decode(&encoded[..encoded.len() - 1]).is_err());
+    }
 
-        let whole = fs::read(&path).unwrap();
-        fs::write(&path, &whole[..whole.len() - 1]).unwrap();
-        assert!(spans.read().is_err());
-        fs::write(path.with_extension("new"), whole).unwrap();
-        aside.delete_incomplete().unwrap();
-        spans.replace(&SpanColumns::default()).unwrap();
-        assert_eq!(aside.all_paths().unwrap(), Vec::<PathBuf>::new());
+    #[tokio::test]
+    async fn the_files_of_an_earlier_release_move_to_the_store() {
+        let dir = tempfile::tempdir().unwrap();
+        let (objects, metrics) = (Arc::new(InMemory::new()), takt_store::Metrics::default());
+        let quarantine = QuarantineDir {
+            path: dir.path().to_owned(),
+            store: Store::from_client(objects, "blocks".into(), 1 << 20, metrics),
+        };
+        let (tenant, block) = (TenantId::new("a.b").unwrap(), uuid::Uuid::nil());
+        fs::write(dir.path().join(format!("a.b.{block}.otlp")), "spans").unwrap();
+        fs::write(dir.path().join(format!("a.b.{block}.new")), "sp").unwrap();
+
+        quarantine.move_to_store().await.unwrap();
+
+        let store = &quarantine.store;
+        let [key] = store.list_quarantined(&tenant).await.unwrap()[..] else {
+            panic!("there is one object");
+        };
+        let spans = store.read_quarantined(&tenant, key).await.unwrap();
+        assert_eq!(spans.unwrap(), "spans");
+        assert_eq!(list_files(dir.path()).unwrap(), [] as [PathBuf; 0]);
     }
 }

@@ -141,7 +141,6 @@ impl Run {
             max_block_age: Duration::ZERO,
             check_period: Duration::from_millis(5),
             write_bytes: 64 << 20,
-            quarantine_dir: dir.join("set_aside"),
         };
         let parts = LaneDeps {
             kept: catalogue.clone(),

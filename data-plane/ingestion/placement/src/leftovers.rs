@@ -1,10 +1,10 @@
 //! Finds the copies of spans that a redaction or a tenant deletion cannot remove (ADR 43).
 //!
-//! These are damaged parts of journals, the quarantine files of other processes, and the spools of stopped processes.
+//! These are the spools of stopped processes, and the quarantine files of release 0.3.0 on other processes' disks.
 //! Each process of a cluster lists its own such files in the bucket, so that a job also finds them while the process is
-//! stopped.
-//!
-//! The files that a process created in the five seconds before it crashed are not found until it restarts.
+//! stopped. The list also has the damaged journal files, for the workers of release 0.3.0.
+
+mod damaged;
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -19,9 +19,12 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
 use takt_journal::Topic;
 use takt_journal::bucket::SPOOL_MARKERS;
 use takt_kit::Tasks;
+use takt_lane::quarantine::{QuarantineDir, parse_file_name};
 use takt_model::TenantId;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
+
+pub use self::damaged::{DamagedJournalFiles, DamagedJournalObjects};
 
 /// Directory in the cluster's bucket with one object for each node that has leftover files. It has one path per line.
 const FILE_LISTS: &str = "leftovers";
@@ -33,7 +36,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(6);
 
 #[derive(Debug, thiserror::Error)]
 pub enum LeftoverError {
-    #[error("cannot list the directory `{}`: {source}", dir.display())]
+    #[error("cannot clean up the directory `{}`: {source}", dir.display())]
     Disk { dir: PathBuf, source: io::Error },
     #[error("a request to the cluster's bucket failed: {0}")]
     Bucket(#[from] object_store::Error),
@@ -43,10 +46,11 @@ pub enum LeftoverError {
 #[derive(Debug, Clone, Default)]
 pub struct Leftovers {
     node: String,
-    dirs: Vec<PathBuf>,
+    journal_dirs: Vec<PathBuf>,
+    quarantine_dirs: Vec<QuarantineDir>,
     /// The cluster's bucket and its prefix. `None` outside a cluster.
     bucket: Option<(Arc<dyn ObjectStore>, Path)>,
-    /// This process's list in the bucket, if its content is known. The lock orders the updates.
+    /// This process's list in the bucket, if its content is known. The lock orders the updates, and the moves of files.
     published: Arc<Mutex<Option<Vec<String>>>>,
 }
 
@@ -55,16 +59,16 @@ impl Leftovers {
     pub fn new(
         node: &str,
         journal_dir: &std::path::Path,
-        quarantine_dirs: Vec<PathBuf>,
+        quarantine_dirs: Vec<QuarantineDir>,
         bucket: Option<(Arc<dyn ObjectStore>, Path)>,
     ) -> Self {
-        let mut dirs = quarantine_dirs;
-        dirs.extend(SPAN_TOPICS.map(|topic| journal_dir.join(topic.0)));
+        let mut journal_dirs = SPAN_TOPICS.map(|topic| journal_dir.join(topic.0)).to_vec();
         // Version 1 of the journal has no directories for topics.
-        dirs.push(journal_dir.to_owned());
+        journal_dirs.push(journal_dir.to_owned());
         Self {
             node: node.to_owned(),
-            dirs,
+            journal_dirs,
+            quarantine_dirs,
             bucket,
             published: Arc::default(),
         }
@@ -98,11 +102,29 @@ impl Leftovers {
         }
     }
 
-    /// Writes this process's list to the bucket, even if the files have not changed.
+    /// Moves the quarantine files of release 0.3.0 to the store, where every worker reaches them.
+    ///
+    /// # Errors
+    /// Fails if the disk or the store fails.
+    pub async fn move_quarantine_files(&self) -> Result<(), LeftoverError> {
+        let _alone = self.published.lock().await;
+        for quarantine in &self.quarantine_dirs {
+            let moved = Box::pin(quarantine.move_to_store()).await;
+            moved.map_err(|source| LeftoverError::Disk {
+                dir: quarantine.path.clone(),
+                source,
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Moves this process's quarantine files to the store, and writes its list to the bucket, even if the files have
+    /// not changed.
     ///
     /// # Errors
     /// Fails if a directory cannot be read, or a request to the bucket fails.
     pub async fn publish(&self) -> Result<(), LeftoverError> {
+        self.move_quarantine_files().await?;
         *self.published.lock().await = None;
         self.publish_changes().await
     }
@@ -130,27 +152,18 @@ impl Leftovers {
 
     /// Returns the paths of this process's damaged journal segments and quarantine files, in order.
     async fn list_local_files(&self) -> Result<Vec<String>, LeftoverError> {
-        let dirs = self.dirs.clone();
-        takt_kit::blocking(move || {
-            let mut files: Vec<String> = Vec::new();
-            for dir in dirs {
-                match list_dir(&dir) {
-                    Ok(paths) => files.extend(paths),
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                    Err(source) => return Err(LeftoverError::Disk { dir, source }),
-                }
-            }
-            files.retain(|file| is_damaged_part(file) || quarantined_tenant(file).is_some());
-            files.sort();
-            Ok(files)
-        })
-        .await
+        let mut dirs = self.journal_dirs.clone();
+        dirs.extend(self.quarantine_dirs.iter().map(|it| it.path.clone()));
+        let mut paths = takt_kit::blocking(move || list_dirs(dirs)).await?;
+        paths.retain(|path| is_damaged_file(path) || parse_file_name(path).is_some());
+        paths.sort();
+        Ok(paths.iter().map(|it| it.display().to_string()).collect())
     }
 
     /// Describes each copy that may contain spans of `tenant`, with the way to remove it. `flushed` is the result of a
     /// [flush](crate::Placement::flush) that has just finished.
     ///
-    /// The result omits this process's quarantine files, because a job can rewrite those.
+    /// First moves this process's quarantine files to the store.
     ///
     /// # Errors
     /// Fails if a directory cannot be read, or a request to the bucket fails.
@@ -159,13 +172,12 @@ impl Leftovers {
         tenant: &TenantId,
         flushed: &BTreeSet<String>,
     ) -> Result<Vec<String>, LeftoverError> {
-        let mut own = self.list_local_files().await?;
-        own.retain(|file| is_damaged_part(file));
-        let describe = |file: &String| format!("the damaged journal file `{file}` (delete it)");
+        self.move_quarantine_files().await?;
         let Some((store, root)) = &self.bucket else {
-            return Ok(own.iter().map(describe).collect());
+            return Ok(Vec::new());
         };
-        let mut found: Vec<String> = own.iter().map(|it| describe_file(&self.node, it)).collect();
+
+        let mut found = Vec::new();
         let lists = root.clone().join(FILE_LISTS);
         let own_list = lists.clone().join(self.node.as_str());
         for path in list_objects(store, &lists, |path| *path != own_list).await? {
@@ -173,8 +185,10 @@ impl Leftovers {
             let text = unless_missing(read.await)?.unwrap_or_default();
             let node = path.filename().unwrap_or_default();
             for file in String::from_utf8_lossy(&text).lines() {
-                if quarantined_tenant(file).is_none_or(|owner| owner == tenant.as_str()) {
-                    found.push(describe_file(node, file));
+                if parse_file_name(file.as_ref()).is_some_and(|(owner, _)| owner == *tenant) {
+                    found.push(format!(
+                        "the quarantine file `{file}` on node `{node}` (start or upgrade the node, or, if its disk is gone, delete `{path}` from the cluster's bucket)"
+                    ));
                 }
             }
         }
@@ -187,40 +201,8 @@ impl Leftovers {
                 "spans that node `{node}` may not have uploaded (start the node, or, if its disk is gone, delete `{path}` from the cluster's bucket)"
             ));
         }
-        for path in list_damaged_entries(store, root).await? {
-            found.push(format!(
-                "the damaged journal object `{path}` (delete it from the cluster's bucket)"
-            ));
-        }
         Ok(found)
     }
-}
-
-fn describe_file(node: &str, file: &str) -> String {
-    match is_damaged_part(file) {
-        true => format!("the damaged journal file `{file}` on node `{node}` (delete it)"),
-        false => format!(
-            "the quarantine file `{file}` on node `{node}` (delete it; to keep its other spans, run `takt send` on it first)"
-        ),
-    }
-}
-
-/// Lists the copies of damaged journal entries that can contain spans.
-async fn list_damaged_entries(
-    store: &Arc<dyn ObjectStore>,
-    root: &Path,
-) -> object_store::Result<Vec<Path>> {
-    let is_damaged = |path: &Path, topics: &[Topic]| {
-        let path = path.to_string();
-        let dir = path.rsplit('/').nth(1);
-        is_damaged_part(&path) && topics.iter().any(|topic| Some(topic.0) == dir)
-    };
-    let logs = root.clone().join("logs");
-    let mut found = list_objects(store, &logs, |it| is_damaged(it, &SPAN_TOPICS)).await?;
-    // With Kafka, the other topics have only their checkpoints in the bucket.
-    let logs = root.clone().join("kafka").join("logs");
-    found.extend(list_objects(store, &logs, |it| is_damaged(it, &[Topic::DROPPED])).await?);
-    Ok(found)
 }
 
 async fn list_objects(
@@ -237,10 +219,21 @@ async fn list_objects(
     Ok(paths)
 }
 
-fn list_dir(dir: &std::path::Path) -> io::Result<Vec<String>> {
-    fs::read_dir(dir)?
-        .map(|entry| Ok(entry?.path().display().to_string()))
-        .collect()
+/// Lists the entries of the directories among `dirs` that exist.
+fn list_dirs(dirs: Vec<PathBuf>) -> Result<Vec<PathBuf>, LeftoverError> {
+    let list = |dir: &PathBuf| -> io::Result<Vec<PathBuf>> {
+        fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
+    };
+
+    let mut paths = Vec::new();
+    for dir in dirs {
+        match list(&dir) {
+            Ok(found) => paths.extend(found),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(source) => return Err(LeftoverError::Disk { dir, source }),
+        }
+    }
+    Ok(paths)
 }
 
 fn unless_missing<T>(result: object_store::Result<T>) -> object_store::Result<Option<T>> {
@@ -250,18 +243,14 @@ fn unless_missing<T>(result: object_store::Result<T>) -> object_store::Result<Op
     }
 }
 
-/// Returns the file name in `path` without `suffix`, or `None` if the name has another ending.
-fn file_stem<'a>(path: &'a str, suffix: &str) -> Option<&'a str> {
-    path.rsplit('/').next()?.strip_suffix(suffix)
+/// Returns whether `name` is that of a damaged journal segment or entry. Other damaged files, such as `usage.damaged`,
+/// contain no spans.
+fn is_damaged_part(name: &str) -> bool {
+    let number = name.strip_suffix(".damaged");
+    number.is_some_and(|it| it.parse::<u64>().is_ok())
 }
 
-/// Returns whether `path` is a damaged journal segment or entry. Other damaged files, such as `usage.damaged`, contain
-/// no spans.
-fn is_damaged_part(path: &str) -> bool {
-    file_stem(path, ".damaged").is_some_and(|number| number.parse::<u64>().is_ok())
-}
-
-/// Returns the tenant of a quarantine file, whose name is `TENANT.BLOCK.otlp`.
-fn quarantined_tenant(path: &str) -> Option<&str> {
-    Some(file_stem(path, ".otlp")?.rsplit_once('.')?.0)
+fn is_damaged_file(path: &std::path::Path) -> bool {
+    let name = path.file_name().and_then(|it| it.to_str());
+    name.is_some_and(is_damaged_part)
 }

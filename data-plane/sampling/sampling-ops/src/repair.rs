@@ -250,8 +250,7 @@ async fn repair_stripe(
         if context.executor().view().may_need_spans(&meta.tenant) {
             let traces = traces.iter().map(|(id, _)| (*id, RestoreCause::Split));
             let restored =
-                restore_traces(context, &restorer.catalogue, &meta.tenant, traces.collect())
-                    .await?;
+                restore_traces(context, restorer, &meta.tenant, traces.collect()).await?;
             restorer.repaired.inc_by(restored.traces as u64);
         }
     }

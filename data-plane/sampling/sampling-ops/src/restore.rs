@@ -2,22 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use serde::Serialize;
-use takt_block::{BlockMeta, BlockSpec};
-use takt_kit::Tasks;
-use takt_lane::Lanes;
+use takt_block::{BlockMeta, BlockSpec, EncodedBlock};
+use takt_kit::{ApiError, ErrorCode, Tasks};
 use takt_lane::sampler::SamplerHandle;
+use takt_lane::{Lane, Lanes};
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_query::scan::{RestoreReason, read_trace};
 use takt_query::{Executor, QueryError, RequestContext};
 use takt_recent::ReadUsage;
 use takt_sampling::{DecisionTiming, SamplingDecision};
 use takt_store::Catalogue;
+use takt_store::generations::Generation;
 use takt_trace::{Projection, SpanColumns, reorder};
 
 use crate::single_tenant;
@@ -83,7 +85,8 @@ impl DroppedTraceRestorer {
     /// Restores traces at a user's request. Spans that are already kept are skipped.
     ///
     /// # Errors
-    /// Fails if the caller has a label policy, or the store returns an error.
+    /// Fails if the caller has a label policy, or the store returns an error. The error has status 503 if a failover
+    /// or a redaction is in the way.
     pub async fn restore(
         &self,
         context: &RequestContext,
@@ -96,7 +99,7 @@ impl DroppedTraceRestorer {
         let traces = traces
             .map(|id| (*id, self.restore_cause(tenant, *id)))
             .collect();
-        let restored = Box::pin(restore_traces(context, &self.catalogue, tenant, traces)).await?;
+        let restored = Box::pin(restore_traces(context, self, tenant, traces)).await?;
         for sampler in self.samplers() {
             ids.iter()
                 .for_each(|id| sampler.keep_restored_trace(tenant, *id));
@@ -147,8 +150,7 @@ impl DroppedTraceRestorer {
             .collect();
         // Nothing is written for a tenant whose deletion can no longer be undone.
         if self.context.executor().view().may_need_spans(&tenant)
-            && let Err(error) =
-                restore_traces(&self.context, &self.catalogue, &tenant, wanted).await
+            && let Err(error) = restore_traces(&self.context, self, &tenant, wanted).await
         {
             tracing::warn!(%tenant, %error, "cannot restore the earlier spans of traces that were kept because of a late span; retrying");
         } else {
@@ -174,10 +176,19 @@ impl DroppedTraceRestorer {
     }
 }
 
+/// The state from before a restore has read its spans, by which it notices a redaction.
+struct RestoreOrigin {
+    generation: Generation,
+    /// The blocks of dropped traces.
+    blocks: BTreeSet<BlockId>,
+    /// This process's lanes that have dropped spans in memory.
+    lanes: Vec<Arc<Lane>>,
+}
+
 /// Restores traces. The caller must hold the tenant's [`Lanes::trace_restore_lock`].
 pub(crate) async fn restore_traces(
     context: &RequestContext,
-    catalogue: &Catalogue,
+    restorer: &DroppedTraceRestorer,
     tenant: &TenantId,
     traces: Vec<(TraceId, RestoreCause)>,
 ) -> Result<RestoreCounts, QueryError> {
@@ -187,7 +198,15 @@ pub(crate) async fn restore_traces(
     let running = context.begin_query(std::slice::from_ref(tenant));
     let mut lease = running.handle().new_memory_lease();
     let (mut restored, mut parts, mut bytes) = (RestoreCounts::default(), Vec::new(), 0);
-    let sources = list_dropped_blocks(context, tenant).await?;
+    let catalogue = &restorer.catalogue;
+    let mut lanes = restorer.lanes.all();
+    lanes.retain(|lane| lane.sampler_handle().is_some());
+    let origin = RestoreOrigin {
+        generation: catalogue.store().read_generation(tenant).await?,
+        blocks: list_dropped_blocks(context, tenant).await?,
+        lanes,
+    };
+
     for (id, cause) in traces {
         let Some(spans) = spans_to_restore(context, tenant, id, cause).await? else {
             continue;
@@ -198,19 +217,13 @@ pub(crate) async fn restore_traces(
         lease.resize(2 * bytes)?;
         parts.push(spans);
         if bytes >= BLOCK_BYTES {
-            write_block(
-                context,
-                catalogue,
-                tenant,
-                &sources,
-                std::mem::take(&mut parts),
-            )
-            .await?;
+            let full = std::mem::take(&mut parts);
+            Box::pin(write_block(context, catalogue, tenant, &origin, full)).await?;
             bytes = 0;
         }
     }
     if !parts.is_empty() {
-        write_block(context, catalogue, tenant, &sources, parts).await?;
+        Box::pin(write_block(context, catalogue, tenant, &origin, parts)).await?;
     }
     Ok(restored)
 }
@@ -257,16 +270,12 @@ async fn spans_to_restore(
     Ok(reason.and_then(|reason| reason.prepare_restored_spans(kept, dropped)))
 }
 
-/// Writes restored spans as a block, and removes the block again if another process has redacted them in the meantime.
-///
-/// A redaction removes dropped spans before kept ones. So either the redaction finds the new block, or this function
-/// finds that the dropped spans are gone or rewritten. `sources` are the blocks of dropped traces that existed before
-/// `parts` were read.
+/// Writes restored spans as a block, unless a redaction has changed them since `origin`.
 async fn write_block(
     context: &RequestContext,
     catalogue: &Catalogue,
     tenant: &TenantId,
-    sources: &BTreeSet<BlockId>,
+    origin: &RestoreOrigin,
     parts: Vec<SpanColumns>,
 ) -> Result<(), QueryError> {
     let bytes: u64 = parts.iter().flat_map(|part| &part.traces.bytes).sum();
@@ -283,17 +292,16 @@ async fn write_block(
     let encoded =
         takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
     let encoded = encoded.map_err(|error| QueryError::Internal(error.to_string()))?;
-    catalogue.store().put_block(&encoded).await?;
-    if let Err(failure) = ensure_dropped_spans_unchanged(context, tenant, sources, &ids).await {
-        // Other processes may have listed the block. Nothing is written for a purged tenant.
-        if context.executor().view().may_need_spans(tenant)
-            && let Err(error) = catalogue.remove_just_written_block(tenant, block).await
-        {
-            tracing::warn!(%tenant, %block, %error, "a restore of dropped traces was aborted, and the block that it wrote cannot be removed from the list of blocks");
-        }
-        catalogue.store().delete_block(tenant, block).await?;
-        return Err(failure);
+
+    // Announce the block before the check, so that a later redaction finds or voids it.
+    let store = catalogue.store();
+    store.begin_restore(tenant, block).await?;
+    if let Err(error) = ensure_not_redacted(context, catalogue, tenant, origin, &ids).await {
+        store.end_restore(tenant, block).await?;
+        return Err(error);
     }
+    put_announced_block(catalogue, &encoded).await?;
+
     catalogue.ensure_block_discoverable(tenant, block).await?;
     catalogue.add_block(encoded.meta);
     let executor = context.executor();
@@ -302,6 +310,56 @@ async fn write_block(
         meter.add(tenant, &executor.view(), executor.now(), usage, bytes);
     }
     Ok(())
+}
+
+/// Stores a block that the restore has announced. Fails if a redaction or a purge has withdrawn the announcement.
+async fn put_announced_block(
+    catalogue: &Catalogue,
+    encoded: &EncodedBlock,
+) -> Result<(), QueryError> {
+    let (store, meta) = (catalogue.store(), &encoded.meta);
+    match store.put_block(encoded).await {
+        Err(takt_store::Error::BlockExists(_)) => return Err(changed_by_redaction()),
+        stored => stored?,
+    }
+
+    if !store.end_restore(&meta.tenant, meta.block).await? {
+        store.delete_block(&meta.tenant, meta.block).await?;
+        return Err(changed_by_redaction());
+    }
+    Ok(())
+}
+
+async fn ensure_not_redacted(
+    context: &RequestContext,
+    catalogue: &Catalogue,
+    tenant: &TenantId,
+    origin: &RestoreOrigin,
+    ids: &[TraceId],
+) -> Result<(), QueryError> {
+    // A process that was paused can still have the spans of a journal that another process has taken over.
+    for lane in &origin.lanes {
+        if lane.confirm_ownership().await.is_err() {
+            let reason = "this process has lost a journal while the traces were being restored";
+            return Err(interrupted(reason));
+        }
+    }
+    if catalogue.store().read_generation(tenant).await? != origin.generation {
+        return Err(changed_by_redaction());
+    }
+
+    // A redaction that is still running has not changed the generation.
+    ensure_dropped_spans_unchanged(context, tenant, &origin.blocks, ids).await
+}
+
+fn changed_by_redaction() -> QueryError {
+    interrupted("a redaction changed the traces while they were being restored")
+}
+
+/// Returns the error for a restore that can succeed if it is repeated.
+fn interrupted(reason: &str) -> QueryError {
+    let message = format!("{reason}; repeat the request");
+    ApiError::new(ErrorCode::Unavailable, "RESTORE_INTERRUPTED", message).into()
 }
 
 async fn ensure_dropped_spans_unchanged(
@@ -322,9 +380,8 @@ async fn ensure_dropped_spans_unchanged(
                 .spans
                 .is_none()
         {
-            return Err(QueryError::Unreadable(format!(
-                "trace {id} was deleted while it was being restored; repeat the request for the other traces"
-            )));
+            let reason = format!("trace {id} was deleted while it was being restored");
+            return Err(interrupted(&reason));
         }
     }
 
@@ -340,9 +397,7 @@ async fn ensure_dropped_spans_unchanged(
             && ids.iter().any(|id| meta.may_contain(*id))
     };
     if stored.metas.iter().any(|meta| is_redacted(meta)) {
-        let message =
-            "a redaction changed the traces while they were being restored; repeat the request";
-        return Err(QueryError::Unreadable(message.to_owned()));
+        return Err(changed_by_redaction());
     }
     Ok(())
 }

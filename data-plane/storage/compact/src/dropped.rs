@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream};
 use takt_follower::TenantState;
-use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, Catalogue, TenantBlocks};
@@ -25,19 +24,13 @@ const WINDOWS_PER_RETENTION: u32 = 24;
 #[derive(Debug, Clone)]
 pub struct DroppedTraceStore {
     pub catalogue: Catalogue,
-    pub quarantine: QuarantineDir,
 }
 
 impl CompactorContext {
     /// Returns a context that works on the store of dropped traces, or `None` if dropped traces are not stored.
     pub(crate) fn for_dropped_traces(&self) -> Option<Self> {
-        let DroppedTraceStore {
-            catalogue,
-            quarantine,
-        } = self.dropped.clone()?;
         Some(Self {
-            catalogue,
-            quarantine,
+            catalogue: self.dropped.as_ref()?.catalogue.clone(),
             dropped: None,
             ..self.clone()
         })

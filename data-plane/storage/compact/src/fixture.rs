@@ -7,7 +7,6 @@ use takt_block::BlockSpec;
 use takt_follower::{ReplicaSelector, View, ViewHandle};
 use takt_kit::{Clock as _, ManualClock, Problems, SystemClock};
 use takt_lane::Lanes;
-use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_placement::{Leftovers, Placement};
 use takt_store::{Catalogue, Metrics, Settings, Store, TenantBlocks, catalogue};
@@ -50,7 +49,6 @@ impl Fixture {
             catalogue: Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default()),
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
-            quarantine: QuarantineDir::new(dir.path().join("set-aside")),
             holders,
             leftovers: Leftovers::default(),
             dropped: None,

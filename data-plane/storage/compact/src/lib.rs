@@ -27,6 +27,7 @@ mod job_memory;
 mod metrics;
 pub mod plan;
 mod planner;
+mod quarantine;
 mod redaction_criteria;
 pub mod retention;
 mod rewrite;
@@ -44,7 +45,6 @@ use std::time::Duration;
 
 use takt_follower::{ControlChannel, Role, ViewHandle};
 use takt_kit::{Clock, Problems, Tasks};
-use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockFormat, RollupAttributes, TenantId};
 use takt_peers::{JournalTracker, LocalOrPeer, Peers};
 use takt_placement::{Leftovers, Placement};
@@ -59,6 +59,7 @@ pub use dropped::DroppedTraceStore;
 pub use holders::{DecisionCounts, RedactionCriteria};
 pub use metrics::Metrics;
 pub use planner::progress::PlannerProgress;
+pub use quarantine::QuarantinedSpans;
 pub use rewrite::{RewriteError, RewriteOptions, RewriteStats};
 pub use sizes::SizeLimits;
 pub use striped::SpanFilterFn;
@@ -137,8 +138,6 @@ pub struct CompactorContext {
     pub view: ViewHandle,
     /// Flushes recent spans to blocks before a job needs them, and gives access to the cluster's other processes.
     pub placement: Placement,
-    /// The directory of spans that could not be written to a block.
-    pub quarantine: QuarantineDir,
     /// Finds the copies of spans that a job cannot remove.
     pub leftovers: Leftovers,
     /// The store of the traces that sampling dropped, if such traces are retained.

@@ -1,4 +1,4 @@
-//! Deletes the objects with the query and rules of a redaction that no job needs any more.
+//! Deletes the objects with the query, rules and ledger of a redaction that no job needs any more.
 //!
 //! Workers and the control plane delete them when a job ends. This cleanup covers crashes, rejected
 //! requests, and failed jobs that have left the history.
@@ -9,24 +9,37 @@ use std::time::Duration;
 use takt_model::{CriteriaReference, UnixNano};
 use takt_store::Store;
 use takt_wire::takt::admin::v1::{Job, JobState};
-use takt_wire::takt::control::log::v1::JobPayload;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
+use takt_wire::takt::control::log::v1::{JobPayload, RedactionJob};
 use uuid::Uuid;
 
 /// How much later than its object a job can appear in the control log, including clock skew.
 const MAX_JOB_DELAY: Duration = Duration::from_hours(1);
 
-/// Returns the reference to a job's criteria, if it is a redaction that has one.
-pub(crate) fn criteria_reference(payload: Option<&JobPayload>) -> Option<CriteriaReference> {
+/// Returns the ID of the objects of a redaction whose job has the ID `job`.
+pub(crate) fn object_id(job: &str, redaction: &RedactionJob) -> Uuid {
+    match CriteriaReference::parse(&redaction.query) {
+        Some(reference) => reference.id,
+        None => Uuid::new_v5(&Uuid::NAMESPACE_OID, job.as_bytes()),
+    }
+}
+
+/// Returns the ID of a job's objects, if it is a redaction.
+pub(crate) fn redaction_object_id(job: &str, payload: Option<&JobPayload>) -> Option<Uuid> {
     let Kind::Redaction(redaction) = payload?.kind.as_ref()? else {
         return None;
     };
-    CriteriaReference::parse(&redaction.query)
+    Some(object_id(job, redaction))
 }
 
-/// Returns the state of each job that has criteria, by the ID of their object.
+/// Returns the state of each redaction, by the ID of its objects.
 pub(crate) fn job_states(jobs: impl Iterator<Item = Job>) -> BTreeMap<Uuid, JobState> {
-    let entry = |job: Job| Some((criteria_reference(job.payload.as_ref())?.id, job.state()));
+    let entry = |job: Job| {
+        Some((
+            redaction_object_id(&job.job, job.payload.as_ref())?,
+            job.state(),
+        ))
+    };
     jobs.filter_map(entry).collect()
 }
 

@@ -22,7 +22,6 @@ use takt_block::{BlockMeta, BlockSpec};
 use takt_follower::{View, ViewHandle};
 use takt_kit::{Clock as _, ManualClock, Problems, SystemClock};
 use takt_lane::Lanes;
-use takt_lane::quarantine::QuarantineDir;
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_placement::{Leftovers, Placement};
 use takt_store::{Catalogue, Metrics, Store, TenantBlocks, catalogue};
@@ -253,8 +252,8 @@ impl Tenant {
         panic!("the index job does not end");
     }
 
-    /// Returns the dependencies of a worker. Its quarantine files are in `quarantine`.
-    fn context(&self, quarantine: std::path::PathBuf) -> CompactorContext {
+    /// Returns the dependencies of a worker.
+    fn context(&self) -> CompactorContext {
         CompactorContext {
             settings: Settings {
                 memory_bytes: self.sizes.memory_bytes,
@@ -264,7 +263,6 @@ impl Tenant {
             catalogue: self.catalogue(),
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
-            quarantine: QuarantineDir::new(quarantine),
             holders: crate::Holders::empty(self.catalogue().store()),
             leftovers: Leftovers::default(),
             dropped: None,
@@ -276,8 +274,7 @@ impl Tenant {
 
     /// Runs the index job of a worker, which unlike [`Self::settle`] removes damaged objects.
     async fn run_index_job(&self) {
-        let dir = tempfile::tempdir().unwrap();
-        let worker = CompactionWorker::new(self.context(dir.path().to_owned()), control());
+        let worker = CompactionWorker::new(self.context(), control());
         Box::pin(worker.run_job_without_lease(&self.id, Kind::Index(IndexJob {}))).await;
     }
 

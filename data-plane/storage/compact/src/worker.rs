@@ -19,7 +19,6 @@ use takt_kit::Tasks;
 use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
 use takt_placement::FlushScope;
 use takt_store::{BlockDisposal, TenantBlocks};
-use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::v1 as wire;
@@ -267,7 +266,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Some(Kind::Retention(_)) => self.apply_retention(&tenant, progress).await,
             Some(Kind::Redaction(redaction)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
-                Box::pin(self.run_redaction(&tenant, &redaction, job.attempt, progress)).await
+                let attempt = redact::Attempt {
+                    job: &job.job,
+                    number: job.attempt,
+                };
+                Box::pin(self.run_redaction(&tenant, &redaction, attempt, progress)).await
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
@@ -287,6 +290,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     #[cfg(test)]
     pub(crate) async fn run_job_without_lease(&self, tenant: &TenantId, kind: Kind) {
         let job = wire::LeasedJob {
+            job: takt_kit::ids::random_uuid().to_string(),
             tenant: tenant.to_string(),
             payload: Some(log::JobPayload { kind: Some(kind) }),
             ..wire::LeasedJob::default()
@@ -489,19 +493,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(result)
     }
 
-    /// Deletes all objects and quarantine files of a tenant, and evicts its cached catalogue.
+    /// Deletes all objects of a tenant, and evicts its cached catalogue.
     async fn delete_tenant_data(&self, tenant: &TenantId) -> Result<(), JobError> {
         self.parts.catalogue.store().delete_tenant(tenant).await?;
         self.parts.catalogue.evict_tenant(tenant);
-        let (set_aside, of) = (self.parts.quarantine.clone(), tenant.clone());
-        let delete = move || {
-            let nothing = SpanColumns::default();
-            let mut all = set_aside.list_files(&of)?.into_iter();
-            all.try_for_each(|spans| spans.replace(&nothing))
-        };
-        takt_kit::blocking(delete).await.map_err(|error| {
-            JobError::Retryable(format!("cannot delete quarantined spans: {error}"))
-        })
+        Ok(())
     }
 }
 
@@ -517,7 +513,6 @@ mod tests {
         let dropped = Fixture::new(Duration::ZERO).await;
         kept.parts.dropped = Some(DroppedTraceStore {
             catalogue: dropped.parts.catalogue.clone(),
-            quarantine: dropped.parts.quarantine.clone(),
         });
         let kind = Some(Kind::TenantPurge(log::TenantPurgeJob {}));
         let job = wire::LeasedJob {

@@ -12,7 +12,7 @@ use crate::catalogue::{CatalogueChange, CatalogueIndex};
 use crate::{Error, StoreReader, object_error};
 
 /// A tenant's subdirectory for the catalogue and partitions. It sorts after all block IDs, so a listing of new blocks includes it.
-pub(crate) const TAKT_DIR: &str = "takt";
+pub const TAKT_DIR: &str = "takt";
 pub(crate) const INDEX: &str = "index";
 pub(crate) const CHANGES: &str = "changes";
 pub const PARTITIONS: &str = "partitions";

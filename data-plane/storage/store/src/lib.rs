@@ -15,9 +15,11 @@ pub mod generations;
 pub mod incidents;
 mod objects;
 mod open;
+pub mod quarantine;
 mod query_log;
 mod ranged;
 pub mod redactions;
+mod restores;
 mod stripes;
 mod tempo;
 mod upload;
@@ -33,7 +35,7 @@ use takt_kit::{StoreAccess, StoreAccessLevel};
 use takt_model::UnixNano;
 pub use takt_store_reader::{
     CatalogueDelta, Error, IndexPartitions, Metrics, PartitionReader, RowGroupSpans,
-    RowGroupStream, TenantBlocks, UnreadableBlock, decision_counts, shared, splits,
+    RowGroupStream, StoredMeta, TenantBlocks, UnreadableBlock, decision_counts, shared, splits,
 };
 use takt_store_reader::{LocalDirectory, StoreConnection, StoreReader};
 

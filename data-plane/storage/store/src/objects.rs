@@ -1,8 +1,9 @@
 //! Reads, writes and deletes single objects.
 
 use bytes::Bytes;
+use futures::TryStreamExt as _;
 use object_store::path::Path;
-use object_store::{Attributes, ObjectStoreExt as _, PutMode, PutPayload};
+use object_store::{Attributes, ObjectMeta, ObjectStoreExt as _, PutMode, PutPayload};
 use takt_store_reader::object_error;
 use takt_store_reader::objects::retry_request;
 
@@ -18,6 +19,11 @@ impl Store {
             }
         };
         retry_request(path, read).await
+    }
+
+    /// Lists all objects below `dir`.
+    pub(crate) async fn list_all(&self, dir: &Path) -> Result<Vec<ObjectMeta>, Error> {
+        retry_request(dir, || self.objects.list(Some(dir)).try_collect()).await
     }
 
     pub(crate) async fn put(

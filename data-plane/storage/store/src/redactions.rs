@@ -2,14 +2,13 @@
 //!
 //! ```text
 //! @redactions/<tenant>/<id>
+//! @redactions/<tenant>/<id>.<part>    a part of the job's ledger, which keeps its counts across attempts
 //! ```
 
 use bytes::Bytes;
-use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attributes, ObjectMeta};
 use takt_model::{TenantId, UnixNano};
-use takt_store_reader::objects::retry_request;
 use uuid::Uuid;
 
 use crate::{Error, Store};
@@ -17,7 +16,14 @@ use crate::{Error, Store};
 /// The name of the objects' directory, for [`Store::with_sub_prefix`].
 pub const DIRECTORY: &str = "redactions";
 
-/// One object of criteria in a listing.
+/// One part of a redaction's ledger in a listing.
+#[derive(Debug, Clone)]
+pub struct LedgerPart {
+    pub name: String,
+    pub bytes: u64,
+}
+
+/// One object of a redaction in a listing.
 #[derive(Debug, Clone)]
 pub struct ListedCriteria {
     pub tenant: TenantId,
@@ -28,7 +34,7 @@ pub struct ListedCriteria {
 impl ListedCriteria {
     fn from_object(object: &ObjectMeta) -> Option<Self> {
         let mut parts = object.location.as_ref().rsplit('/');
-        let id = parts.next()?.parse().ok()?;
+        let id = parts.next()?.split('.').next()?.parse().ok()?;
         let tenant = TenantId::new(parts.next()?).ok()?;
         let modified = object.last_modified.timestamp_nanos_opt()?;
         Some(Self {
@@ -76,7 +82,7 @@ impl Store {
         self.get_if_exists(&path).await
     }
 
-    /// Deletes the criteria of a redaction, if they exist.
+    /// Deletes the criteria and the ledger of a redaction, if they exist.
     ///
     /// # Errors
     /// When the store is unreachable or read-only.
@@ -85,17 +91,85 @@ impl Store {
         tenant: &TenantId,
         id: Uuid,
     ) -> Result<(), Error> {
+        self.delete_ledger(tenant, id).await?;
         self.delete(&self.redaction_criteria_path(tenant, id)).await
     }
 
-    /// Lists the criteria of all tenants' redactions.
+    fn ledger_part_path(&self, tenant: &TenantId, id: Uuid, part: &str) -> Path {
+        let dir = self.redactions_dir().join(tenant.as_str());
+        dir.join(format!("{id}.{part}"))
+    }
+
+    /// Creates or replaces a part of a redaction's ledger.
+    ///
+    /// # Errors
+    /// When the store is unreachable or read-only.
+    pub async fn put_ledger_part(
+        &self,
+        tenant: &TenantId,
+        id: Uuid,
+        part: &str,
+        content: Bytes,
+    ) -> Result<(), Error> {
+        let path = self.ledger_part_path(tenant, id, part);
+        self.put(path, content, Attributes::default()).await
+    }
+
+    /// Reads a part of a redaction's ledger, past all caches. Returns `None` if it does not exist.
+    ///
+    /// # Errors
+    /// When the store is unreachable.
+    pub async fn read_ledger_part(
+        &self,
+        tenant: &TenantId,
+        id: Uuid,
+        part: &str,
+    ) -> Result<Option<Bytes>, Error> {
+        let path = self.ledger_part_path(tenant, id, part);
+        self.get_if_exists(&path).await
+    }
+
+    /// Lists the parts of a redaction's ledger.
+    ///
+    /// # Errors
+    /// When the store cannot be listed.
+    pub async fn list_ledger_parts(
+        &self,
+        tenant: &TenantId,
+        id: Uuid,
+    ) -> Result<Vec<LedgerPart>, Error> {
+        let dir = self.redactions_dir().join(tenant.as_str());
+        let objects = self.list_all(&dir).await?;
+
+        let prefix = format!("{id}.");
+        let part = |object: &ObjectMeta| {
+            let name = object.location.filename()?.strip_prefix(&prefix)?;
+            Some(LedgerPart {
+                name: name.to_owned(),
+                bytes: object.size,
+            })
+        };
+        Ok(objects.iter().filter_map(part).collect())
+    }
+
+    /// Deletes all parts of a redaction's ledger.
+    ///
+    /// # Errors
+    /// When the store is unreachable or read-only.
+    pub async fn delete_ledger(&self, tenant: &TenantId, id: Uuid) -> Result<(), Error> {
+        for part in self.list_ledger_parts(tenant, id).await? {
+            let path = self.ledger_part_path(tenant, id, &part.name);
+            self.delete(&path).await?;
+        }
+        Ok(())
+    }
+
+    /// Lists the objects of all tenants' redactions.
     ///
     /// # Errors
     /// When the store cannot be listed.
     pub async fn list_redaction_criteria(&self) -> Result<Vec<ListedCriteria>, Error> {
-        let dir = self.redactions_dir();
-        let list = || self.objects.list(Some(&dir)).try_collect();
-        let objects: Vec<ObjectMeta> = retry_request(&dir, list).await?;
+        let objects = self.list_all(&self.redactions_dir()).await?;
         Ok(objects
             .iter()
             .filter_map(ListedCriteria::from_object)

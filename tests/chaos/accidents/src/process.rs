@@ -12,7 +12,6 @@ use takt_domain::{CommandId, OverrideLayer};
 use takt_follower::{FollowerHandle, ReplicaSelector, UnknownTenantPolicy};
 use takt_kit::{Clock, Problems, Tasks};
 use takt_lane::Lanes;
-use takt_lane::quarantine::QuarantineDir;
 use takt_model::Limits;
 use takt_placement::{Leftovers, Placement};
 use takt_reconcile::installation::{
@@ -170,7 +169,6 @@ impl Process {
             catalogue: self.catalogue.clone(),
             view: self.following.view().clone(),
             placement: Placement::Local(Lanes::default()),
-            quarantine: QuarantineDir::new(PathBuf::new()),
             holders: takt_compact::Holders::empty(self.catalogue.store()),
             leftovers: Leftovers::default(),
             dropped: None,

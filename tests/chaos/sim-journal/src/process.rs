@@ -242,7 +242,6 @@ pub(crate) fn lane_settings() -> takt_lane::Settings {
             max_block_age: Duration::from_secs(4),
             check_period: Duration::from_secs(1),
             write_bytes: 64 << 20,
-            quarantine_dir: "/nonexistent".into(),
         },
     };
     takt_lane::Settings {

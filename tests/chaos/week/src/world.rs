@@ -22,7 +22,6 @@ use takt_compact::plan::due_for_retention;
 use takt_follower::{ReplicaSelector, Tenant, TenantState, View, ViewHandle};
 use takt_journal::{JournalEngine as _, LocalJournals, Topic};
 use takt_kit::{Clock as _, ManualClock, Tasks};
-use takt_lane::quarantine::QuarantineDir;
 use takt_lane::{Lane, LaneStageTasks, LiveAndBuilderSettings, builder};
 use takt_model::{Limits, TenantId, TimeRange, UnixNano};
 use takt_placement::{Leftovers, Placement};
@@ -54,7 +53,7 @@ pub(crate) struct World {
     /// How many steps there were.
     steps: u64,
     tasks: Tasks,
-    dir: TempDir,
+    _dir: TempDir,
 }
 
 #[derive(Debug, Default)]
@@ -102,7 +101,6 @@ impl World {
             max_block_age: DAY,
             check_period: Duration::from_millis(50),
             write_bytes: 1 << 20,
-            quarantine_dir: dir.path().join("set-aside"),
         };
         let catalogue = new_catalogue(&shim, &clock);
         let parts = takt_lane::LaneDeps {
@@ -136,7 +134,7 @@ impl World {
             late: Vec::new(),
             steps: 0,
             tasks,
-            dir,
+            _dir: dir,
         })
     }
 
@@ -164,7 +162,6 @@ impl World {
             catalogue,
             view: self.view.clone(),
             placement: Placement::Local(self.lane.clone().into()),
-            quarantine: QuarantineDir::new(self.dir.path().join("set-aside")),
             leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),

@@ -28,9 +28,9 @@ impl Metrics {
         metrics
     }
 
-    pub(super) fn count_stored_block(&self, spans: usize, bytes: usize) {
+    pub(super) fn count_stored_block(&self, spans: usize, bytes: u64) {
         self.blocks.inc();
         self.spans.inc_by(spans as u64);
-        self.bytes.inc_by(bytes as u64);
+        self.bytes.inc_by(bytes);
     }
 }

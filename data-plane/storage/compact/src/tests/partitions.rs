@@ -341,10 +341,10 @@ async fn a_block_without_its_data_is_quarantined_and_the_others_are_indexed() {
 
 #[tokio::test]
 async fn a_block_that_was_merged_and_deleted_during_a_job_is_not_damaged() {
-    let (tenant, dir) = (Tenant::new(), tempfile::tempdir().unwrap());
+    let tenant = Tenant::new();
     let merged = [tenant.put(0, &spans(0..5, 1)).await];
     tenant.merge(&merged, None).await;
-    let parts = tenant.context(dir.path().to_owned());
+    let parts = tenant.context();
     let store = parts.catalogue.store();
     store
         .delete_block(&tenant.id, merged[0].block)

@@ -2,12 +2,10 @@
 
 use takt_block::partition::PartitionId;
 use takt_kit::Clock as _;
-use takt_lane::quarantine::QuarantineDir;
 use takt_model::{Limits, UnixNano};
 use takt_wire::takt::admin::v1::{Segment, SegmentState};
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::log::v1::{CompactionJob, IndexJob, RetireReason, SegmentSpec};
-use tempfile::TempDir;
 
 use super::{HOUR, Tenant, spans, trace_id};
 use crate::decision_segments::{DecisionSegmentChanges, TenantCatalogues, TraceSamplingOutcome};
@@ -22,7 +20,6 @@ struct Sampled {
     kept: Tenant,
     dropped: Tenant,
     limits: Limits,
-    dir: TempDir,
 }
 
 impl Sampled {
@@ -35,7 +32,6 @@ impl Sampled {
             kept,
             dropped,
             limits: Limits::default(),
-            dir: tempfile::tempdir().unwrap(),
         }
     }
 
@@ -43,9 +39,8 @@ impl Sampled {
         CompactorContext {
             dropped: Some(DroppedTraceStore {
                 catalogue: self.dropped.catalogue(),
-                quarantine: QuarantineDir::new(self.dir.path().join("dropped")),
             }),
-            ..self.kept.context(self.dir.path().join("kept"))
+            ..self.kept.context()
         }
     }
 

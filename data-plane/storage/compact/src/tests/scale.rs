@@ -11,7 +11,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use takt_block::BlockMeta;
 use takt_kit::Clock as _;
-use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId};
 use takt_store::BlockDisposal;
 use takt_trace::span_groups::mix_bits;
@@ -73,8 +72,7 @@ async fn concurrent_merges_of_one_tenant() {
 /// Plans and applies the merges of 900,000 dropped spans per second. Returns the remaining blocks.
 async fn blocks_of_dropped_traces(duration: Duration) -> usize {
     let tenant = Tenant::new();
-    let dir = tempfile::tempdir().unwrap();
-    let mut parts = tenant.context(dir.path().to_owned());
+    let mut parts = tenant.context();
     parts.settings = Settings::default();
     let policy = parts.dropped_trace_merge_policy(&tenant.id);
 
@@ -148,8 +146,7 @@ async fn one_planner_with_many_tenants() {
         tenant.put_indexed(99, &spans(0..1, 1)).await;
         tenant.tidy().await;
     }
-    let dir = tempfile::tempdir().unwrap();
-    let mut parts = tenant.context(dir.path().to_owned());
+    let mut parts = tenant.context();
     let link = tenant.shim(REQUEST);
     parts.catalogue = tenant.catalogue_over(link.clone());
 
@@ -171,7 +168,6 @@ async fn one_planner_with_many_tenants() {
 
     let dropped = DroppedTraceStore {
         catalogue: tenant.catalogue_over(link.clone()),
-        quarantine: QuarantineDir::new(dir.path().to_owned()),
     };
     let began = Instant::now();
     dropped.clean_up_own_tenants(&parts).await.unwrap();

@@ -2,28 +2,30 @@
 //! rules to that data.
 
 mod criteria;
+mod ledger;
+mod quarantined;
 mod rules;
 
 use std::collections::BTreeSet;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_attribute_rules::Rewriter;
+use takt_attribute_rules::RewrittenSpans;
 use takt_block::{BlockMeta, NativeMeta};
 use takt_follower::ControlChannel;
-use takt_lane::quarantine::QuarantineFile;
+use takt_lifecycle::Redaction;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
-use takt_query_log::Erasure;
 use takt_store::{BlockDisposal, Catalogue, RowGroupSpans, TenantBlocks};
 use takt_trace::{SpanColumns, reorder};
 use takt_wire::takt::control::log::v1 as log;
 use uuid::Uuid;
 
 use self::criteria::Criteria;
+use self::ledger::Ledger;
 use self::rules::RuleRedaction;
 use super::admission::ErasureTurn;
 use super::{CompactionWorker, JobError, ProgressCounter};
+use crate::redaction_criteria::object_id;
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
 use crate::split_traces::SplitTraceBatches;
@@ -32,17 +34,16 @@ use crate::{SpanFilterFn, job_memory};
 /// Maximum number of passes in which a redaction finds and rewrites blocks. Concurrent merges can make several necessary.
 const MAX_ROUNDS: usize = 10;
 
-/// Maximum number of new blocks that the control plane accepts in a job's result.
-const MAX_REPORTED_BLOCKS: usize = 256;
+/// Minimum memory for counting trace IDs, which otherwise gets a quarter of `compaction.memory_bytes`.
+const MIN_LEDGER_BYTES: usize = 1 << 20;
 
-/// The data that a redaction has removed from blocks.
-#[derive(Clone, Copy)]
-pub(super) struct Erased<'a> {
-    /// The job's TraceQL query. Empty if it has none.
-    pub(super) query: &'a str,
-    /// The deleted traces. Empty for a job that applies rules.
-    pub(super) traces: &'a BTreeSet<TraceId>,
-    pub(super) rewriter: Option<&'a Arc<Rewriter>>,
+/// One attempt of a job.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Attempt<'a> {
+    /// The job's ID.
+    pub(super) job: &'a str,
+    /// Counts from 1, and starts again if an operator retries the job.
+    pub(super) number: u32,
 }
 
 /// A block that contains traces to redact.
@@ -113,21 +114,29 @@ impl<S: ControlChannel> CompactionWorker<S> {
         &self,
         tenant: &TenantId,
         job: &log::RedactionJob,
-        attempt: u32,
+        attempt: Attempt<'_>,
         progress: &ProgressCounter,
     ) -> Result<log::JobResult, JobError> {
-        let criteria = Criteria::load(self.parts.catalogue.store(), tenant, job).await?;
-        if let Some(result) = criteria.earlier_result() {
-            return Ok(result.clone());
-        }
+        let (store, id) = (self.parts.catalogue.store(), object_id(attempt.job, job));
+        let criteria = Criteria::load(store, tenant, id, job).await?;
+        let result = if let Some(result) = criteria.earlier_result() {
+            result.clone()
+        } else {
+            let memory_bytes = (self.parts.settings.memory_bytes / 4).max(MIN_LEDGER_BYTES);
+            let mut ledger = Ledger::open(store, tenant, id, memory_bytes).await?;
+            let checked =
+                Box::pin(self.ensure_block_not_replaced(tenant, job, attempt.number)).await;
+            // Run even if the block is gone: a job that an operator retries may still have to delete the replaced copy.
+            let redacted =
+                Box::pin(self.redact(tenant, job, &criteria, &mut ledger, progress)).await;
+            checked.and(redacted)?;
 
-        let checked = Box::pin(self.ensure_block_not_replaced(tenant, job, attempt)).await;
-        // Run even if the block is gone: a job that an operator retries may still have to delete the replaced copy.
-        let result = Box::pin(self.redact(tenant, job, &criteria, progress)).await;
-        let mut result = checked.and(result)?;
+            let result = ledger.reported_result();
+            criteria.replace_with_result(&result).await?;
+            result
+        };
 
-        result.blocks.truncate(MAX_REPORTED_BLOCKS);
-        criteria.replace_with_result(&result).await?;
+        store.delete_ledger(tenant, id).await?;
         Ok(result)
     }
 
@@ -138,8 +147,9 @@ impl<S: ControlChannel> CompactionWorker<S> {
         tenant: &TenantId,
         job: &log::RedactionJob,
         criteria: &Criteria<'_>,
+        ledger: &mut Ledger,
         progress: &ProgressCounter,
-    ) -> Result<log::JobResult, JobError> {
+    ) -> Result<(), JobError> {
         let rewriter = criteria.rewriter(&self.parts.view)?;
         let selector = criteria.selector(time_window(job))?;
         let began = self.parts.clock.now();
@@ -149,85 +159,73 @@ impl<S: ControlChannel> CompactionWorker<S> {
         if target_block(job).is_some() {
             copies.0.clear();
         }
-        stores[0].ensure_tenant_exists().await?;
+        // An earlier attempt may have deleted the tenant's last trace.
+        if ledger.is_new {
+            stores[0].ensure_tenant_exists().await?;
+        }
 
-        let mut result = log::JobResult::default();
         let mut traces = criteria.trace_ids();
         if let Some(selector) = selector {
             for store in &stores {
                 let search = store.search_traces(&selector, time_window(job), progress);
                 traces.extend(Box::pin(search).await?);
             }
-            result.traces = traces.len() as u64;
             // A query can match the readable parts of a trace but not the whole trace, so all blocks must be readable.
+            let found = traces.len() as u64;
             for store in &stores {
-                store.ensure_no_unreadable_blocks(&result, "found").await?;
+                store.ensure_no_unreadable_blocks(found, "found").await?;
             }
             copies.ensure_none()?;
             criteria.save_trace_ids(&traces).await?;
         }
         let traces = Arc::new(traces);
 
-        let no_traces = BTreeSet::new();
-        let mut erased = Erased {
-            query: criteria.query(),
-            traces: &no_traces,
-            rewriter: rewriter.as_ref(),
-        };
+        let mut deleted = BTreeSet::new();
         if let Some(rewriter) = &rewriter {
             let selected = (!criteria.query().is_empty()).then(|| Arc::clone(&traces));
-            let rules = RuleRedaction::new(job, rewriter, selected, began);
-            result = Box::pin(rules.run(&stores, progress)).await?;
+            let rules = RuleRedaction::new(job, rewriter, selected, began, ledger);
+            Box::pin(rules.run(&stores, progress)).await?;
         } else {
-            if criteria.query().is_empty() {
-                result.traces = count_existing_traces(&stores, &traces).await?;
-            }
-            let deletion = delete_traces(&stores, job, &traces, began, progress, &mut result);
-            Box::pin(deletion).await?;
-            erased.traces = &traces;
+            let existing = match criteria.query().is_empty() {
+                true => find_existing_traces(&stores, &traces).await?,
+                false => traces.iter().copied().collect(),
+            };
+            ledger.record_traces(&existing).await?;
+            ledger.count_traces().await?;
+            Box::pin(delete_traces(
+                &stores, job, &traces, began, progress, ledger,
+            ))
+            .await?;
+            deleted = Arc::unwrap_or_clone(traces);
         }
 
         if !job.dry_run {
-            Box::pin(self.redact_other_objects(tenant, erased)).await?;
+            let redaction = Redaction {
+                query: criteria.query().to_owned(),
+                rules: criteria.rules().map(str::to_owned),
+                traces: deleted,
+            };
+            Box::pin(self.parts.holders.erase(tenant, redaction)).await?;
         }
-        copies.ensure_none()?;
-        Ok(result)
-    }
-
-    /// Removes the redacted data from the tenant's objects that are not blocks or indexes.
-    async fn redact_other_objects(
-        &self,
-        tenant: &TenantId,
-        erased: Erased<'_>,
-    ) -> Result<(), JobError> {
-        let rules = erased.rewriter.cloned();
-        let erasure = Erasure::new(erased.query, erased.traces.clone(), rules);
-        let deletes_traces = erased.rewriter.is_none();
-        let names = Box::pin(
-            self.parts
-                .erase_volume_names(tenant, &erasure, deletes_traces),
-        );
-        names.await.map_err(JobError::Retryable)?;
-        if let Some(incidents) = &self.parts.incidents {
-            let erased = incidents.erase(tenant, &erasure).await;
-            erased.map_err(JobError::Retryable)?;
-        }
-        if let Some(log) = &self.parts.query_log {
-            Box::pin(log.erase(tenant, erasure)).await?;
-        }
-        Ok(())
+        copies.ensure_none()
     }
 }
 
-async fn count_existing_traces<S: ControlChannel>(
+/// Returns the IDs in `traces` that any of the stores has. An ID can occur several times.
+async fn find_existing_traces<S: ControlChannel>(
     stores: &[StoreRedaction<'_, S>],
-    traces: &Arc<BTreeSet<TraceId>>,
-) -> Result<u64, JobError> {
-    let mut found = BTreeSet::new();
+    traces: &BTreeSet<TraceId>,
+) -> Result<Vec<TraceId>, JobError> {
+    let mut found = Vec::new();
     for store in stores {
-        found.extend(store.find_existing_traces(traces).await?);
+        for spans in store.read_all_quarantined().await? {
+            found.extend(spans.traces.id.iter().filter(|id| traces.contains(id)));
+        }
+        for block in store.blocks_containing(traces).await? {
+            found.extend(block.traces);
+        }
     }
-    Ok(found.len() as u64)
+    Ok(found)
 }
 
 async fn delete_traces<S: ControlChannel>(
@@ -236,18 +234,22 @@ async fn delete_traces<S: ControlChannel>(
     traces: &Arc<BTreeSet<TraceId>>,
     began: UnixNano,
     progress: &ProgressCounter,
-    result: &mut log::JobResult,
+    ledger: &mut Ledger,
 ) -> Result<(), JobError> {
     let mut ended = Ok(());
     // Redact dropped traces first. A process that restores a trace concurrently then checks that its dropped spans still exist.
     for store in stores.iter().rev() {
         ended = ended.and(if job.dry_run {
-            store.ensure_no_unreadable_blocks(result, "found").await
+            let found = ledger.result.traces;
+            store.ensure_no_unreadable_blocks(found, "found").await
         } else {
-            store.remove_traces(traces, began, progress, result).await
+            store.remove_traces(traces, began, progress, ledger).await
         });
     }
-    ended
+    ended?;
+
+    // The deletion also records the traces that have arrived meanwhile.
+    Ok(ledger.count_traces().await?)
 }
 
 impl<S: ControlChannel> StoreRedaction<'_, S> {
@@ -263,18 +265,22 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         reservation.take_turn(self.tenant.as_str(), memory).await
     }
 
-    /// Whether `block`, to which the job is limited, is an active, expired or unreadable block, or a quarantine file.
+    /// Whether `block`, to which the job is limited, is an active, expired or unreadable block, or has quarantined spans.
     async fn has_block(&self, block: BlockId) -> Result<bool, JobError> {
         let listed = self.catalogue().refresh(self.tenant).await?;
-        Ok(self.has_quarantined_files().await?
+        Ok(!self.list_quarantined().await?.is_empty()
             || listed.metas.iter().any(|meta| meta.block == block)
             || listed.expired.contains_key(&block)
             || listed.unreadable.iter().any(|it| it.block == block))
     }
 
-    async fn has_quarantined_files(&self) -> Result<bool, JobError> {
-        let files = self.process_quarantined_files(|_, _| Ok(())).await?;
-        Ok(!files.is_empty())
+    /// Keeps the restores that have read dropped traces before their redaction from adding a block to this store.
+    async fn stop_restores(&self) -> Result<(), JobError> {
+        if !self.worker.is_for_dropped_traces {
+            let store = self.catalogue().store();
+            store.void_unfinished_restores(self.tenant).await?;
+        }
+        Ok(())
     }
 
     /// Returns the tenant's blocks, including expired ones, because restoring such a block must not bring redacted traces back.
@@ -305,7 +311,7 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
             && listed.unreadable.is_empty()
             && listed.expired.is_empty()
             && !is_known()
-            && !self.has_quarantined_files().await?
+            && self.list_quarantined().await?.is_empty()
         {
             return Err(JobError::Permanent(format!(
                 "tenant `{tenant}` has no stored data"
@@ -319,22 +325,24 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         traces: &Arc<BTreeSet<TraceId>>,
         began: UnixNano,
         progress: &ProgressCounter,
-        result: &mut log::JobResult,
+        ledger: &mut Ledger,
     ) -> Result<(), JobError> {
+        self.stop_restores().await?;
         for _ in 0..MAX_ROUNDS {
             let holders = self.blocks_containing(traces).await?;
             if holders.is_empty() {
-                self.remove_from_quarantine(traces).await?;
-                return self.delete_remaining_copies(began, result).await;
+                Box::pin(self.remove_from_quarantine(traces, ledger)).await?;
+                return self.delete_remaining_copies(began, ledger).await;
             }
             let store = self.catalogue().store();
             store.ensure_modifiable(holders.iter().map(|it| &it.meta))?;
             progress.reset(holders.len());
             for holder in holders {
+                ledger.record_traces(&holder.traces).await?;
                 let gone = Arc::clone(traces);
                 let filter: SpanFilterFn = Arc::new(move |spans| without_traces(&spans, &gone));
                 match self
-                    .replace_block(holder.meta, holder.is_expired, filter, result)
+                    .replace_block(holder.meta, holder.is_expired, filter, ledger)
                     .await
                 {
                     Err(RewriteError::Gone(block)) if self.only == Some(block) => {
@@ -359,7 +367,7 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         meta: Arc<BlockMeta>,
         is_expired: bool,
         filter: SpanFilterFn,
-        result: &mut log::JobResult,
+        ledger: &mut Ledger,
     ) -> Result<(), RewriteError> {
         let disposal = match is_expired {
             true => BlockDisposal::ReplaceExpired,
@@ -371,15 +379,22 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         let metas = [meta];
         let _turn = self.take_turn(&metas).await;
         self.worker
-            .rewrite_blocks(self.tenant, &metas, options, Some(filter), result)
-            .await
+            .rewrite_blocks(
+                self.tenant,
+                &metas,
+                options,
+                Some(filter),
+                &mut ledger.result,
+            )
+            .await?;
+        Ok(ledger.save_totals().await?)
     }
 
     /// Deletes replaced blocks and stale partitions. Fails if unreadable blocks, or unfinished uploads older than `began`, remain.
     async fn delete_remaining_copies(
         &self,
         began: UnixNano,
-        result: &mut log::JobResult,
+        ledger: &mut Ledger,
     ) -> Result<(), JobError> {
         self.purge_unreadable().await?;
         Box::pin(self.worker.unindex_removed_blocks(self.tenant)).await?;
@@ -390,8 +405,12 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
             .catalogue()
             .clean_up(self.tenant, Duration::ZERO)
             .await?;
-        result.objects_deleted += tidied.deleted;
-        self.ensure_no_unreadable_blocks(result, "redacted").await?;
+        if tidied.deleted > 0 {
+            ledger.result.objects_deleted += tidied.deleted;
+            ledger.save_totals().await?;
+        }
+        self.ensure_no_unreadable_blocks(ledger.result.traces, "redacted")
+            .await?;
         let mut unfinished = tidied.unfinished_partitions.iter();
         if let Some((partition, _)) = unfinished.find(|(_, begun)| *begun <= began) {
             return Err(JobError::Retryable(format!(
@@ -409,19 +428,14 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
     }
 
     /// Fails if the tenant has unreadable blocks. They may contain the traces, so the redaction must not report success.
-    async fn ensure_no_unreadable_blocks(
-        &self,
-        result: &log::JobResult,
-        what: &str,
-    ) -> Result<(), JobError> {
+    async fn ensure_no_unreadable_blocks(&self, traces: u64, what: &str) -> Result<(), JobError> {
         let listed = self.catalogue().refresh(self.tenant).await?;
         let Some(first) = listed.unreadable.first() else {
             return Ok(());
         };
         Err(JobError::Permanent(format!(
-            "{} traces were {what} in the readable blocks, but {} unreadable blocks may also contain them: repair or delete `{}/{}` and any \
+            "{traces} traces were {what} in the readable blocks, but {} unreadable blocks may also contain them: repair or delete `{}/{}` and any \
              other unreadable blocks in the object store, then submit the request again ({})",
-            result.traces,
             listed.unreadable.len(),
             self.tenant,
             first.block,
@@ -429,39 +443,20 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         )))
     }
 
-    /// Runs `work` on each of the tenant's quarantine files, which contain spans that could not be written to a block.
-    async fn process_quarantined_files<T: Send + 'static>(
-        &self,
-        work: impl Fn(&QuarantineFile, SpanColumns) -> io::Result<T> + Send + 'static,
-    ) -> Result<Vec<T>, JobError> {
-        let set_aside = self.worker.parts.quarantine.clone();
-        let (tenant, only) = (self.tenant.clone(), self.only);
-        let work = move || {
-            let mut all = set_aside.list_files(&tenant)?;
-            all.retain(|spans| only.is_none_or(|only| only == spans.block));
-            let done = all.iter().map(|spans| work(spans, spans.read()?));
-            done.collect::<io::Result<_>>()
-        };
-        takt_kit::blocking(work).await.map_err(|error| {
-            JobError::Retryable(format!(
-                "cannot process quarantined spans, which may belong to the traces to remove: {error}"
-            ))
-        })
-    }
-
     async fn remove_from_quarantine(
         &self,
         traces: &Arc<BTreeSet<TraceId>>,
+        ledger: &Ledger,
     ) -> Result<(), JobError> {
         let gone = Arc::clone(traces);
-        let take_out = move |spans: &QuarantineFile, columns: SpanColumns| {
-            let left = without_traces(&columns, &gone);
-            match left.len() < columns.len() {
-                true => spans.replace(&left),
-                false => Ok(()),
-            }
+        let remove = move |spans: SpanColumns| {
+            let ids = spans.traces.id.iter().copied();
+            Ok(RewrittenSpans {
+                changed_traces: ids.filter(|id| gone.contains(id)).collect(),
+                spans: without_traces(&spans, &gone),
+            })
         };
-        self.process_quarantined_files(take_out).await.map(drop)
+        self.rewrite_quarantined(remove, false, ledger).await
     }
 
     /// Returns the IDs of the traces that `selector` matches, evaluating split traces as a whole. Quarantines damaged blocks.
@@ -472,7 +467,7 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         progress: &ProgressCounter,
     ) -> Result<BTreeSet<TraceId>, JobError> {
         let (parts, only) = (&self.worker.parts, self.only);
-        let quarantined = self.process_quarantined_files(|_, spans| Ok(spans)).await?;
+        let quarantined = self.read_all_quarantined().await?;
         loop {
             let stored = self.list_including_expired().await?;
             let mut targets = stored.metas.clone();
@@ -567,23 +562,6 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         }
         Ok(held)
     }
-
-    /// Returns the IDs in `traces` that exist in the tenant's active blocks, expired blocks or quarantine files.
-    async fn find_existing_traces(
-        &self,
-        traces: &Arc<BTreeSet<TraceId>>,
-    ) -> Result<BTreeSet<TraceId>, JobError> {
-        let requested = Arc::clone(traces);
-        let find = move |_: &QuarantineFile, mut columns: SpanColumns| {
-            columns.traces.id.retain(|trace| requested.contains(trace));
-            Ok(columns.traces.id)
-        };
-        let set_aside = self.process_quarantined_files(find).await?;
-        let mut present: BTreeSet<TraceId> = set_aside.into_iter().flatten().collect();
-        let holders = self.blocks_containing(traces).await?;
-        present.extend(holders.into_iter().flat_map(|it| it.traces));
-        Ok(present)
-    }
 }
 
 /// Returns the block to which a redaction is limited, or `None` if it applies to all blocks.
@@ -622,6 +600,53 @@ mod tests {
     use crate::RewriteOptions;
     use crate::fixture::{Fixture, control};
 
+    pub(super) const FIRST_ATTEMPT: Attempt<'static> = Attempt {
+        job: "job",
+        number: 1,
+    };
+
+    /// Runs a job that fails because of a damaged block, deletes that block, and returns the result of a retry.
+    pub(super) async fn result_of_retry(
+        fixture: &Fixture,
+        job: &log::RedactionJob,
+    ) -> log::JobResult {
+        let (store, tenant) = (fixture.parts.catalogue.store(), &fixture.tenant);
+        let worker = CompactionWorker::new(fixture.parts.clone(), control());
+        let progress = ProgressCounter::default();
+        let run = || Box::pin(worker.run_redaction(tenant, job, FIRST_ATTEMPT, &progress));
+
+        fixture.add_damaged_block(Duration::ZERO).await;
+        run().await.unwrap_err();
+        let blocks = fixture.blocks().await;
+        assert!(blocks.metas.iter().all(|it| it.block != fixture.block));
+
+        let damaged = blocks.unreadable[0].block;
+        let catalogue = &fixture.parts.catalogue;
+        store.delete_block(tenant, damaged).await.unwrap();
+        Box::pin(catalogue.reactivate_repaired_blocks(tenant))
+            .await
+            .unwrap();
+        let result = run().await.unwrap();
+
+        let parts = store.list_ledger_parts(tenant, object_id("job", job)).await;
+        assert_eq!(parts.unwrap().len(), 0);
+        result
+    }
+
+    #[tokio::test]
+    async fn a_retry_counts_the_traces_that_an_earlier_attempt_has_deleted() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let job = log::RedactionJob {
+            trace_ids: vec![vec![1; 16], vec![2; 16]],
+            ..log::RedactionJob::default()
+        };
+
+        let result = Box::pin(result_of_retry(&fixture, &job)).await;
+
+        assert_eq!((result.traces, result.objects_deleted), (1, 1));
+        assert!(result.bytes_read > 0);
+    }
+
     #[tokio::test]
     async fn a_query_redacts_nothing_while_a_block_is_damaged() {
         let fixture = Fixture::new(Duration::ZERO).await;
@@ -632,7 +657,7 @@ mod tests {
         };
         let worker = CompactionWorker::new(fixture.parts.clone(), control());
         let progress = ProgressCounter::default();
-        let error = Box::pin(worker.run_redaction(&fixture.tenant, &job, 1, &progress))
+        let error = Box::pin(worker.run_redaction(&fixture.tenant, &job, FIRST_ATTEMPT, &progress))
             .await
             .unwrap_err();
         assert!(matches!(error, JobError::Permanent(it) if it.starts_with("1 traces were found")));

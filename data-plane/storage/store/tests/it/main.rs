@@ -8,6 +8,7 @@ mod expired;
 mod fixture;
 mod missing;
 mod poll;
+mod redactions;
 mod removals;
 mod shared;
 mod tempo;

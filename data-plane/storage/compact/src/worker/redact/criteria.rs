@@ -13,14 +13,17 @@ use takt_model::{CriteriaReference, TenantId, TimeRange, TraceId};
 use takt_store::Store;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::v1::{LeasedJob, RedactionCriteria};
+use uuid::Uuid;
 
-use crate::redaction_criteria::criteria_reference;
+use crate::redaction_criteria::redaction_object_id;
 use crate::select::TraceSelector;
 use crate::worker::{CompactionWorker, JobError};
 
 pub(super) struct Criteria<'a> {
     store: &'a Store,
     tenant: &'a TenantId,
+    /// The ID of the job's object in the store.
+    id: Uuid,
     /// `None` if the job itself has the criteria: trace IDs, or a query from an earlier release.
     reference: Option<CriteriaReference>,
     is_dry_run: bool,
@@ -31,20 +34,25 @@ impl<'a> Criteria<'a> {
     pub(super) async fn load(
         store: &'a Store,
         tenant: &'a TenantId,
+        id: Uuid,
         job: &log::RedactionJob,
     ) -> Result<Self, JobError> {
         let reference = CriteriaReference::parse(&job.query);
         let content = match reference {
             Some(reference) => read_object(store, tenant, reference).await?,
-            None => RedactionCriteria {
-                query: job.query.clone(),
-                trace_ids: job.trace_ids.clone(),
-                ..RedactionCriteria::default()
-            },
+            // Only an earlier attempt can have written an object.
+            None => decode_object(store, tenant, id)
+                .await?
+                .unwrap_or_else(|| RedactionCriteria {
+                    query: job.query.clone(),
+                    trace_ids: job.trace_ids.clone(),
+                    ..RedactionCriteria::default()
+                }),
         };
         Ok(Self {
             store,
             tenant,
+            id,
             reference,
             is_dry_run: job.dry_run,
             content,
@@ -82,12 +90,18 @@ impl<'a> Criteria<'a> {
         Ok(Some(Arc::new(selector)))
     }
 
+    /// Returns the job's rules as text, or `None` if the job deletes traces.
+    pub(super) fn rules(&self) -> Option<&str> {
+        let has_rules = self.reference.is_some_and(|it| it.has_rules);
+        has_rules.then_some(self.content.rules.as_str())
+    }
+
     /// Returns the rewriter for the job's rules, or `None` if the job deletes traces.
     pub(super) fn rewriter(&self, view: &ViewHandle) -> Result<Option<Arc<Rewriter>>, JobError> {
-        if !self.reference.is_some_and(|it| it.has_rules) {
+        let Some(rules) = self.rules() else {
             return Ok(None);
-        }
-        let rules = self.content.rules.parse();
+        };
+        let rules = rules.parse();
         let rules = rules.unwrap_or_else(|_| AttributeRules::unsupported());
         let secret = view.load().limits(self.tenant).hash_secret.clone();
 
@@ -122,14 +136,23 @@ impl<'a> Criteria<'a> {
     }
 
     async fn save(&self, content: RedactionCriteria) -> Result<(), JobError> {
-        if let Some(CriteriaReference { id, .. }) = self.reference {
-            let encoded = content.encode_to_vec().into();
-            self.store
-                .put_redaction_criteria(self.tenant, id, encoded)
-                .await?;
-        }
-        Ok(())
+        let encoded = content.encode_to_vec().into();
+        let stored = self
+            .store
+            .put_redaction_criteria(self.tenant, self.id, encoded);
+        Ok(stored.await?)
     }
+}
+
+/// Returns `None` if the object is missing or cannot be decoded.
+async fn decode_object(
+    store: &Store,
+    tenant: &TenantId,
+    id: Uuid,
+) -> Result<Option<RedactionCriteria>, JobError> {
+    let object = store.read_redaction_criteria(tenant, id).await?;
+    let object = object.filter(|bytes| !bytes.is_empty());
+    Ok(object.and_then(|bytes| RedactionCriteria::decode(bytes).ok()))
 }
 
 async fn read_object(
@@ -137,8 +160,7 @@ async fn read_object(
     tenant: &TenantId,
     reference: CriteriaReference,
 ) -> Result<RedactionCriteria, JobError> {
-    let object = store.read_redaction_criteria(tenant, reference.id).await?;
-    let content = object.and_then(|bytes| RedactionCriteria::decode(bytes).ok());
+    let content = decode_object(store, tenant, reference.id).await?;
 
     // A truncated object can still be decoded.
     let is_complete = |content: &RedactionCriteria| match reference.has_rules {
@@ -156,12 +178,12 @@ async fn read_object(
 }
 
 impl<S: ControlChannel> CompactionWorker<S> {
-    /// Deletes what remains of a completed job's criteria, if it had any.
+    /// Deletes what remains of a completed job's objects, if it is a redaction.
     pub(in crate::worker) async fn delete_criteria(&self, job: &LeasedJob) {
         let store = self.parts.catalogue.store();
-        if let Some(reference) = criteria_reference(job.payload.as_ref())
+        if let Some(id) = redaction_object_id(&job.job, job.payload.as_ref())
             && let Ok(tenant) = TenantId::new(&job.tenant)
-            && let Err(error) = store.delete_redaction_criteria(&tenant, reference.id).await
+            && let Err(error) = store.delete_redaction_criteria(&tenant, id).await
         {
             tracing::warn!(job = job.job, %error, "cannot delete the object of a completed redaction; the compaction planner will delete it");
         }
@@ -172,11 +194,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
 mod tests {
     use std::time::Duration;
 
-    use uuid::Uuid;
-
     use super::*;
     use crate::fixture::{Fixture, control};
     use crate::worker::ProgressCounter;
+    use crate::worker::redact::tests::{FIRST_ATTEMPT, result_of_retry};
 
     /// Stores `criteria`, and returns a job that refers to them.
     async fn job_with(
@@ -198,7 +219,7 @@ mod tests {
     async fn run(fixture: &Fixture, job: &log::RedactionJob) -> Result<log::JobResult, JobError> {
         let worker = CompactionWorker::new(fixture.parts.clone(), control());
         let progress = ProgressCounter::default();
-        Box::pin(worker.run_redaction(&fixture.tenant, job, 1, &progress)).await
+        Box::pin(worker.run_redaction(&fixture.tenant, job, FIRST_ATTEMPT, &progress)).await
     }
 
     #[tokio::test]
@@ -216,9 +237,25 @@ mod tests {
         assert_eq!((result.traces, result.blocks.len()), (1, 1));
 
         let store = fixture.parts.catalogue.store();
-        let left = Criteria::load(store, &fixture.tenant, &job).await.unwrap();
+        let left = Criteria::load(store, &fixture.tenant, Uuid::nil(), &job)
+            .await
+            .unwrap();
         assert_eq!((left.query(), &*left.content.rules), ("", ""));
         assert_eq!(run(&fixture, &job).await.unwrap(), result);
+    }
+
+    #[tokio::test]
+    async fn a_retry_counts_the_traces_that_an_earlier_attempt_has_masked() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let criteria = RedactionCriteria {
+            rules: r#"[{"name": "names", "action": "mask", "pattern": "kept"}]"#.to_owned(),
+            ..RedactionCriteria::default()
+        };
+        let job = job_with(&fixture, true, &criteria).await;
+
+        let result = Box::pin(result_of_retry(&fixture, &job)).await;
+
+        assert_eq!((result.traces, result.blocks.len()), (1, 1));
     }
 
     #[tokio::test]

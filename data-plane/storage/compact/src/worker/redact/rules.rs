@@ -16,13 +16,11 @@ use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 use uuid::Uuid;
 
+use super::ledger::Ledger;
 use super::{MAX_ROUNDS, StoreRedaction, time_window};
 use crate::SpanFilterFn;
 use crate::rewrite::RewriteError;
 use crate::worker::{JobError, ProgressCounter};
-
-/// Maximum number of changed traces that are remembered, so that a split trace is counted once.
-const MAX_REMEMBERED_TRACES: usize = 1 << 20;
 
 /// The rules of a job, and the traces to which they apply.
 #[derive(Clone)]
@@ -51,20 +49,20 @@ impl SelectedRules {
 }
 
 /// One attempt of a redaction job that applies rules.
-pub(super) struct RuleRedaction {
+pub(super) struct RuleRedaction<'a> {
     rules: SelectedRules,
     is_dry_run: bool,
     began: UnixNano,
-    recently_changed: BTreeSet<TraceId>,
-    result: log::JobResult,
+    ledger: &'a mut Ledger,
 }
 
-impl RuleRedaction {
+impl<'a> RuleRedaction<'a> {
     pub(super) fn new(
         job: &log::RedactionJob,
         rewriter: &Arc<Rewriter>,
         traces: Option<Arc<BTreeSet<TraceId>>>,
         began: UnixNano,
+        ledger: &'a mut Ledger,
     ) -> Self {
         Self {
             rules: SelectedRules {
@@ -74,8 +72,7 @@ impl RuleRedaction {
             },
             is_dry_run: job.dry_run,
             began,
-            recently_changed: BTreeSet::new(),
-            result: log::JobResult::default(),
+            ledger,
         }
     }
 
@@ -83,13 +80,13 @@ impl RuleRedaction {
         mut self,
         stores: &[StoreRedaction<'_, S>],
         progress: &ProgressCounter,
-    ) -> Result<log::JobResult, JobError> {
+    ) -> Result<(), JobError> {
         let mut ended = Ok(());
         // Dropped traces come first. A concurrent restore then notices that their block has changed.
         for store in stores.iter().rev() {
             ended = ended.and(Box::pin(self.redact_store(store, progress)).await);
         }
-        ended.map(|()| self.result)
+        ended
     }
 
     async fn redact_store<S: ControlChannel>(
@@ -97,20 +94,21 @@ impl RuleRedaction {
         store: &StoreRedaction<'_, S>,
         progress: &ProgressCounter,
     ) -> Result<(), JobError> {
-        Box::pin(self.redact_blocks(store, progress)).await?;
-        self.redact_quarantined_files(store).await?;
-        match self.is_dry_run {
-            true => {
-                store
-                    .ensure_no_unreadable_blocks(&self.result, "found")
-                    .await
-            }
-            false => {
-                store
-                    .delete_remaining_copies(self.began, &mut self.result)
-                    .await
-            }
+        if !self.is_dry_run {
+            store.stop_restores().await?;
         }
+        Box::pin(self.redact_blocks(store, progress)).await?;
+
+        let rules = self.rules.clone();
+        let apply = move |spans| rules.apply(spans).map_err(io::Error::other);
+        Box::pin(store.rewrite_quarantined(apply, self.is_dry_run, self.ledger)).await?;
+        self.ledger.count_traces().await?;
+
+        if self.is_dry_run {
+            let found = self.ledger.result.traces;
+            return store.ensure_no_unreadable_blocks(found, "found").await;
+        }
+        store.delete_remaining_copies(self.began, self.ledger).await
     }
 
     /// Redacts the listed blocks in rounds. After a round in which no other job replaced one of them,
@@ -152,44 +150,45 @@ impl RuleRedaction {
         meta: Arc<BlockMeta>,
         is_expired: bool,
     ) -> Result<Option<Vec<BlockId>>, JobError> {
-        let has_changes = match Box::pin(self.count_changes(store, &meta)).await {
+        let changed = match Box::pin(self.find_changed_traces(store, &meta)).await {
             Err(JobError::Rewrite(RewriteError::Store(error))) => {
                 let parts = &store.worker.parts;
                 parts.remove_damaged_object(store.tenant, error).await?;
                 return Ok(None);
             }
-            counted => counted?,
+            found => found?,
         };
-        if !has_changes || self.is_dry_run {
+        self.ledger.record_traces(&changed).await?;
+        if changed.is_empty() || self.is_dry_run {
             return Ok(Some(vec![meta.block]));
         }
 
         store.catalogue().store().ensure_modifiable([&meta])?;
-        let earlier_blocks = self.result.blocks.len();
+        let earlier_blocks = self.ledger.result.blocks.len();
         let filter = self.filter();
         match store
-            .replace_block(meta, is_expired, filter, &mut self.result)
+            .replace_block(meta, is_expired, filter, self.ledger)
             .await
         {
             Err(RewriteError::Gone(_) | RewriteError::Unreadable(_)) => return Ok(None),
             replaced => replaced?,
         }
 
-        let written = self.result.blocks[earlier_blocks..].iter();
+        let written = self.ledger.result.blocks[earlier_blocks..].iter();
         let written = written.filter_map(|id| Uuid::from_slice(id).ok());
         Ok(Some(written.map(BlockId).collect()))
     }
 
-    /// Counts the traces of a block that the rules change. Returns whether there are any.
-    async fn count_changes<S: ControlChannel>(
+    /// Returns the traces of a block that the rules change.
+    async fn find_changed_traces<S: ControlChannel>(
         &mut self,
         store: &StoreRedaction<'_, S>,
         meta: &Arc<BlockMeta>,
-    ) -> Result<bool, JobError> {
+    ) -> Result<Vec<TraceId>, JobError> {
         let _turn = store.take_turn(std::slice::from_ref(meta)).await;
         let reader = store.catalogue().store().uncached();
         let mut groups = reader.stream_row_groups(meta).await?;
-        let mut has_changes = false;
+        let mut traces = Vec::new();
         while let Some(RowGroupSpans { spans, bytes, .. }) = groups.next().await? {
             let rules = self.rules.clone();
             let apply = move || rules.apply(spans).map(|it| it.changed_traces);
@@ -197,14 +196,13 @@ impl RuleRedaction {
                 JobError::Permanent(format!("cannot redact block `{}`: {error}", meta.block))
             })?;
 
-            has_changes |= !changed.is_empty();
-            self.result.bytes_read += bytes;
-            self.count(changed);
+            self.ledger.result.bytes_read += bytes;
+            traces.extend(changed);
         }
-        Ok(has_changes)
+        Ok(traces)
     }
 
-    /// Returns the filter for a block on which [`count_changes`](Self::count_changes) has succeeded.
+    /// Returns the filter for a block on which [`find_changed_traces`](Self::find_changed_traces) has succeeded.
     fn filter(&self) -> SpanFilterFn {
         let rules = self.rules.clone();
         Arc::new(move |spans| {
@@ -213,31 +211,5 @@ impl RuleRedaction {
                 .expect("the rules have been applied to these spans before")
                 .spans
         })
-    }
-
-    async fn redact_quarantined_files<S: ControlChannel>(
-        &mut self,
-        store: &StoreRedaction<'_, S>,
-    ) -> Result<(), JobError> {
-        let rules = self.rules.clone();
-        let is_dry_run = self.is_dry_run;
-        let changed = store.process_quarantined_files(move |file, spans| {
-            let rewritten = rules.apply(spans).map_err(io::Error::other)?;
-            if !rewritten.changed_traces.is_empty() && !is_dry_run {
-                file.replace(&rewritten.spans)?;
-            }
-            Ok(rewritten.changed_traces)
-        });
-        self.count(changed.await?.concat());
-        Ok(())
-    }
-
-    fn count(&mut self, changed: Vec<TraceId>) {
-        if self.recently_changed.len() > MAX_REMEMBERED_TRACES {
-            self.recently_changed.clear();
-        }
-        for trace in changed {
-            self.result.traces += u64::from(self.recently_changed.insert(trace));
-        }
     }
 }
