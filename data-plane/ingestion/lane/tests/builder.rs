@@ -38,6 +38,11 @@ struct Refusing {
 
 trait Refuses: std::fmt::Debug + Send + Sync {
     fn refuses(&self, checkpoint: &Checkpoint) -> bool;
+
+    /// Returns whether another process has taken the log over, or `None` if no process can.
+    fn is_fenced(&self) -> Option<bool> {
+        None
+    }
 }
 
 #[derive(Debug, Default)]
@@ -60,8 +65,26 @@ impl Refuses for Ends {
     }
 }
 
+/// Simulates a log that another process takes over when the flag is set.
+#[derive(Debug, Default)]
+struct Takeover(AtomicBool);
+
+impl Refuses for Takeover {
+    fn refuses(&self, _: &Checkpoint) -> bool {
+        false
+    }
+
+    fn is_fenced(&self) -> Option<bool> {
+        Some(self.0.load(Ordering::SeqCst))
+    }
+}
+
 #[async_trait]
 impl Log for Refusing {
+    fn may_have_stale_owner(&self) -> bool {
+        self.refuses.is_fenced().is_some()
+    }
+
     fn id(&self) -> LogId {
         self.log.id()
     }
@@ -75,6 +98,9 @@ impl Log for Refusing {
     }
 
     async fn write_checkpoints(&self, notes: Vec<Checkpoint>) -> Result<(), AppendError> {
+        if self.refuses.is_fenced() == Some(true) {
+            return Err(AppendError::Fenced);
+        }
         if notes.iter().any(|note| self.refuses.refuses(note)) {
             return Err(AppendError::Full);
         }
@@ -275,6 +301,25 @@ async fn a_tenant_whose_blocks_are_refused_holds_up_no_other() {
     fs::remove_file(file).unwrap();
     run.stored(&refused, 1).await;
     run.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_owner_does_not_repeat_the_upload_of_a_block() {
+    let dir = tempfile::tempdir().unwrap();
+    let takeover = Arc::new(Takeover::default());
+    let run = Run::refusing(dir.path(), Arc::<Takeover>::clone(&takeover), false).await;
+    let tenant = TenantId::for_single_tenant_mode();
+    run.objects.set_unavailable(true);
+    run.append(&tenant, 1).await;
+    run.stays_live(&tenant).await;
+
+    // The next owner may have stored the span, and a redaction may have deleted it.
+    takeover.0.store(true, Ordering::SeqCst);
+    run.objects.set_unavailable(false);
+    let catalogue = run.catalogue.clone();
+    run.stop().await;
+
+    assert!(catalogue.refresh(&tenant).await.unwrap().metas.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
