@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
-use takt_compact::{DecisionCounts, RedactionCriteria};
+use takt_compact::{DecisionCounts, QuarantinedSpans, RedactionCriteria};
 use takt_follower::{Role, ViewHandle};
 use takt_lifecycle::{Holders, LocalHolders, LocalRequest, PeerHolders, async_trait, inventory};
 
@@ -43,7 +43,11 @@ impl ServerBuilder<'_> {
 /// Returns the registry for the maintenance jobs.
 pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Holders {
     let store = storage.catalogue.store();
-    Holders::new(storage.holders.clone())
+    let quarantined = QuarantinedSpans {
+        kept: store.clone(),
+        dropped: storage.dropped.store().clone(),
+    };
+    let holders = Holders::new(storage.holders.clone())
         .with_peers(storage.other_processes())
         .with_shared(&inventory::VOLUME, records.volume)
         .with_shared(&inventory::INCIDENTS, records.incidents)
@@ -53,6 +57,12 @@ pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Hold
             &inventory::REDACTION_CRITERIA,
             RedactionCriteria(store.clone()),
         )
+        .with_shared(&inventory::QUARANTINE, quarantined);
+
+    match storage.leftovers.damaged_objects(storage.view.clone()) {
+        Some(damaged) => holders.with_shared(&inventory::JOURNALS, damaged),
+        None => holders,
+    }
 }
 
 /// Responds with the reason why data may remain, if there is one.

@@ -8,6 +8,7 @@ use takt_distributor::Distributor;
 use takt_follower::ReplicaSelector;
 use takt_journal::LocalJournals;
 use takt_lane::JournalTopics;
+use takt_lifecycle::inventory;
 use takt_meter::Meter;
 use takt_placement::{GrpcControlClient, Placement};
 
@@ -86,12 +87,14 @@ impl ServerBuilder<'_> {
                 self.start_kafka_placement(kafka, cluster, it.bucket, start)?
             }
         };
+        let leftovers = self.start_leftover_tracking()?;
+        holders.register(&inventory::JOURNALS, leftovers.damaged_files(view.clone()));
         let storage = SpanStorage {
             view,
             placement,
             catalogue: self.stores.kept.clone(),
             dropped: self.stores.dropped.clone(),
-            leftovers: self.start_leftover_tracking()?,
+            leftovers,
             generators,
             holders,
         };

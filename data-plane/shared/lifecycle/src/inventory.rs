@@ -64,6 +64,8 @@ pub const QUARANTINE: Owner = Owner {
     name: "quarantined spans",
     content: Content::Derived,
     paths: &[
+        (Store, "*/takt/quarantine"),
+        (Store, "@dropped/*/takt/quarantine"),
         (DataDir, "journal/set-aside"),
         (DataDir, "journal/set-aside-dropped"),
     ],
@@ -118,7 +120,7 @@ pub const GENERATOR: Owner = Owner {
 
 pub const SAMPLER: Owner = Owner {
     name: "statistics of sampling policies",
-    content: Content::Derived,
+    content: Content::Bookkeeping,
     paths: &[
         (Cluster, "logs/*/decisions"),
         (Cluster, "kafka/logs/*/decisions"),
@@ -198,9 +200,10 @@ pub const COORDINATION: Owner = Owner {
 };
 
 pub const OWNERS: &[Owner] = &[
+    // The first match counts, and the directories of the blocks contain the quarantine.
+    QUARANTINE,
     BLOCKS,
     JOURNALS,
-    QUARANTINE,
     VOLUME,
     INCIDENTS,
     QUERY_LOG,

@@ -162,7 +162,6 @@ mod tests {
         let fixture = Fixture::new(Duration::ZERO).await;
         let dropped = DroppedTraceStore {
             catalogue: fixture.parts.catalogue.clone(),
-            quarantine: fixture.parts.quarantine.clone(),
         };
         fixture.clock.advance(YEAR);
         let cleaned = dropped.clean_up_tenant(&fixture.tenant, &fixture.parts);
