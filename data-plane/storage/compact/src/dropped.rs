@@ -1,4 +1,5 @@
-//! Retention for the traces that sampling dropped. Their blocks last `sampling.dropped_retention`.
+//! Retention for the traces that sampling dropped. Their blocks last `sampling.dropped_retention`,
+//! or `compaction.block_retention` if that is shorter.
 //!
 //! The periodic verification skips the blocks and partitions of dropped traces.
 
@@ -6,9 +7,11 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream};
 use takt_follower::TenantState;
-use takt_model::{BlockId, TenantId, UnixNano};
+use takt_lifecycle::Sweep;
+use takt_model::{BlockId, Limits, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, Catalogue, TenantBlocks};
+use tokio::time::{Instant, sleep};
 
 use crate::CompactorContext;
 use crate::index::{IndexStep, plan_partition_removal, remove_partitions};
@@ -26,6 +29,13 @@ pub struct DroppedTraceStore {
     pub catalogue: Catalogue,
 }
 
+fn retention_of(limits: &Limits) -> Duration {
+    match limits.block_retention.is_zero() {
+        true => limits.dropped_retention,
+        false => limits.dropped_retention.min(limits.block_retention),
+    }
+}
+
 impl CompactorContext {
     /// Returns a context that works on the store of dropped traces, or `None` if dropped traces are not stored.
     pub(crate) fn for_dropped_traces(&self) -> Option<Self> {
@@ -40,7 +50,7 @@ impl CompactorContext {
     /// are merged only to keep a large tenant's catalogue short.
     pub(crate) fn dropped_trace_merge_policy(&self, tenant: &TenantId) -> MergePolicy {
         let kept = self.merge_policy(tenant);
-        let max_window = self.view.load().limits(tenant).dropped_retention / WINDOWS_PER_RETENTION;
+        let max_window = retention_of(self.view.load().limits(tenant)) / WINDOWS_PER_RETENTION;
         let window = kept.window.map(|window| window.min(max_window));
         MergePolicy {
             window: window.filter(|window| !window.is_zero()),
@@ -54,11 +64,15 @@ impl CompactorContext {
 impl DroppedTraceStore {
     /// Periodically deletes the expired blocks of dropped traces. A failed deletion is logged and retried in the next cycle.
     pub(crate) async fn run_retention(self, parts: CompactorContext) {
+        let mut swept_at = Instant::now();
         loop {
-            tokio::time::sleep(SWEEP_EVERY).await;
-            if self.catalogue.store().ensure_may_delete_blocks().is_err() {
+            sleep(parts.settings.busy_interval.min(SWEEP_EVERY)).await;
+            let is_due =
+                swept_at.elapsed() >= SWEEP_EVERY || Sweep::has_short_retention(&parts.view.load());
+            if !is_due || self.catalogue.store().ensure_may_delete_blocks().is_err() {
                 continue;
             }
+            swept_at = Instant::now();
             if let Err(error) = self.clean_up_own_tenants(&parts).await {
                 tracing::warn!(%error, "cannot list the tenants that have dropped traces; retrying");
             }
@@ -120,7 +134,7 @@ impl DroppedTraceStore {
         blocks: &TenantBlocks,
         parts: &CompactorContext,
     ) -> Result<bool, takt_store::Error> {
-        let keep = parts.view.load().limits(tenant).dropped_retention;
+        let keep = retention_of(parts.view.load().limits(tenant));
         let now = parts.clock.now();
         let gaps = parts.clock_gaps(now).await?;
         let is_over = |from: UnixNano| from.plus(keep) <= gaps.subtract(from, now);
@@ -156,6 +170,25 @@ impl DroppedTraceStore {
 mod tests {
     use super::*;
     use crate::fixture::{Fixture, YEAR};
+
+    #[tokio::test]
+    async fn dropped_traces_do_not_outlive_the_retention_of_kept_ones() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let dropped = DroppedTraceStore {
+            catalogue: fixture.parts.catalogue.clone(),
+        };
+        fixture.clock.advance(Duration::from_mins(5));
+
+        for (minutes, remaining) in [(0, 1), (1, 0)] {
+            let mut view = takt_follower::View::default();
+            std::sync::Arc::make_mut(&mut view.defaults).block_retention =
+                Duration::from_mins(minutes);
+            fixture.parts.view.publish(view);
+            let cleaned = dropped.clean_up_tenant(&fixture.tenant, &fixture.parts);
+            Box::pin(cleaned).await.unwrap();
+            assert_eq!(fixture.blocks().await.metas.len(), remaining);
+        }
+    }
 
     #[tokio::test]
     async fn a_clock_that_is_ahead_deletes_no_dropped_traces() {
