@@ -1,6 +1,7 @@
 //! Connects the holders of derived data in all processes of a cluster (ADR 153). Each component
 //! registers its own holder where it starts.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -8,7 +9,12 @@ use axum::routing::post;
 use axum::{Json, Router};
 use takt_compact::{DecisionCounts, QuarantinedSpans, RedactionCriteria};
 use takt_follower::{Role, ViewHandle};
-use takt_lifecycle::{Holders, LocalHolders, LocalRequest, PeerHolders, async_trait, inventory};
+use takt_lifecycle::{
+    Erasure, Holder, HolderError, Holders, LocalHolders, LocalRequest, PeerHolders, Retention,
+    async_trait, inventory,
+};
+use takt_model::TenantId;
+use takt_store::Catalogue;
 
 use super::peer_http::{OtherProcesses, Responses};
 use super::records::TenantRecords;
@@ -27,7 +33,10 @@ const ROLES: &[Role] = &[
 impl ServerBuilder<'_> {
     pub(super) fn create_local_holders(&self, view: &ViewHandle) -> LocalHolders {
         let file = self.settings.journal.dir.join("generations.json");
-        LocalHolders::new(self.stores.kept.store(), view.clone(), Some(file))
+        let kept = &self.stores.kept;
+        let holders = LocalHolders::new(kept.store(), view.clone(), Some(file));
+        holders.register(&inventory::BLOCKS, BlockList(kept.clone()));
+        holders
     }
 
     /// Starts to apply the redactions that this process misses, and returns the route through which
@@ -62,6 +71,30 @@ pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Hold
     match storage.leftovers.damaged_objects(storage.view.clone()) {
         Some(damaged) => holders.with_shared(&inventory::JOURNALS, damaged),
         None => holders,
+    }
+}
+
+/// This process's list of blocks. With an old list, cached results would give the other holders
+/// the redacted data again, so it is the first of them.
+#[derive(Debug)]
+struct BlockList(Catalogue);
+
+#[async_trait]
+impl Holder for BlockList {
+    async fn expire(&self, _: &Retention) -> Result<(), HolderError> {
+        Ok(())
+    }
+
+    async fn erase(&self, tenant: &TenantId, erasure: &Arc<Erasure>) -> Result<(), HolderError> {
+        // After a redaction has finished, queries reload the list by themselves.
+        if !erasure.is_everything() {
+            Box::pin(self.0.refresh(tenant)).await?;
+        }
+        Ok(())
+    }
+
+    async fn purge(&self, _: &TenantId) -> Result<(), HolderError> {
+        Ok(())
     }
 }
 

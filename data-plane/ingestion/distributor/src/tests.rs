@@ -652,6 +652,13 @@ async fn values_over_256_kib_are_accepted_with_a_warning_and_counted_by_key() {
     );
     let series = "takt_distributor_truncated_attributes_total{key=\"gen_ai.prompt\",tenant=\"single-tenant\"} 1";
     assert!(world.metrics().contains(series), "{}", world.metrics());
+
+    let (metrics, tenant) = (
+        &world.distributor.metrics,
+        TenantId::for_single_tenant_mode(),
+    );
+    metrics.remove_truncated_keys(&tenant, |key| key.contains("prompt"));
+    assert!(!world.metrics().contains("gen_ai.prompt"));
 }
 
 #[tokio::test]

@@ -40,7 +40,21 @@ pub struct Owner {
 pub const BLOCKS: Owner = Owner {
     name: "blocks",
     content: Content::Spans,
-    paths: &[(Store, "*/*"), (Store, "@dropped/*/*")],
+    paths: &[
+        (Store, "*/*/bloom-*"),
+        (Store, "*/*/data.parquet"),
+        (Store, "*/*/index"),
+        (Store, "*/*/meta.json"),
+        (Store, "*/*/meta.compacted.json"),
+        (Store, "*/*/missing"),
+        (Store, "*/*/nocompact.flg"),
+        (Store, "*/*/unfinished"),
+        (Store, "*/index.json.gz"),
+        (Store, "*/index.pb.zst"),
+        (Store, "*/takt/changes"),
+        (Store, "*/takt/partitions"),
+        (Store, "*/takt/restores"),
+    ],
 };
 
 pub const JOURNALS: Owner = Owner {
@@ -65,7 +79,6 @@ pub const QUARANTINE: Owner = Owner {
     content: Content::Derived,
     paths: &[
         (Store, "*/takt/quarantine"),
-        (Store, "@dropped/*/takt/quarantine"),
         (DataDir, "journal/set-aside"),
         (DataDir, "journal/set-aside-dropped"),
     ],
@@ -167,10 +180,11 @@ pub const CONTROL_PLANE: Owner = Owner {
         (Store, "@position.json"),
         (Store, "@stale-log.json"),
         (Store, "@problems"),
+        (Cluster, "@problems"),
         (Cluster, "control"),
-        (DataDir, "control/admin.token"),
-        (DataDir, "control/control.redb"),
-        (DataDir, "control/generation"),
+        (DataDir, "control/admin.*"),
+        (DataDir, "control/control.*"),
+        (DataDir, "control/generation*"),
         (DataDir, "control/reserve"),
         (DataDir, "control/store.*"),
         (DataDir, "control/view/view.*"),
@@ -229,6 +243,9 @@ pub fn owner_of(root: Root, path: &str) -> Option<&'static Owner> {
     {
         return owner_of(Store, object);
     }
+    // The dropped traces have the same layout as the kept ones.
+    let of_dropped = path.strip_prefix("@dropped/");
+    let path = of_dropped.filter(|it| !it.starts_with('@')).unwrap_or(path);
 
     OWNERS.iter().find(|owner| {
         let mut patterns = owner.paths.iter();

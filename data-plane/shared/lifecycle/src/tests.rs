@@ -213,6 +213,7 @@ async fn retention_reaches_other_processes_unless_the_clock_is_unconfirmed() {
 fn a_new_prefix_or_file_has_no_owner() {
     let known = [
         (Root::Store, "shop/takt/index", "blocks"),
+        (Root::Store, "@dropped/shop/7/data.parquet", "blocks"),
         (Root::DataDir, "blocks/@volume/shop/1-2", "volume profiles"),
         (Root::DataDir, "journal/ruler.json", "alerts"),
         (Root::Cluster, "logs/a.1.0/series/7", "generated metrics"),
@@ -223,6 +224,7 @@ fn a_new_prefix_or_file_has_no_owner() {
 
     let unknown = [
         (Root::Store, "@notes/shop/1"),
+        (Root::Store, "shop/takt/notes/1"),
         (Root::Store, "@volumes/shop/1"),
         (Root::DataDir, "journal/notes.json"),
         (Root::Cluster, "logs/a.1.0/notes/7"),

@@ -40,10 +40,13 @@ impl QueuedSamples {
     }
 
     async fn remove(&self, tenant: &TenantId) -> Result<(), HolderError> {
-        let end = self.log.roll().await?;
-        self.log.erase(tenant, end).await?;
-        self.oldest.lock().remove(tenant);
-        Ok(())
+        // Forget the time first, because new samples can arrive meanwhile.
+        let oldest = self.oldest.lock().remove(tenant);
+        let erased = async { self.log.erase(tenant, self.log.roll().await?).await }.await;
+        if let (Err(_), Some(time)) = (&erased, oldest) {
+            self.oldest.lock().insert(tenant.clone(), time);
+        }
+        Ok(erased?)
     }
 }
 
