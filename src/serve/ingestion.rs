@@ -8,6 +8,7 @@ use takt_distributor::Distributor;
 use takt_follower::ReplicaSelector;
 use takt_journal::LocalJournals;
 use takt_lane::JournalTopics;
+use takt_lifecycle::inventory;
 use takt_meter::Meter;
 use takt_placement::{GrpcControlClient, Placement};
 
@@ -60,7 +61,8 @@ impl ServerBuilder<'_> {
         };
         self.pause_ingestion_until_synced(&control.following).await;
         let view = control.following.view().clone();
-        let generators = self.start_generators(&view).await?;
+        let holders = self.create_local_holders(&view);
+        let generators = self.start_generators(&view, &holders).await?;
         let parts = takt_lane::LaneDeps {
             kept: self.stores.kept.clone(),
             dropped: self.stores.dropped.clone(),
@@ -85,13 +87,16 @@ impl ServerBuilder<'_> {
                 self.start_kafka_placement(kafka, cluster, it.bucket, start)?
             }
         };
+        let leftovers = self.start_leftover_tracking()?;
+        holders.register(&inventory::JOURNALS, leftovers.damaged_files(view.clone()));
         let storage = SpanStorage {
             view,
             placement,
             catalogue: self.stores.kept.clone(),
             dropped: self.stores.dropped.clone(),
-            leftovers: self.start_leftover_tracking()?,
+            leftovers,
             generators,
+            holders,
         };
         Ok((control, storage))
     }

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use takt_follower::ReplicaSelector;
-use takt_lane::quarantine::QuarantineDir;
 use takt_query::Executor;
 use takt_sampling_ops::DroppedTraceRestorer;
 
-use super::incidents::IncidentEraser;
 use super::records::TenantRecords;
-use super::{ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, wiring};
+use super::{
+    ControlPlaneHandles, ControlPlaneTransport, ServerBuilder, SpanStorage, holders, wiring,
+};
 use crate::config::ProcessRole;
 
 impl ServerBuilder<'_> {
@@ -42,21 +42,16 @@ impl ServerBuilder<'_> {
     ) -> Option<takt_compact::PlannerProgress> {
         let tasks = &self.stages.pipeline.build;
         let settings = self.settings.compaction?;
-        let lanes = wiring::ingestion_lane_settings(self.settings);
         let parts = takt_compact::CompactorContext {
             settings,
             catalogue: storage.catalogue.clone(),
             view: storage.view.clone(),
             placement: storage.placement.clone(),
-            quarantine: QuarantineDir::new(lanes.kept.builder.quarantine_dir),
             leftovers: storage.leftovers.clone(),
             dropped: Some(takt_compact::DroppedTraceStore {
                 catalogue: storage.dropped.clone(),
-                quarantine: QuarantineDir::new(lanes.dropped.builder.quarantine_dir),
             }),
-            query_log: Some(records.query_log),
-            volume: Some(records.volume),
-            incidents: Some(Arc::new(IncidentEraser(records.incidents))),
+            holders: holders::all_holders(storage, records.clone()),
             clock: Arc::clone(&self.clock),
             metrics: takt_compact::Metrics::register(&mut self.registry),
             problems: self.problems.clone(),
@@ -65,6 +60,9 @@ impl ServerBuilder<'_> {
         let is_scheduler = self.settings.target.has(ProcessRole::BackendScheduler);
         let planner = is_scheduler
             .then(|| takt_compact::spawn_planner(parts.clone(), control.clone(), tasks));
+        if is_scheduler {
+            tasks.spawn_until_stopped("query_log_sorter", records.query_log.run_sorter());
+        }
         if self.settings.target.has(ProcessRole::BackendWorker) {
             takt_compact::spawn_worker(parts, control, tasks);
         }

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 use tonic::Code;
 
 use super::cluster::{complete_count, finds};
-use super::{AT_ONCE, FREQUENT_JOBS, directory, start};
+use super::{AT_ONCE, FREQUENT_JOBS, LIVE, directory, start};
 
 pub(super) const TENANT: &str = "single-tenant";
 
@@ -105,7 +105,8 @@ fn file_contains(file: &[u8], text: &[u8]) -> bool {
     contains(file) || frames.any(|frame| contains(&frame))
 }
 
-/// Writes a quarantine file, as Takt does for a block that it cannot encode, and returns its path.
+/// Writes a quarantine file, as release 0.3.0 does for a block that it cannot encode, and returns its
+/// path. The next redaction moves it to the store.
 pub(super) fn write_quarantine_file(server: &Server, request: &[u8]) -> PathBuf {
     let dir = server.data_path("journal/set-aside");
     fs::create_dir_all(&dir).expect("the directory is created");
@@ -143,6 +144,19 @@ async fn submit_dry_run(
     let mut client = client.expect("the server listens");
     let response = client.submit_redaction(request).await?;
     Ok(response.into_inner().batch_id)
+}
+
+/// Submits a redaction that only counts the traces that match `query`, and returns the job's ID.
+async fn submit_count(server: &Server, query: &str) -> String {
+    let request = v1::RedactTracesRequest {
+        tenant: TENANT.to_owned(),
+        query: query.to_owned(),
+        count_only: true,
+        ..Default::default()
+    };
+    let response = server.admin().call(request).await;
+    let job = response.expect("the count is accepted").job;
+    job.expect("the response has the job").job
 }
 
 #[tokio::test]
@@ -231,33 +245,76 @@ async fn a_redaction_removes_a_trace_from_every_file_and_its_dry_run_only_counts
 
     let remaining = files_with(&data, secret);
     assert!(remaining.is_empty(), "{remaining:?}");
-    assert!(files_with(&data, b"order-number-1").contains(&quarantine_file));
+    let quarantine = server.data_path("blocks/single-tenant/takt/quarantine");
+    assert_eq!(files_with(&quarantine, b"order-number-1").len(), 1);
+    assert!(!quarantine_file.exists());
 }
 
 #[tokio::test]
-async fn a_damaged_journal_file_keeps_a_redaction_and_a_tenant_deletion_from_finishing() {
+async fn a_redaction_erases_its_tenant_from_the_journal_and_stores_no_other() {
+    let dir = directory();
+    let config = format!("{LIVE}{FREQUENT_JOBS}multitenancy: {{ enabled: true }}\n");
+    let mut server = start(&dir, &config).await;
+    let data = dir.path().join("data");
+    for (tenant, order) in [("other", 1), (TENANT, 0), ("other", 2)] {
+        let mut sender = server.sender().await.unwrap().with_tenant(tenant);
+        sender.send(orders(order..order + 1).into()).await.unwrap();
+    }
+
+    let count = submit_count(&server, "{ true }").await;
+    let count = jobs::wait_until_done(&server, &count).await;
+    assert_eq!(count.result.unwrap().traces, 1);
+    jobs::redact(&server, "{ true }").await;
+
+    assert_eq!(files_with(&data, b"order-number-0"), [] as [PathBuf; 0]);
+    assert!(!server.data_path("blocks/other").exists());
+
+    // The journal still has the other tenant's spans, which a clean stop stores.
+    server.kill().unwrap();
+    server.run().await.unwrap();
+    server.stop().await.unwrap();
+    assert_eq!(block_totals(&server).spans, 4);
+}
+
+#[tokio::test]
+async fn a_redaction_retention_and_a_tenant_deletion_each_delete_damaged_journal_files() {
     let dir = directory();
     let server = start_with_jobs(&dir).await;
     server.admin().create_tenant(TENANT).await.unwrap();
     server.send(orders(0..2)).await.unwrap();
     server.settle().await.unwrap();
-    let name = "spans/00000000000000000007.damaged";
-    let damaged = server.data_path("journal").join(name);
+    let damaged = server.data_path("journal/spans/00000000000000000007.damaged");
+    let without_spans = server.data_path("journal/usage.damaged");
     fs::write(&damaged, "spans").unwrap();
-    fs::write(server.data_path("journal/usage.damaged"), "no spans").unwrap();
+    fs::write(&without_spans, "no spans").unwrap();
 
-    jobs::submit_redaction(&server, "{ true }").await;
-    jobs::wait_for_failure(&server, "redaction", name).await;
-    assert_eq!(complete_count(&server, "").await, 4);
+    let count = submit_count(&server, "{ true }").await;
+    jobs::wait_until_done(&server, &count).await;
+    assert!(damaged.exists());
+    jobs::redact(&server, "{ true }").await;
+    assert!(!damaged.exists());
 
+    fs::write(&damaged, "spans").unwrap();
+    let set_retention = async |period: &str| {
+        let overrides = [("compaction.block_retention", period)];
+        let admin = server.admin();
+        admin.set_overrides(TENANT, &overrides).await.unwrap();
+    };
+    set_retention("1s").await;
+    let expired = eventually(TIMEOUT, || async {
+        ensure!(!damaged.exists(), "the file is still there");
+        Ok(())
+    });
+    expired.await.unwrap();
+    set_retention("14d").await;
+    server.settle().await.unwrap();
+
+    fs::write(&damaged, "spans").unwrap();
     jobs::delete_tenant(&server).await;
-    let purge = jobs::wait_for_failure(&server, "tenant_purge", name).await;
-    assert_eq!(block_totals(&server).blocks, 0);
-    assert_eq!(jobs::tenant_state(&server).await, v1::TenantState::Deleting);
-
-    fs::remove_file(damaged).unwrap();
-    jobs::retry(&server, &purge.job).await;
-    jobs::wait_until_done(&server, &purge.job).await;
+    server.settle_for(Work::Jobs).await.unwrap();
+    assert_eq!(jobs::tenant_state(&server).await, v1::TenantState::Deleted);
+    assert!(!damaged.exists());
+    assert!(without_spans.exists());
 }
 
 #[tokio::test]

@@ -17,6 +17,7 @@ use crate::{QueryLogEntry, ReadOutcome};
 
 const TRACE_ID: ValueSubject<'static> = ValueSubject::Field("trace:id");
 const SPAN_NAME: ValueSubject<'static> = ValueSubject::Field("span:name");
+const STATUS_MESSAGE: ValueSubject<'static> = ValueSubject::Field("span:statusMessage");
 const SERVICE_NAME: ValueSubject<'static> = ValueSubject::Attribute("service.name");
 
 /// Replaces an error message. A message can quote a part of a value, which no rule would match.
@@ -73,6 +74,30 @@ fn mask_entry(entry: &mut QueryLogEntry, mask: &impl ValueMask) -> bool {
         has_changed |= mask_text(&mut entry.message, mask);
     }
     has_changed
+}
+
+/// Masks all texts that come from the caller, except times and limits. Returns whether the entry
+/// has changed.
+fn mask_whole_entry(entry: &mut QueryLogEntry) -> bool {
+    let masked = || Some(MASKED_VALUE.to_owned());
+    let request = &mut entry.request;
+    let mut has_changed = replace(&mut request.query, masked());
+    for (name, value) in &mut request.parameters {
+        if !is_time_or_limit(name, value) {
+            has_changed |= replace(name, masked()) | replace(value, masked());
+        }
+    }
+    entry.is_masked |= has_changed;
+
+    if entry.outcome != ReadOutcome::Cancelled {
+        has_changed |= replace(&mut entry.message, Some(HIDDEN_MESSAGE.to_owned()));
+    }
+    has_changed
+}
+
+fn is_time_or_limit(name: &str, value: &str) -> bool {
+    let is_numeric = |it: char| it.is_ascii_digit() || ".:+-TZnusmhdw".contains(it);
+    NUMERIC_PARAMETERS.contains(&name) && value.chars().all(is_numeric)
 }
 
 /// Sets `text` to the replacement, if there is one. Returns whether it has changed.
@@ -228,7 +253,7 @@ fn subject_of(field: &Field) -> ValueSubject<'_> {
         FieldKind::Intrinsic(intrinsic) => match intrinsic {
             Intrinsic::AnyAttribute => ValueSubject::AnyAttribute,
             Intrinsic::Name | Intrinsic::TraceRootName => SPAN_NAME,
-            Intrinsic::StatusMessage => ValueSubject::Field("span:statusMessage"),
+            Intrinsic::StatusMessage => STATUS_MESSAGE,
             Intrinsic::TraceRootService => SERVICE_NAME,
             Intrinsic::LinkTraceId => TRACE_ID,
             other => ValueSubject::Field(other.name()),
@@ -240,8 +265,7 @@ fn mask_parameter(name: &str, value: &mut String, mask: &impl ValueMask) -> bool
     if QUERY_PARAMETERS.contains(&name) {
         return mask_query(value, mask);
     }
-    let is_numeric = |it: char| it.is_ascii_digit() || ".:+-TZnusmhdw".contains(it);
-    if NUMERIC_PARAMETERS.contains(&name) && value.chars().all(is_numeric) {
+    if is_time_or_limit(name, value) {
         return false;
     }
 

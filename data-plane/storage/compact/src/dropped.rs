@@ -1,5 +1,5 @@
-//! Retention for the traces that sampling dropped. Their blocks last `sampling.dropped_retention`.
-//! The same task deletes the samplers' expired counts of decisions, and compacts the volume profiles.
+//! Retention for the traces that sampling dropped. Their blocks last `sampling.dropped_retention`,
+//! or `compaction.block_retention` if that is shorter.
 //!
 //! The periodic verification skips the blocks and partitions of dropped traces.
 
@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream};
 use takt_follower::TenantState;
-use takt_lane::quarantine::QuarantineDir;
-use takt_model::{BlockId, TenantId, UnixNano};
+use takt_lifecycle::Sweep;
+use takt_model::{BlockId, Limits, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
-use takt_store::{BlockDisposal, Catalogue, TenantBlocks, decision_counts};
+use takt_store::{BlockDisposal, Catalogue, TenantBlocks};
+use tokio::time::{Instant, sleep};
 
 use crate::CompactorContext;
 use crate::index::{IndexStep, plan_partition_removal, remove_partitions};
@@ -19,8 +20,6 @@ use crate::planner::TENANTS_AT_ONCE;
 
 /// How often the blocks of dropped traces are checked for expiry.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
-/// How often the counts of decisions are checked for expiry, which takes one request per tenant.
-const SWEEP_COUNTS_EVERY: Duration = Duration::from_hours(1);
 /// A merged block expires with its newest span, so it covers at most this part of the retention.
 const WINDOWS_PER_RETENTION: u32 = 24;
 
@@ -28,19 +27,20 @@ const WINDOWS_PER_RETENTION: u32 = 24;
 #[derive(Debug, Clone)]
 pub struct DroppedTraceStore {
     pub catalogue: Catalogue,
-    pub quarantine: QuarantineDir,
+}
+
+fn retention_of(limits: &Limits) -> Duration {
+    match limits.block_retention.is_zero() {
+        true => limits.dropped_retention,
+        false => limits.dropped_retention.min(limits.block_retention),
+    }
 }
 
 impl CompactorContext {
     /// Returns a context that works on the store of dropped traces, or `None` if dropped traces are not stored.
     pub(crate) fn for_dropped_traces(&self) -> Option<Self> {
-        let DroppedTraceStore {
-            catalogue,
-            quarantine,
-        } = self.dropped.clone()?;
         Some(Self {
-            catalogue,
-            quarantine,
+            catalogue: self.dropped.as_ref()?.catalogue.clone(),
             dropped: None,
             ..self.clone()
         })
@@ -50,7 +50,7 @@ impl CompactorContext {
     /// are merged only to keep a large tenant's catalogue short.
     pub(crate) fn dropped_trace_merge_policy(&self, tenant: &TenantId) -> MergePolicy {
         let kept = self.merge_policy(tenant);
-        let max_window = self.view.load().limits(tenant).dropped_retention / WINDOWS_PER_RETENTION;
+        let max_window = retention_of(self.view.load().limits(tenant)) / WINDOWS_PER_RETENTION;
         let window = kept.window.map(|window| window.min(max_window));
         MergePolicy {
             window: window.filter(|window| !window.is_zero()),
@@ -59,55 +59,23 @@ impl CompactorContext {
             ..kept
         }
     }
-
-    /// Deletes the counts of sampling decisions that have expired or belong to a deleted tenant.
-    async fn delete_expired_counts(&self) -> Result<(), takt_store::Error> {
-        let store = self.catalogue.store();
-        let counts = store.with_sub_prefix(decision_counts::DIRECTORY);
-        for tenant in self.list_own_tenants(&counts).await? {
-            let state = self.view.load().tenants.get(&tenant).map(|it| it.state);
-            if state == Some(TenantState::Deleted) {
-                counts.delete_tenant(&tenant).await?;
-                continue;
-            }
-            let mut keys = store.list_decision_counts(&tenant).await?;
-            let now = self.clock.now();
-            keys.retain(|key| key.has_expired(now));
-            if keys.is_empty() {
-                continue;
-            }
-            let confirmed = self.now_unless_clock_skewed().await?;
-            if confirmed.is_none_or(|time| time < now) {
-                continue;
-            }
-            for key in keys {
-                store.delete_decision_counts(&tenant, key).await?;
-            }
-        }
-        Ok(())
-    }
 }
 
 impl DroppedTraceStore {
     /// Periodically deletes the expired blocks of dropped traces. A failed deletion is logged and retried in the next cycle.
     pub(crate) async fn run_retention(self, parts: CompactorContext) {
-        let mut counts_due = tokio::time::Instant::now();
+        let mut swept_at = Instant::now();
         loop {
-            tokio::time::sleep(SWEEP_EVERY).await;
-            if self.catalogue.store().ensure_may_delete_blocks().is_err() {
+            sleep(parts.settings.busy_interval.min(SWEEP_EVERY)).await;
+            let is_due =
+                swept_at.elapsed() >= SWEEP_EVERY || Sweep::has_short_retention(&parts.view.load());
+            if !is_due || self.catalogue.store().ensure_may_delete_blocks().is_err() {
                 continue;
             }
+            swept_at = Instant::now();
             if let Err(error) = self.clean_up_own_tenants(&parts).await {
                 tracing::warn!(%error, "cannot list the tenants that have dropped traces; retrying");
             }
-            if tokio::time::Instant::now() < counts_due {
-                continue;
-            }
-            counts_due = tokio::time::Instant::now() + SWEEP_COUNTS_EVERY;
-            if let Err(error) = Box::pin(parts.delete_expired_counts()).await {
-                tracing::warn!(%error, "cannot delete expired counts of sampling decisions; retrying");
-            }
-            Box::pin(parts.compact_volume_profiles()).await;
         }
     }
 
@@ -166,7 +134,7 @@ impl DroppedTraceStore {
         blocks: &TenantBlocks,
         parts: &CompactorContext,
     ) -> Result<bool, takt_store::Error> {
-        let keep = parts.view.load().limits(tenant).dropped_retention;
+        let keep = retention_of(parts.view.load().limits(tenant));
         let now = parts.clock.now();
         let gaps = parts.clock_gaps(now).await?;
         let is_over = |from: UnixNano| from.plus(keep) <= gaps.subtract(from, now);
@@ -204,20 +172,22 @@ mod tests {
     use crate::fixture::{Fixture, YEAR};
 
     #[tokio::test]
-    async fn only_expired_counts_of_decisions_are_deleted() {
+    async fn dropped_traces_do_not_outlive_the_retention_of_kept_ones() {
         let fixture = Fixture::new(Duration::ZERO).await;
-        let (parts, tenant) = (&fixture.parts, &fixture.tenant);
-        let (store, now) = (parts.catalogue.store(), parts.clock.now());
-        let [recent, expired] = [now, now.minus(YEAR)].map(|day| decision_counts::CountsKey {
-            day: day.as_secs(),
-            id: 1,
-        });
-        for key in [recent, expired] {
-            let put = store.put_decision_counts(tenant, key, "{}".into());
-            put.await.unwrap();
+        let dropped = DroppedTraceStore {
+            catalogue: fixture.parts.catalogue.clone(),
+        };
+        fixture.clock.advance(Duration::from_mins(5));
+
+        for (minutes, remaining) in [(0, 1), (1, 0)] {
+            let mut view = takt_follower::View::default();
+            std::sync::Arc::make_mut(&mut view.defaults).block_retention =
+                Duration::from_mins(minutes);
+            fixture.parts.view.publish(view);
+            let cleaned = dropped.clean_up_tenant(&fixture.tenant, &fixture.parts);
+            Box::pin(cleaned).await.unwrap();
+            assert_eq!(fixture.blocks().await.metas.len(), remaining);
         }
-        Box::pin(parts.delete_expired_counts()).await.unwrap();
-        assert_eq!(store.list_decision_counts(tenant).await.unwrap(), [recent]);
     }
 
     #[tokio::test]
@@ -225,7 +195,6 @@ mod tests {
         let fixture = Fixture::new(Duration::ZERO).await;
         let dropped = DroppedTraceStore {
             catalogue: fixture.parts.catalogue.clone(),
-            quarantine: fixture.parts.quarantine.clone(),
         };
         fixture.clock.advance(YEAR);
         let cleaned = dropped.clean_up_tenant(&fixture.tenant, &fixture.parts);

@@ -17,8 +17,8 @@ use takt_block::BlockMeta;
 use takt_follower::{ControlChannel, TenantState};
 use takt_kit::Tasks;
 use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
+use takt_placement::FlushScope;
 use takt_store::{BlockDisposal, TenantBlocks};
-use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::v1 as wire;
@@ -53,12 +53,9 @@ enum JobError {
     Control(Box<tonic::Status>),
 }
 
-impl From<takt_query_log_store::Error> for JobError {
-    fn from(error: takt_query_log_store::Error) -> Self {
-        match error {
-            takt_query_log_store::Error::Store(error) => error.into(),
-            other => Self::Retryable(other.to_string()),
-        }
+impl From<takt_lifecycle::Error> for JobError {
+    fn from(error: takt_lifecycle::Error) -> Self {
+        Self::Retryable(error.to_string())
     }
 }
 
@@ -269,12 +266,16 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Some(Kind::Retention(_)) => self.apply_retention(&tenant, progress).await,
             Some(Kind::Redaction(redaction)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
-                Box::pin(self.run_redaction(&tenant, &redaction, job.attempt, progress)).await
+                let attempt = redact::Attempt {
+                    job: &job.job,
+                    number: job.attempt,
+                };
+                Box::pin(self.run_redaction(&tenant, &redaction, attempt, progress)).await
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
                 // Flush first, because spans that await a sampling decision may still go to the store of dropped traces.
-                let copies = self.flush_recent_spans(&tenant).await?;
+                let copies = self.flush_recent_spans(&tenant, false).await?;
                 self.reservation.reserve_tenant(tenant.as_str()).await;
                 self.purge_tenant(&tenant, &copies).await
             }
@@ -289,6 +290,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     #[cfg(test)]
     pub(crate) async fn run_job_without_lease(&self, tenant: &TenantId, kind: Kind) {
         let job = wire::LeasedJob {
+            job: takt_kit::ids::random_uuid().to_string(),
             tenant: tenant.to_string(),
             payload: Some(log::JobPayload { kind: Some(kind) }),
             ..wire::LeasedJob::default()
@@ -315,11 +317,20 @@ impl<S: ControlChannel> CompactionWorker<S> {
         })
     }
 
-    /// Makes all processes flush their recent spans, both kept and dropped, to blocks. Fails if some spans remain unflushed.
+    /// Makes all processes flush the tenant's recent spans, both kept and dropped, to blocks. Unless `is_dry_run`, they also
+    /// erase them from the journals. Fails if some spans remain unflushed.
     ///
     /// Returns the copies of the tenant's spans that a flush does not reach.
-    async fn flush_recent_spans(&self, tenant: &TenantId) -> Result<RemainingCopies, JobError> {
-        let Some(flushed) = self.parts.placement.flush().await else {
+    async fn flush_recent_spans(
+        &self,
+        tenant: &TenantId,
+        is_dry_run: bool,
+    ) -> Result<RemainingCopies, JobError> {
+        let scope = match is_dry_run {
+            true => FlushScope::Store(tenant.clone()),
+            false => FlushScope::Erase(tenant.clone()),
+        };
+        let Some(flushed) = Box::pin(self.parts.placement.flush(&scope)).await else {
             return Err(JobError::Retryable(
                 "the job must wait until all recent spans are stored in blocks: some are not flushed to blocks yet, or a process that has recent spans is not responding".to_owned(),
             ));
@@ -472,18 +483,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             dropped.delete_tenant_data(tenant).await?;
         }
         self.delete_tenant_data(tenant).await?;
-        let store = self.parts.catalogue.store();
-        let counts = store.with_sub_prefix(takt_store::decision_counts::DIRECTORY);
-        counts.delete_tenant(tenant).await?;
-        let profiles = store.with_sub_prefix(takt_store::volume::DIRECTORY);
-        profiles.delete_tenant(tenant).await?;
-        let incidents = store.with_sub_prefix(takt_store::incidents::DIRECTORY);
-        incidents.delete_tenant(tenant).await?;
-        if let Some(log) = &self.parts.query_log {
-            Box::pin(log.purge(tenant)).await?;
-        }
-        let criteria = store.with_sub_prefix(takt_store::redactions::DIRECTORY);
-        criteria.delete_tenant(tenant).await?;
+        Box::pin(self.parts.holders.purge(tenant)).await?;
         copies.ensure_none()?;
         let finished = Step::Finished(wire::PurgeEnd {});
         self.control
@@ -493,19 +493,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(result)
     }
 
-    /// Deletes all objects and quarantine files of a tenant, and evicts its cached catalogue.
+    /// Deletes all objects of a tenant, and evicts its cached catalogue.
     async fn delete_tenant_data(&self, tenant: &TenantId) -> Result<(), JobError> {
         self.parts.catalogue.store().delete_tenant(tenant).await?;
         self.parts.catalogue.evict_tenant(tenant);
-        let (set_aside, of) = (self.parts.quarantine.clone(), tenant.clone());
-        let delete = move || {
-            let nothing = SpanColumns::default();
-            let mut all = set_aside.list_files(&of)?.into_iter();
-            all.try_for_each(|spans| spans.replace(&nothing))
-        };
-        takt_kit::blocking(delete).await.map_err(|error| {
-            JobError::Retryable(format!("cannot delete quarantined spans: {error}"))
-        })
+        Ok(())
     }
 }
 
@@ -521,7 +513,6 @@ mod tests {
         let dropped = Fixture::new(Duration::ZERO).await;
         kept.parts.dropped = Some(DroppedTraceStore {
             catalogue: dropped.parts.catalogue.clone(),
-            quarantine: dropped.parts.quarantine.clone(),
         });
         let kind = Some(Kind::TenantPurge(log::TenantPurgeJob {}));
         let job = wire::LeasedJob {
