@@ -169,7 +169,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: takt }
             exp_annotations:
-              summary: "a could not encode a block; its spans are quarantined in a file and missing from query results."
+              summary: "a could not encode a block; its spans are quarantined and missing from query results."
               runbook: docs/runbooks.md#taktspanssetaside
 
   - interval: 1m

@@ -101,7 +101,7 @@ groups:
         expr: increase(takt_ingest_blocks_set_aside_total{job=~"takt.*|.*/takt.*"}[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} could not encode a block; its spans are quarantined in a file and missing from query results."
+          summary: "{{ $labels.instance }} could not encode a block; its spans are quarantined and missing from query results."
           runbook: docs/runbooks.md#taktspanssetaside
 
       - alert: TaktBlocksDamaged

@@ -120,7 +120,6 @@ roles:
     zones:
       a: {}
       b: {}
-  # The block builder's disk stores quarantined spans, which could not be written to a block.
   block-builder: { replicas: 1, disk: 10Gi }
   sampler: { replicas: 1 }
   # The metrics generator's disk stores samples that are queued for remote write.

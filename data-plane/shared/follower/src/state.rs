@@ -9,6 +9,7 @@ use takt_model::{BlockFormat, IdError, Limits, OverridesPatch, Revision, TenantI
 use takt_wire::takt::admin::v1 as admin;
 use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::admin::v1::{Resource, TenantState as Told};
+use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::v1 as wire;
 
 use crate::access::decode_row;
@@ -17,6 +18,12 @@ use crate::{Member, Partition, Role, Tenant, TenantState, UnknownTenantPolicy, V
 
 /// Maximum number of resources in one message of the file in which the view is saved.
 const PART_ROWS: usize = 1000;
+
+/// Whether a job is a redaction that only counts.
+fn is_dry_run(job: &admin::Job) -> bool {
+    let kind = job.payload.as_ref().and_then(|it| it.kind.as_ref());
+    matches!(kind, Some(Kind::Redaction(redaction)) if redaction.dry_run)
+}
 
 /// Reason why an update is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -119,6 +126,7 @@ impl ViewState {
                 && let Some(Row::Job(job)) = decode_row(row)?
                 && job.kind == "redaction"
                 && job.state() == admin::JobState::Done
+                && !is_dry_run(&job)
             {
                 self.view.redacted_at = self.view.redacted_at.max(UnixNano(job.since));
             }

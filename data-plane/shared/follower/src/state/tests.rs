@@ -115,7 +115,20 @@ fn the_view_has_the_time_of_the_latest_finished_redaction() {
         };
         change(Resource::Job, "a", Some(row(Row::Job(job))))
     };
+    let count = admin::Job {
+        kind: "redaction".to_owned(),
+        state: admin::JobState::Done.into(),
+        since: 10,
+        payload: Some(takt_wire::takt::control::log::v1::JobPayload {
+            kind: Some(Kind::Redaction(takt_wire::takt::control::log::v1::RedactionJob {
+                dry_run: true,
+                ..Default::default()
+            })),
+        }),
+        ..admin::Job::default()
+    };
     let jobs = vec![
+        change(Resource::Job, "a", Some(row(Row::Job(count)))),
         job("redaction", admin::JobState::Done, 7),
         job("redaction", admin::JobState::Done, 6),
         job("redaction", admin::JobState::Leased, 8),
