@@ -598,7 +598,7 @@ async fn rules_redactions_and_the_deletion_of_a_tenant_cover_the_stored_log() {
     client.get(&format!("/api/traces/{trace}")).await.unwrap();
     let slowest = client.get("/status/queries").await.unwrap().text();
     assert!(
-        slowest.contains("by-query") && !slowest.contains("by-rule"),
+        slowest.contains("span.customer = [masked]") && !slowest.contains("by-"),
         "{slowest}"
     );
 

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use takt_attribute_rules::MASKED_VALUE;
 use takt_model::TenantId;
+use takt_traceql::find_literals;
 use tokio::time::Instant;
 
 use crate::{QueryLogEntry, ReadOutcome};
@@ -17,20 +19,34 @@ const MAX_QUERY_CHARS: usize = 500;
 pub struct SlowQuery {
     /// The tenant ID, or several joined by `|`.
     pub tenant: String,
-    /// The masked query, truncated to 500 characters.
+    /// The query without its values, truncated to 500 characters.
     pub query: String,
     pub seconds: f64,
 }
 
 impl From<&QueryLogEntry> for SlowQuery {
     fn from(entry: &QueryLogEntry) -> Self {
+        let query = without_values(&entry.request.query);
         let tenants = Vec::from_iter(entry.tenants.iter().map(TenantId::as_str));
         Self {
             tenant: tenants.join("|"),
-            query: entry.request.query.chars().take(MAX_QUERY_CHARS).collect(),
+            query: query.chars().take(MAX_QUERY_CHARS).collect(),
             seconds: Duration::from_nanos(entry.duration_nanos).as_secs_f64(),
         }
     }
+}
+
+/// Masks all strings and numbers of a query, because the readers of `/status` may not read spans.
+fn without_values(query: &str) -> String {
+    let found = find_literals(query);
+    if !found.is_complete {
+        return MASKED_VALUE.to_owned();
+    }
+    let mut masked = query.to_owned();
+    for literal in found.literals.into_iter().rev() {
+        masked.replace_range(literal.range, MASKED_VALUE);
+    }
+    masked
 }
 
 /// The entries with the time at which each ended, the slowest first.
