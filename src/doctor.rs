@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::Result;
 use console::style;
 use takt_kit::{Clock as _, Problem, SystemClock};
+use takt_model::mask_credentials;
 
 use crate::ConfigArgs;
 use crate::config::{self, Config, connectable_address};
@@ -100,14 +101,15 @@ impl DoctorReport {
                 CheckStatus::Problem => style("problem").red().bold(),
             };
             let indent = format!("\n{:17}", "");
-            let summary = escape_for_terminal(finding.summary.trim(), "\n").replace('\n', &indent);
+            let summary = mask_credentials(finding.summary.trim());
+            let summary = escape_for_terminal(&summary, "\n").replace('\n', &indent);
             writeln!(out, "{verdict}  {about:6}  {summary}")?;
             if !finding.advice.is_empty() {
                 writeln!(
                     out,
                     "{:17}→ {}",
                     "",
-                    escape_for_terminal(&finding.advice, "")
+                    escape_for_terminal(&mask_credentials(&finding.advice), "")
                 )?;
             }
         }

@@ -110,10 +110,13 @@ struct ConfigArgs {
 }
 
 fn main() -> ExitCode {
-    let cli = help::build_command()
-        .try_get_matches()
-        .and_then(|matches| Cli::from_arg_matches(&matches))
-        .unwrap_or_else(|error| send::hide_stray_argument(error, std::env::args_os()).exit());
+    let matches = help::build_command().try_get_matches();
+    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
+        Ok(cli) => cli,
+        Err(error) => {
+            return terminal::print_usage(&send::hide_stray_argument(error, std::env::args_os()));
+        }
+    };
 
     match run(cli.command) {
         Ok(code) => code,

@@ -74,7 +74,7 @@ pub(crate) fn print_fatal_error(error: &anyhow::Error) {
     let message = format!("{error:#}");
     let message = terminal::escape_for_terminal(&message, "\n");
     // `eprintln!` would panic if the terminal or the pipe has closed.
-    let _unwritten = writeln!(std::io::stderr(), "takt: {message}");
+    let _unwritten = writeln!(terminal::masked_stderr(), "takt: {message}");
 }
 
 fn log_layer(settings: &TelemetryConfig) -> Box<dyn Layer<Registry> + Send + Sync> {
@@ -82,7 +82,7 @@ fn log_layer(settings: &TelemetryConfig) -> Box<dyn Layer<Registry> + Send + Syn
     let levels = settings.log_level.targets();
     match settings.log_format {
         LogFormat::Text => fmt::layer()
-            .with_writer(std::io::stderr)
+            .with_writer(terminal::masked_stderr)
             .with_ansi(std::io::stderr().is_terminal())
             .fmt_fields(terminal::EscapedFields)
             .with_filter(levels)

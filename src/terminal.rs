@@ -1,4 +1,5 @@
-//! Keeps text from senders, servers and files from controlling the user's terminal.
+//! Keeps text from senders, servers and files from controlling the user's terminal, and keeps
+//! credentials out of standard error.
 //!
 //! Commands print such text through [`stdout`] and [`stderr`], and the log formats it with
 //! [`EscapedFields`]. Text that must stay on one line, such as a table cell, also needs
@@ -7,7 +8,9 @@
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal as _};
+use std::process::ExitCode;
 
+use takt_model::mask_credentials;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
@@ -20,9 +23,30 @@ pub(crate) fn stdout() -> EscapingWriter<io::Stdout> {
     EscapingWriter(io::stdout())
 }
 
-/// Returns standard error, with control characters escaped.
-pub(crate) fn stderr() -> EscapingWriter<io::Stderr> {
-    EscapingWriter(io::stderr())
+/// Returns standard error, with credentials masked and control characters escaped.
+pub(crate) fn stderr() -> EscapingWriter<MaskingWriter<io::Stderr>> {
+    EscapingWriter(masked_stderr())
+}
+
+/// Returns standard error with credentials masked, for text that is already escaped.
+pub(crate) fn masked_stderr() -> MaskingWriter<io::Stderr> {
+    MaskingWriter(io::stderr())
+}
+
+/// Prints clap's error or help, and returns the exit code. Both can quote an argument or a
+/// variable, which may be a misplaced credential.
+pub(crate) fn print_usage(error: &clap::Error) -> ExitCode {
+    let text = error.render().to_string();
+    let masked = mask_credentials(&text);
+    let _unwritten = if masked == text {
+        // Only clap can print the text in colour.
+        error.print()
+    } else if error.use_stderr() {
+        io::Write::write_all(&mut stderr(), masked.as_bytes())
+    } else {
+        io::Write::write_all(&mut stdout(), masked.as_bytes())
+    };
+    u8::try_from(error.exit_code()).map_or(ExitCode::FAILURE, ExitCode::from)
 }
 
 /// Prints text that may be a YAML or CSV document. Escapes would change its values, so a file or a
@@ -44,6 +68,22 @@ impl<W: io::Write> io::Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let escaped = json_escape_controls(&String::from_utf8_lossy(bytes), LAYOUT_CHARACTERS);
         self.0.write_all(escaped.as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
+/// A writer that masks credentials. It finds only those that are within one write.
+#[derive(Debug)]
+pub(crate) struct MaskingWriter<W>(W);
+
+impl<W: io::Write> io::Write for MaskingWriter<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(bytes);
+        self.0.write_all(mask_credentials(&text).as_bytes())?;
         Ok(bytes.len())
     }
 

@@ -38,6 +38,13 @@ fn parse_header(text: &OsStr) -> Result<(String, String), &'static str> {
     let name = HeaderName::from_bytes(name.trim().as_bytes()).or(Err(
         "the text before the first `:` or `=` is not a valid header name",
     ))?;
+    // Without quotes, the shell splits off the credential, and a later error would quote it.
+    let is_scheme = |scheme: &str| value.eq_ignore_ascii_case(scheme);
+    if value.is_empty() || is_scheme("bearer") || is_scheme("basic") {
+        return Err(
+            "the header has no value; put quotes around it, as in 'authorization: Bearer TOKEN'",
+        );
+    }
     let value = value.trim();
     if HeaderValue::from_str(value).is_err() {
         return Err("the header's value contains a control character");
@@ -90,7 +97,7 @@ mod tests {
         for (text, name, value) in [
             ("Authorization: Basic YQ==", "authorization", "Basic YQ=="),
             ("x-key=a:", "x-key", "a:"),
-            ("x-key:", "x-key", ""),
+            ("x-key: ", "x-key", ""),
         ] {
             let expected = (name.to_owned(), value.to_owned());
             assert_eq!(parse_header(OsStr::new(text)), Ok(expected));
@@ -116,9 +123,16 @@ mod tests {
             }
         }
 
-        let unquoted = error_for("canary --header", &["x-key:", "s3cret"]);
+        let unquoted = error_for("canary --header", &["x-key:a", "s3cret"]);
         assert!(unquoted.contains("'<hidden>'"), "{unquoted}");
         assert!(!unquoted.contains("s3cret"), "{unquoted}");
+
+        // `send` would take the second word for a file, and name it in its error.
+        for start in ["x-key:", "authorization=Bearer"] {
+            let unquoted = error_for("send --header", &[start, "s3cret"]);
+            assert!(unquoted.contains("put quotes around it"), "{unquoted}");
+            assert!(!unquoted.contains("s3cret"), "{unquoted}");
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Authentication settings of the control plane, including the initial admin token.
 
 use std::fs;
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -10,9 +10,9 @@ use takt_policy::secret::TokenHash;
 use takt_server::auth::{AdminToken, Settings, TokenSecret};
 
 use super::reload::FileReloader;
-use crate::config::{self, ControlAuthConfig};
+use crate::config::{self, LogFormat};
 
-/// Builds the settings, and loads or creates the admin token. A new token is printed once to standard error.
+/// Builds the settings, and loads or creates the admin token.
 pub(super) fn build_auth_settings(
     settings: &config::Settings,
     reloader: &FileReloader,
@@ -23,7 +23,7 @@ pub(super) fn build_auth_settings(
 
     let (admin, fresh) = AdminToken::open(&auth.admin_token_file)?;
     if let Some(secret) = fresh {
-        print_admin_token(auth, &secret);
+        announce_admin_token(settings, &secret);
     }
     let (file, token) = (auth.admin_token_file.clone(), admin.clone());
     reloader.watch(
@@ -63,10 +63,15 @@ fn read_token_hash(path: &Path) -> Result<TokenHash> {
     Ok(secret.hash())
 }
 
-/// Shows a new admin token on standard error. It is not logged, because a log would keep it.
-fn print_admin_token(auth: &ControlAuthConfig, secret: &TokenSecret) {
-    let file = auth.admin_token_file.display();
-    // `eprintln!` would panic if the terminal or the pipe has closed.
+/// Says where a new admin token is saved. Only a terminal also gets the token, because standard error is otherwise a
+/// log. A container's terminal is logged too, but the image writes its log as JSON.
+fn announce_admin_token(settings: &config::Settings, secret: &TokenSecret) {
+    let file = settings.control.auth.admin_token_file.display();
+    if !std::io::stderr().is_terminal() || settings.telemetry.log_format != LogFormat::Text {
+        tracing::info!(%file, "created the admin token; pass its file to `takt ctl --token-file`");
+        return;
+    }
+    // `eprintln!` would panic if the terminal has closed.
     let _unwritten = writeln!(
         std::io::stderr(),
         "Created the admin token for this control plane. It is shown only once, and is saved in `{file}`:\n\n  {}\n\nUse it with `takt ctl --token-file {file} …`. It gives access to the control plane, but not to traces or metrics.\n",

@@ -4,6 +4,7 @@
 //! The list of fields comes from the reference page, which is generated from their definitions.
 //! `src/config/tests/secrets.rs` checks that no other field can hold a secret.
 
+mod misplaced;
 mod mock;
 mod scenarios;
 

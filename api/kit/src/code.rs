@@ -63,12 +63,14 @@ pub struct ApiError {
 }
 
 impl ApiError {
+    /// Creates an error. It masks any credential that `message` quotes, because clients log errors.
     #[must_use]
     pub fn new(code: ErrorCode, reason: &'static str, message: impl Into<String>) -> Self {
+        let message: String = message.into();
         Self {
             code,
             reason,
-            message: message.into(),
+            message: takt_model::mask_credentials(&message).into_owned(),
             retry_after: None,
             field: None,
         }
@@ -126,6 +128,13 @@ pub fn root_cause(error: &dyn std::error::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_does_not_quote_a_token() {
+        let message = format!("invalid name `takt_{}`", "aB3-".repeat(12));
+        let error = ApiError::new(ErrorCode::Invalid, "NAME_INVALID", message);
+        assert_eq!(error.message, "invalid name `<secret>`");
+    }
 
     #[test]
     fn a_rejection_carries_reason_and_retry_to_grpc() {

@@ -30,7 +30,7 @@ pub use limits::{
 };
 pub use redaction::CriteriaReference;
 pub use rules::RuleGroups;
-pub use secret::{MASK, Secret, SecretUrl, mask_secrets, public_address};
+pub use secret::{MASK, Secret, SecretUrl, mask_credentials, mask_secrets, public_address};
 pub use spans::{KINDS, STATUSES};
 pub use time::{TimeRange, UnixNano};
 pub use units::{

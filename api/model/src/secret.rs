@@ -1,9 +1,13 @@
 //! Types for credentials. They cannot be printed or serialized by accident.
 
+mod mask;
+
 use std::cmp::Reverse;
 use std::fmt;
 
 use url::{Position, Url, form_urlencoded};
+
+pub use mask::mask_credentials;
 
 /// The text that is printed in place of a secret.
 pub const MASK: &str = "<secret>";

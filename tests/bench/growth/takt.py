@@ -162,8 +162,7 @@ class Takt:
         return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
     def failure(self, what: str) -> BenchmarkError:
-        # The greeting at the first start contains the admin token.
-        last_lines = re.sub(r"takt_[\w-]{40,}", "…", self.log.read_text()).splitlines()[-15:]
+        last_lines = self.log.read_text().splitlines()[-15:]
         return BenchmarkError("\n".join([f"Takt {what}. The end of {self.log}:", *last_lines]))
 
     def wait_until_ready(self) -> None:
