@@ -226,9 +226,8 @@ async fn a_preview_shows_matches_only_to_a_reader_of_the_traces() {
         ],
     );
     let of_team = preview(&create_token(&server, "team").await);
-    // A lookup shows this caller the names of hidden spans, but nothing else of them.
     let keys = Vec::from_iter(of_team["keys"].as_object().unwrap().keys());
-    assert_eq!(keys, ["span:name", "team.contact"]);
+    assert_eq!(keys, ["team.contact"]);
     assert_eq!(of_team["keys"]["team.contact"]["after"], "[email]");
 
     let client = server.client().with_token(&reader);

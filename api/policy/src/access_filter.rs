@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use takt_model::TenantId;
 
-use crate::selector::Selector;
+use crate::selector::{FieldScope, Selector};
 
 /// The access filter of a caller that may not see every span.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,14 +27,14 @@ pub struct VisibilityRule {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Redaction {
     pub mode: RedactionLevel,
-    /// Attributes that remain visible on hidden spans, such as `resource.service.name`.
+    /// Attributes that remain visible on hidden spans, such as `resource.service.name`, or `span:name` for their names.
     pub reveal: BTreeSet<String>,
 }
 
 /// The redaction modes, from the least strict to the strictest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RedactionLevel {
-    /// Hidden spans keep their IDs, name, kind, times and status.
+    /// Hidden spans keep their IDs, kind, times and status.
     #[default]
     Attributes,
     /// Hidden spans are omitted.
@@ -48,6 +48,16 @@ impl VisibilityRule {
     #[must_use]
     pub fn is_unrestricted(&self) -> bool {
         self.allow.is_empty() && self.deny.is_empty()
+    }
+
+    /// Whether the rule selects spans by a field that [`RedactionLevel::Attributes`] would show.
+    #[must_use]
+    pub fn tests_unredacted_field(&self) -> bool {
+        let selectors = self.allow.iter().chain(&self.deny);
+        selectors.flat_map(Selector::matchers).any(|matcher| {
+            matcher.scope == FieldScope::Intrinsic
+                && matches!(matcher.key.as_str(), "kind" | "status" | "duration")
+        })
     }
 }
 

@@ -511,7 +511,7 @@ fn combined_access_filter(
     policies: &[&AccessPolicy],
     tenants: &[TenantId],
 ) -> Option<AccessFilter> {
-    let mut rules = BTreeMap::new();
+    let mut rules = BTreeMap::<TenantId, Vec<VisibilityRule>>::new();
     for tenant in tenants {
         let of_tenant = || {
             policies
@@ -527,7 +527,12 @@ fn combined_access_filter(
     }
     let redactions = policies.iter().map(|policy| &policy.redaction);
     let redaction = redactions.cloned().reduce(|all, other| all.combine(&other));
-    let redaction = redaction.unwrap_or_default();
+    let mut redaction = redaction.unwrap_or_default();
+    // The outline of a hidden span would show the very value for which it is hidden.
+    let mut all_rules = rules.values().flatten();
+    if all_rules.any(VisibilityRule::tests_unredacted_field) {
+        redaction.mode = redaction.mode.max(RedactionLevel::Spans);
+    }
     Some(AccessFilter { rules, redaction })
 }
 

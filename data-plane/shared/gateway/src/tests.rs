@@ -452,6 +452,27 @@ fn hidden_spans_are_omitted_for_a_caller_that_can_write_to_their_tenant() {
 }
 
 #[test]
+fn hidden_spans_are_omitted_if_their_outline_would_show_why_they_are_hidden() {
+    for (deny, expected) in [
+        (r#"{ span:name = "pay" }"#, RedactionLevel::Attributes),
+        (r#"{ span.status = "error" }"#, RedactionLevel::Attributes),
+        (r#"{ span:status = "error" }"#, RedactionLevel::Spans),
+        (r#"{ span:kind = "client" }"#, RedactionLevel::Spans),
+    ] {
+        let mut reader = spec(&[Scope::TracesRead], &["a"]);
+        reader.realms[0].deny = vec![deny.to_owned()];
+        let gateway = gateway(view(&[(1, reader)]));
+
+        let mut headers = HeaderMap::new();
+        let bearer = format!("Bearer {}", secret(1).reveal());
+        headers.insert(AUTHORIZATION, bearer.parse().unwrap());
+        let admitted = gateway.admit(&mut headers, None, Scope::TracesRead);
+        let filter = admitted.now_or_never().unwrap().unwrap().access_filter;
+        assert_eq!(filter.unwrap().redaction.mode, expected, "{deny}");
+    }
+}
+
+#[test]
 fn a_policy_expires_by_the_time_of_the_control_log_if_the_local_clock_is_behind() {
     let read = Scope::TracesRead;
     let expiry = SystemClock.now().plus(Duration::from_secs(3600));

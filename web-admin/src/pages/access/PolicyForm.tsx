@@ -168,9 +168,7 @@ function RealmFields({ draft: { realms, mode, reveal }, put }: DraftFieldsProps)
         <>
           <FormField label="When a trace contains hidden spans">
             <select value={mode} onChange={(event) => put({ mode: Number(event.target.value) })}>
-              <option value={RedactionMode.ATTRIBUTES}>
-                Show only each hidden span's IDs, name, kind, times and status
-              </option>
+              <option value={RedactionMode.ATTRIBUTES}>Show only each hidden span's IDs, kind, times and status</option>
               <option value={RedactionMode.SPANS}>Omit those spans</option>
               <option value={RedactionMode.HIDE}>Hide the whole trace</option>
             </select>
@@ -178,7 +176,7 @@ function RealmFields({ draft: { realms, mode, reveal }, put }: DraftFieldsProps)
           {mode === RedactionMode.ATTRIBUTES && (
             <TextField
               label="Attributes that stay visible"
-              help="For example resource.service.name."
+              help="For example resource.service.name. For the names of hidden spans, add span:name."
               spellCheck={false}
               value={reveal}
               onValueChange={(text) => put({ reveal: text })}

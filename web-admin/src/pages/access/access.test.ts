@@ -35,7 +35,7 @@ test("a policy is told in sentences", () => {
   ).toEqual([
     "May search and fetch traces of shop and bank; and send spans of shop and bank.",
     'Sees only spans of shop that match { resource.team = "red" }.',
-    "Hidden spans appear in traces without attributes.",
+    "Hidden spans appear in traces without names and attributes.",
     "Incoming spans must have team = red or blue; other values are overwritten.",
     "Only from 10.0.0.0/8.",
     "Until 17 Dec 2026, 09:40:00 UTC.",

@@ -56,7 +56,6 @@ function describeRedaction({ realms, redaction }: AccessPolicySpec): string[] {
   const { mode = RedactionMode.UNSPECIFIED, reveal = [] } = redaction ?? {};
   if (mode === RedactionMode.HIDE) return ["Traces that contain hidden spans are not returned."];
   if (mode === RedactionMode.SPANS) return ["Hidden spans are omitted from traces."];
-  return [
-    `Hidden spans appear in traces without ${reveal.length ? `attributes, except ${listFormat.format(reveal)}` : "attributes"}.`,
-  ];
+  const exceptions = reveal.length ? `, except ${listFormat.format(reveal)}` : "";
+  return [`Hidden spans appear in traces without names and attributes${exceptions}.`];
 }

@@ -23,6 +23,9 @@ use crate::base::work::{QueryHandle, buffered_in_order};
 use crate::executor::context::RequestContext;
 use crate::plan::access_filter::SpanMask;
 
+/// The name that a hidden span gets, because its own name can contain anything.
+const HIDDEN_NAME: &str = "[hidden]";
+
 /// The spans of a trace in one source, encoded as OTLP.
 #[derive(Debug, Default)]
 struct MaskedFragment {
@@ -169,7 +172,7 @@ fn merge_visible_spans(
     Ok(columns)
 }
 
-/// Strips encoded spans down to their IDs, name, kind, times, status code and the attributes that `redaction` reveals.
+/// Strips encoded spans down to their IDs, kind, times, status code and whatever `redaction` reveals.
 /// The type is removed too, because the decoded `Span` has no field for it.
 fn redact_spans(message: &[u8], redaction: &Redaction) -> Result<Vec<u8>, QueryError> {
     let request = ExportTraceServiceRequest::decode(message);
@@ -181,6 +184,7 @@ fn redact_spans(message: &[u8], redaction: &Redaction) -> Result<Vec<u8>, QueryE
         };
         attributes.retain(revealed);
     };
+    let reveals_name = redaction.reveal.contains("span:name");
     for of in &mut request.resource_spans {
         of.schema_url.clear();
         if let Some(resource) = &mut of.resource {
@@ -192,6 +196,9 @@ fn redact_spans(message: &[u8], redaction: &Redaction) -> Result<Vec<u8>, QueryE
             of.scope = None;
             of.schema_url.clear();
             for span in &mut of.spans {
+                if !reveals_name {
+                    HIDDEN_NAME.clone_into(&mut span.name);
+                }
                 keep("span", &mut span.attributes);
                 span.events.clear();
                 span.links.clear();

@@ -45,13 +45,15 @@ async fn of_a_trace_that_is_seen_in_part_the_rest_is_bare_gone_or_the_trace_is()
         let red = "{ resource.service.name = \"red\" }";
         let (status, text) = ask(red, RedactionLevel::Attributes, "").await;
         assert_eq!(status, 200);
-        assert!(text.contains("ada") && text.contains("work"), "{text}");
-        for hidden in ["eve", "blue", "why"] {
+        assert!(text.contains("ada") && text.contains("[hidden]"), "{text}");
+        for hidden in ["work", "eve", "blue", "why"] {
             assert!(!text.contains(hidden), "{hidden}: {text}");
         }
         let (_, text) = ask(red, RedactionLevel::Attributes, "resource.service.name").await;
         assert!(text.contains("blue") && !text.contains("eve"), "{text}");
-        let (_, text) = ask(red, RedactionLevel::Spans, "").await;
+        let (_, text) = ask(red, RedactionLevel::Attributes, "span:name").await;
+        assert!(text.contains("work") && !text.contains("blue"), "{text}");
+        let (_, text) = ask(red, RedactionLevel::Spans, "span:name").await;
         assert!(text.contains("root") && !text.contains("work"), "{text}");
         let absent = fixture.get("/api/traces/2").await;
         let absent = (absent.status, absent.text());
