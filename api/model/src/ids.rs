@@ -98,6 +98,13 @@ impl TenantId {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// Whether this is `*`, which means all tenants in an access policy. No new tenant may have this ID, but a tenant
+    /// of an earlier release can.
+    #[must_use]
+    pub fn is_wildcard(&self) -> bool {
+        self.as_str() == "*"
+    }
 }
 
 debug_with_name!(TenantId);

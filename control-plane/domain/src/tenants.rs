@@ -232,6 +232,8 @@ rejections! {
 
     #[error("tenant `{0}` already exists")]
     Exists(TenantId) => Conflict.into_field_details("tenant", "TENANT_EXISTS"),
+    #[error("a tenant cannot have the ID `*`, which means all tenants; choose another ID")]
+    WildcardId => Invalid.into_field_details("tenant", "TENANT_INVALID"),
     #[error("tenant `{0}` is not being deleted")]
     NotDeleting(TenantId) => Conflict.into_field_details("tenant", "TENANT_NOT_DELETING"),
     #[error("the deletion of tenant `{0}` cannot be undone, because purging of its blocks has started")]

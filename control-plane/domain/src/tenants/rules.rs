@@ -96,6 +96,7 @@ fn create_tenant(
         Some(TenantStatus::Active | TenantStatus::Suspended { .. }) => {
             return Err(TenantError::Exists(tenant.clone()).into());
         }
+        None if tenant.is_wildcard() => return Err(TenantError::WildcardId.into()),
         None => {}
     }
     let blank = Tenant::new(String::new(), UnixNano(0), Revision(0));

@@ -120,7 +120,12 @@ impl View {
     ///
     /// # Errors
     /// Fails if the tenant is suspended, deleted or being deleted, or is unknown while unknown tenants are rejected.
+    /// An unknown tenant `*` is always rejected, because it could never be created, and so never be deleted.
     pub fn ensure_tenant_may_write(&self, tenant: &TenantId) -> Result<(), ApiError> {
+        if tenant.is_wildcard() && !self.tenants.contains_key(tenant) {
+            let message = "`*` means all tenants; send spans to one tenant";
+            return Err(ApiError::new(ErrorCode::Denied, "TENANT_UNKNOWN", message));
+        }
         self.ensure_tenant_may_read(tenant)?;
         match self.tenants.get(tenant).map(|known| known.state) {
             Some(TenantState::Suspended) => Err(ApiError::new(

@@ -67,3 +67,8 @@ test("only an active or new tenant can be onboarded", () => {
   const isBlocked = states.map((state) => findObstacle({ ...nothing, tenant: tenantIn(state) }) !== undefined);
   expect(isBlocked).toEqual([false, true, true, true]);
 });
+
+test("an existing tenant with the ID * gets no tokens, which would cover all tenants", () => {
+  const tenant = create(TenantSchema, { tenant: "*", state: TenantState.ACTIVE });
+  expect(findObstacle({ ...nothing, tenant })).toContain("all tenants");
+});

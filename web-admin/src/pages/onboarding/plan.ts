@@ -50,6 +50,8 @@ export const budgetLimit = (rateCard: RateCardChoice | undefined) =>
 
 /** Returns why a tenant cannot be onboarded, or undefined if it can. */
 export function findObstacle({ tenant }: ExistingSetup): string | undefined {
+  // The server creates no such tenant, but an earlier release may have.
+  if (tenant?.tenant === "*") return "In an access policy, `*` means all tenants. Choose another ID.";
   if (!tenant || tenant.state === TenantState.ACTIVE) return undefined;
   if (tenant.state === TenantState.SUSPENDED) return `Tenant ${tenant.tenant} is suspended. Resume it first.`;
   return `Tenant ${tenant.tenant} was deleted, and its ID cannot be reused.`;

@@ -33,6 +33,14 @@ fn a_tenant_cannot_be_created_twice() {
 }
 
 #[test]
+fn no_tenant_is_created_with_the_id_that_means_all_tenants() {
+    given(NOTHING)
+        .when(create("*"))
+        .refused(tenants::TenantError::WildcardId);
+    given(NOTHING).when(create("a*")).then([created("a*")]);
+}
+
+#[test]
 fn the_id_of_a_deleted_tenant_is_not_given_out_again() {
     given([created("a"), deleted("a")])
         .when(create("a"))

@@ -300,6 +300,17 @@ fn a_tenant_that_cannot_be_interpreted_is_rejected() {
 }
 
 #[test]
+fn the_wildcard_can_write_only_if_it_is_an_existing_tenant() {
+    let mut state = held();
+    let rejection = state.view.ensure_tenant_may_write(&id("*")).unwrap_err();
+    assert!(rejection.message.contains("all tenants"), "{rejection}");
+
+    let created = update(1, vec![tenant("*", Told::Active)]);
+    state.apply(created).unwrap();
+    assert!(state.view.ensure_tenant_may_write(&id("*")).is_ok());
+}
+
+#[test]
 fn an_unreadable_access_row_revokes_its_previous_version() {
     let hash = takt_policy::secret::TokenHash([1; 32]);
     let token = wire::NodeRow {
