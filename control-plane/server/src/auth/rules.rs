@@ -57,6 +57,8 @@ named! {
         Job => "job",
         Ledger => "ledger",
         Licence => "licence",
+        /// Whole copies of the control log, which contain secrets.
+        Log => "log",
         Node => "node",
         Overrides => "overrides",
         /// The query log and the running queries. A rule for any resource (`*`) does not cover them.
@@ -116,8 +118,7 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         }
         M::AuditListRefusals => read_permission_rule(PermissionResource::Audit),
 
-        M::ClusterAddMember
-        | M::ClusterBootstrapCluster
+        M::ClusterBootstrapCluster
         | M::ClusterPromoteMember
         | M::ClusterRemoveMember
         | M::ClusterTransferLeader => write_permission_rule(PermissionResource::Cluster),
@@ -212,8 +213,8 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         M::LogShowLog => {
             read_permission_rule(PermissionResource::Audit).with_tenant_field("tenant")
         }
-        // A backup contains the data of all tenants, including token hashes.
-        M::LogBackup => write_permission_rule(PermissionResource::Cluster),
+        // A backup and a new member both get the whole log, which contains the secret for hashes.
+        M::LogBackup | M::ClusterAddMember => write_permission_rule(PermissionResource::Log),
 
         M::NodeDrainNode | M::NodeForgetNode | M::NodeResumeNode => {
             write_permission_rule(PermissionResource::Node)

@@ -14,7 +14,7 @@ export function BackupButton() {
   const transport = useTransport();
   const [bytes, setBytes] = useState<number>();
   const [error, setError] = useState<unknown>();
-  const why = useContext(DisabledReasonContext)();
+  const why = useContext(DisabledReasonContext)("log:write");
   const load = async () => {
     const chunks: Uint8Array<ArrayBuffer>[] = [];
     setError(undefined);

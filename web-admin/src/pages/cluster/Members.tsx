@@ -28,7 +28,9 @@ export function MembersPage() {
         <h1>Control plane</h1>
         <span className={page.acts}>
           <BackupButton />
-          <ActionButton form={(close) => <AddMemberForm onClose={close} />}>Add member</ActionButton>
+          <ActionButton permission="log:write" form={(close) => <AddMemberForm onClose={close} />}>
+            Add member
+          </ActionButton>
         </span>
       </header>
       {isPast && (

@@ -96,11 +96,12 @@ fn describe_action(rule: MethodAccessRule) -> String {
     let object = match rule.kind {
         PermissionResource::Access => "access policies, tokens and identity providers",
         PermissionResource::Audit => "the history of changes",
-        PermissionResource::Cluster => "the control plane's members and backups",
+        PermissionResource::Cluster => "the control plane's members",
         PermissionResource::Decision => "sampling decisions",
         PermissionResource::Job => "jobs and redactions",
         PermissionResource::Ledger => "usage and billing",
         PermissionResource::Licence => "licences",
+        PermissionResource::Log => "copies of the control log, which contain secrets",
         PermissionResource::Node => "nodes",
         PermissionResource::Overrides => "limits and other overrides",
         PermissionResource::Queries => "logged and running queries",

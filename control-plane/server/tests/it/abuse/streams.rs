@@ -73,6 +73,18 @@ async fn a_stream_ends_with_what_opened_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_operator_gets_no_copy_of_the_log_with_the_secret_for_hashes() {
+    let node = Node::start().await;
+    let operator = policy(&["control:operate"], "*");
+    let operator = bearer(&node.token("operator", &operator).await);
+    for method in [AdminMethod::LogBackup, AdminMethod::ClusterAddMember] {
+        let answer = node.call(method, &operator, &[]).await;
+        assert_eq!(answer.code, Code::PermissionDenied, "{}", method.path());
+    }
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_nodes_and_admins_receive_the_secret_for_hashes() {
     let node = Node::start().await;
     let method = AdminMethod::ControlSubscribe;
