@@ -19,7 +19,7 @@ pub(crate) struct ConsoleConfig {
 
 impl ConsoleConfig {
     pub(super) fn read(fields: &mut SectionReader<'_>) -> Self {
-        fields.section("console", "Settings of the web console. Anyone who can reach the HTTP port can read them.", |fields| {
+        fields.section("console", "Settings of the web console. Every user who may read traces can see them.", |fields| {
             let logs_url: Option<LinkTemplate> = fields.optional_value(
                 "logs_url",
                 "none: no link",

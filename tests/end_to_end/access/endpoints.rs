@@ -180,10 +180,14 @@ async fn every_http_path_requires_a_token_with_the_right_scope() {
         .replace("{id}", "5b8efff798038103d269b633813fc60c")
         .replace("{name}", "x")
         .replace("{tenant}", "shop");
-    let ruler_paths = ["/prometheus/api/v1/rules", "/prometheus/api/v1/alerts"];
+    let unlisted = [
+        "/prometheus/api/v1/rules",
+        "/prometheus/api/v1/alerts",
+        "/console/settings.json",
+    ];
     let (public, protected): (Vec<_>, Vec<_>) = listed
         .lines()
-        .chain(ruler_paths)
+        .chain(unlisted)
         .partition(|path| PUBLIC_PATHS.contains(path));
     assert!(protected.len() > 15, "{protected:?}");
 

@@ -8,7 +8,7 @@ import { LLM_SPAN_FILTER } from "../trace/llm/calls";
 import { findNamesakes, splitNamesakes } from "../trace/namesakes";
 import { type Attribute, flattenSpans, type OtlpTrace } from "../trace/span";
 import { saveAs } from "../ui/save";
-import { QueryApiError, queryApi } from "./queryApi";
+import { authHeaders, QueryApiError, queryApi } from "./queryApi";
 import { session } from "./session";
 
 type TenantId = string | undefined;
@@ -125,10 +125,14 @@ export const useIncomingLinks = (trace: Trace, span: string | undefined, tenant:
   });
 
 /** Loads the template of the link to logs, which is `console.logs_url` in the server's configuration. */
-export const useLogsUrlTemplate = () =>
+export const useLogsUrlTemplate = (tenant: TenantId) =>
   useQuery({
     queryKey: ["console settings"],
-    queryFn: async () => (await (await fetch("/console/settings.json")).json()) as { logsUrl: string | null },
+    queryFn: async () => {
+      const response = await fetch("/console/settings.json", { headers: authHeaders(tenant), credentials: "omit" });
+      if (!response.ok) throw new QueryApiError(response.status, await response.text());
+      return (await response.json()) as { logsUrl: string | null };
+    },
     staleTime: Number.POSITIVE_INFINITY,
   }).data?.logsUrl;
 

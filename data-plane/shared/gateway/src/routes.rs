@@ -19,10 +19,13 @@ const WRITES: RouteAccess = RouteAccess::RequiresScope(Scope::TracesWrite);
 const READS_METRICS: RouteAccess = RouteAccess::RequiresScope(Scope::MetricsRead);
 const READS_CONTROL: RouteAccess = RouteAccess::RequiresScope(Scope::ControlRead);
 
-/// The rules for HTTP paths. A path must match exactly, except that a trailing `*` matches any non-empty remainder.
+/// The rules for HTTP paths, of which the first match applies. A path must match exactly, except that a trailing `*`
+/// matches any non-empty remainder.
 const HTTP_ROUTES: &[(&str, RouteAccess)] = &[
     ("/", RouteAccess::Public),
     ("/ready", RouteAccess::Public),
+    // The link to logs names internal hosts, and may contain a key.
+    ("/console/settings.json", READS),
     // The console's files are the same for every user. It loads its data through authenticated endpoints.
     ("/console", RouteAccess::Public),
     ("/console/", RouteAccess::Public),

@@ -19,7 +19,7 @@ type Props = { trace: Trace; analysis: IndexedAnalysis | undefined; row: number;
 export function SpanDetails({ trace, analysis, row, search }: Props) {
   const id = spanId(trace, row);
   const { data, failureReason: error } = useSpans(trace, `{ span:id = "${id}" }`, search.tenant);
-  const template = useLogsUrlTemplate();
+  const template = useLogsUrlTemplate(search.tenant);
   const tenant = useTraceTenant(search.tenant) || (search.tenant ?? "");
   const logs = template && logsUrl(template, trace, row, tenant);
   const name = trace.names[trace.name[row]!];
