@@ -10,7 +10,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use uuid::Uuid;
 
-use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};
+use crate::auth::AuthGuard;
 use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::{invalid_argument, invalid_field, traces_unavailable_error};
 use crate::page::page_size;
@@ -147,23 +147,13 @@ async fn list_running(
     };
     let is_visible = |tenant: &TenantId| match &named {
         Some(named) => named == tenant,
-        None => may_audit(&call, &guard, tenant),
+        None => call.visible_tenants.contains(tenant),
     };
 
     let queries = reader(&call)?;
     let mut response = queries.list_running(named.as_ref(), &is_visible).await;
     hide_node_names(&call, &guard, &mut response.missing_nodes)?;
     Ok(response)
-}
-
-/// Whether the caller may see a tenant's queries. `call.visible_tenants` cannot tell, because it
-/// includes the tenants whose spans the caller may see only in part.
-fn may_audit(call: &AdminCallContext, guard: &AuthGuard, tenant: &TenantId) -> bool {
-    call.caller.as_ref().is_some_and(|caller| {
-        let kind = PermissionResource::Queries;
-        let allowed = guard.has_permission(caller, PermissionVerb::Read, kind, Some(tenant));
-        matches!(allowed, Ok(true))
-    })
 }
 
 async fn cancel_query(

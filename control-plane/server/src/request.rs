@@ -36,6 +36,7 @@ pub(crate) fn split_principal_and_address(actor: &str) -> (&str, &str) {
 pub(crate) enum VisibleTenants {
     #[default]
     All,
+    AllExcept(BTreeSet<TenantId>),
     Only(BTreeSet<TenantId>),
 }
 
@@ -43,6 +44,7 @@ impl VisibleTenants {
     pub(crate) fn contains(&self, tenant: &TenantId) -> bool {
         match self {
             Self::All => true,
+            Self::AllExcept(tenants) => !tenants.contains(tenant),
             Self::Only(tenants) => tenants.contains(tenant),
         }
     }

@@ -406,37 +406,56 @@ impl AuthGuard {
             call.as_lead = Some((request, lead.clone()));
             return Ok(VisibleTenants::All);
         }
-        if rule.filters_by_tenant && !(is_of_tenant && rule.checks_named_tenant) {
-            let of_all = caller
-                .grants
-                .iter()
-                .filter(|grant| grant.domain == GrantExtent::EveryTenant);
-            let of_all = Caller {
-                grants: of_all.cloned().collect(),
-                ..caller.clone()
-            };
-            if self.is_allowed(
-                access,
-                &of_all.without_restrictions(),
-                rule,
-                Some(TenantId::for_single_tenant_mode()),
-            )? {
-                return Ok(VisibleTenants::All);
-            }
-            let mut theirs = BTreeSet::new();
-            for tenant in caller.tenants() {
-                if self.is_allowed(access, caller, rule, Some(tenant.clone()))? {
-                    theirs.insert(tenant.clone());
-                }
-            }
-            if !theirs.is_empty() {
-                return Ok(VisibleTenants::Only(theirs));
-            }
+        if rule.filters_by_tenant
+            && !(is_of_tenant && rule.checks_named_tenant)
+            && let Some(visible) = self.visible_tenants(access, caller, rule)?
+        {
+            return Ok(visible);
         }
 
         let text = self.explain_denial(access, rule, about.as_ref(), call.tenant.as_ref())?;
         let error = ApiError::new(ErrorCode::Denied, "NOT_ALLOWED", text);
         Err((error.to_grpc_status(), error.reason))
+    }
+
+    /// Returns the tenants for which the caller has the permission of `rule`, or `None` if there are none.
+    fn visible_tenants(
+        &self,
+        access: &AccessState,
+        caller: &Caller,
+        rule: MethodAccessRule,
+    ) -> Result<Option<VisibleTenants>, (Status, &'static str)> {
+        let is_allowed = |caller: &Caller, tenant: &TenantId| {
+            self.is_allowed(access, caller, rule, Some(tenant.clone()))
+        };
+
+        let grants = caller.grants.iter();
+        let of_all = grants.filter(|grant| grant.domain == GrantExtent::EveryTenant);
+        let of_all = Caller {
+            grants: of_all.cloned().collect(),
+            ..caller.clone()
+        };
+        if is_allowed(
+            &of_all.without_restrictions(),
+            &TenantId::for_single_tenant_mode(),
+        )? {
+            // The cost and the traffic of a tenant would reveal the volume of its hidden spans.
+            let mut hidden = BTreeSet::new();
+            for tenant in of_all.grants.iter().flat_map(|it| &it.restricted_tenants) {
+                if !is_allowed(caller, tenant)? {
+                    hidden.insert(tenant.clone());
+                }
+            }
+            return Ok(Some(VisibleTenants::AllExcept(hidden)));
+        }
+
+        let mut visible = BTreeSet::new();
+        for tenant in caller.tenants() {
+            if is_allowed(caller, tenant)? {
+                visible.insert(tenant.clone());
+            }
+        }
+        Ok((!visible.is_empty()).then_some(VisibleTenants::Only(visible)))
     }
 
     /// Lists the caller's permissions as `kind:verb`, for the tenant `about`. If `about` is `None`, lists those for the

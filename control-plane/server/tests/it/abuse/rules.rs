@@ -128,6 +128,24 @@ async fn rules_cannot_be_changed_with_rules_read_or_with_selectors() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lists_for_all_tenants_omit_a_tenant_with_hidden_spans() {
+    let node = Node::start().await;
+    let mut restricted = policy(&["tenant:admin"], "mine");
+    restricted.realms[0].allow = vec![r#"{ resource.team = "red" }"#.into()];
+    let mut spec = policy(&["tenant:admin"], "*");
+    spec.realms.extend(restricted.realms);
+    let token = bearer(&node.token("wildcard", &spec).await);
+
+    let traffic = node
+        .call(AdminMethod::TrafficListTraffic, &token, &[])
+        .await;
+    let tenants = traffic.read::<wire::ListTrafficResponse>().tenants;
+    let names = Vec::from_iter(tenants.into_iter().map(|it| it.tenant));
+    assert_eq!(names, ["other"]);
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn selectors_for_the_default_tenant_leave_the_roles_for_all_other_tenants() {
     let node = Node::start().await;
     // The guard evaluates a role for all tenants against this tenant's name.
