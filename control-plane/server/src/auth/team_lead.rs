@@ -170,7 +170,7 @@ fn check_attribute_rules(
         if let Some(key) = selectors::find_affected_key(&state.access, tenant, rule) {
             return Err(denied(format!(
                 "rule `{}` could change `{key}`, by which an access policy restricts spans; \
-                 add that key to the rule's `except_keys`, or ask an operator",
+                 exclude that key with the rule's `keys` or `except_keys`, or ask an operator",
                 rule.name
             )));
         }

@@ -177,6 +177,7 @@ async fn a_lead_adds_no_rule_that_changes_a_key_of_a_selector() {
         r#""action":"truncate","keys":["t*"],"max_bytes":2"#,
         r#""action":"mask","keys":["span:name"]"#,
         r#""action":"drop","detect":"email""#,
+        r#""action":"truncate","pattern":"team.+","max_bytes":4,"except_keys":["team","span:name"]"#,
         r#""action":"mask","pattern":"red","except_keys":["*"]"#,
     ] {
         assert_rejected(&node, &lead, &set_rules(&[&rule(fields)]), "NOT_ALLOWED").await;
@@ -191,5 +192,21 @@ async fn a_lead_adds_no_rule_that_changes_a_key_of_a_selector() {
     assert_eq!(call(&node, &node.admin, &by_operator).await.code, Code::Ok);
     let extended = set_rules(&[&dropping, CARDS]);
     assert_eq!(call(&node, &lead, &extended).await.code, Code::Ok);
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lead_masks_no_value_for_which_a_selector_hides_a_span() {
+    let (node, lead) = start_with_lead().await;
+    let mut spec = policy(&["traces:read"], "mine");
+    spec.realms[0].allow = vec![r#"{ resource.owner = "Ada Byron" }"#.into()];
+    spec.realms[0].deny = vec![r#"{ span.user =~ ".*@board[.]example" }"#.into()];
+    node.token("staff", &spec).await;
+
+    let emails = r#"{"name":"email","action":"mask","detect":"email"}"#;
+    assert_rejected(&node, &lead, &set_rules(&[emails]), "NOT_ALLOWED").await;
+    let exempting = r#"{"name":"email","action":"mask","detect":"email","except_keys":["user"]}"#;
+    let changed = call(&node, &lead, &set_rules(&[exempting])).await;
+    assert_eq!(changed.code, Code::Ok);
     node.stop().await;
 }
