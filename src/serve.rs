@@ -125,11 +125,13 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
         registry,
         clock,
         problems,
+        stores,
         ..
     } = server;
     let ready = edge::Readiness::new(
         storage.placement.local_lanes().clone(),
         control.following.clone(),
+        stores.freshness,
         membership,
         problems,
         Arc::clone(&clock),

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use takt_gateway::AuthMode;
+use takt_kit::SettingsFreshness;
 use takt_policy::secret::TokenHash;
 use takt_server::auth::{AdminToken, Settings, TokenSecret};
 
@@ -16,6 +17,7 @@ use crate::config::{self, LogFormat};
 pub(super) fn build_auth_settings(
     settings: &config::Settings,
     reloader: &FileReloader,
+    freshness: SettingsFreshness,
 ) -> Result<Settings> {
     let auth = &settings.control.auth;
     let tls = settings.server.tls.as_ref();
@@ -52,6 +54,7 @@ pub(super) fn build_auth_settings(
         are_traces_public: settings.gateway.auth == AuthMode::Off,
         certificates: auth.certificates.clone(),
         sign_in: auth.sign_in.clone(),
+        freshness,
     })
 }
 

@@ -54,7 +54,8 @@ impl ServerBuilder<'_> {
             let budgets = BudgetNotifier::new(budgets, log.clone(), clock(), base)?;
             tasks.spawn("budgets", budgets.run(settings.report_every, tasks.clone()));
         }
-        let auth = auth::build_auth_settings(settings, &self.reloader)?;
+        let auth =
+            auth::build_auth_settings(settings, &self.reloader, self.stores.freshness.clone())?;
         let keys = Arc::new(HttpIssuerClient::new()?);
         let api = &self.stages.api;
         let guard = AuthGuard::start(auth, keys, log.clone(), clock(), api, registry).await?;

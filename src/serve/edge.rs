@@ -17,7 +17,7 @@ use prometheus_client::registry::Registry;
 use takt_cells::{FROM_CELL, ForwardedByCell};
 use takt_follower::FollowerHandle;
 use takt_gateway::Gateway;
-use takt_kit::{Clock, Problem, Problems, Tasks};
+use takt_kit::{Clock, Freshness, Problem, Problems, SettingsFreshness, Tasks};
 use takt_lane::Lanes;
 use takt_query::{Executor, QuerierService};
 use takt_query_api::{BuildInfo, StatusPages, StreamingService};
@@ -104,6 +104,7 @@ pub(super) trait ClusterReadiness: std::fmt::Debug + Send + Sync {
 pub(super) struct Readiness {
     lanes: Lanes,
     following: FollowerHandle,
+    freshness: SettingsFreshness,
     membership: Option<Arc<dyn ClusterReadiness>>,
     problems: Problems,
     clock: Arc<dyn Clock>,
@@ -117,6 +118,7 @@ impl Readiness {
     pub(super) fn new(
         lanes: Lanes,
         following: FollowerHandle,
+        freshness: SettingsFreshness,
         membership: Option<Arc<dyn ClusterReadiness>>,
         problems: Problems,
         clock: Arc<dyn Clock>,
@@ -124,6 +126,7 @@ impl Readiness {
         Self {
             lanes,
             following,
+            freshness,
             membership,
             problems,
             clock,
@@ -165,8 +168,15 @@ impl Readiness {
     }
 
     /// Describes the control plane connection, and the age of this process's copy of the settings (the view). Fails if
-    /// there is no view yet.
+    /// there is no view yet, or if the process waits for a newer one.
     fn describe_view_freshness(&self) -> Result<String, String> {
+        // An outdated control plane affects every process, and its operator must still reach one.
+        if self.freshness.get() == Freshness::Behind {
+            return Err(
+                "The store has newer settings than this process; waiting for the control plane"
+                    .to_owned(),
+            );
+        }
         let status = self.following.status();
         let Some(age) = status.age(self.clock.now()) else {
             return Err(

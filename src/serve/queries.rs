@@ -22,6 +22,7 @@ impl ServerBuilder<'_> {
         let gateway = Gateway::new(
             takt_gateway::Settings {
                 first_view: self.stages.pipeline.first_view.clone(),
+                freshness: self.stores.freshness.clone(),
                 token_uses: Some(token_uses),
                 ..self.settings.gateway.clone()
             },

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use prometheus_client::registry::Registry;
 use takt_journal::{LocalJournals, Topic};
-use takt_kit::{Clock, Problems, Tasks};
+use takt_kit::{Clock, Problems, SettingsFreshness, Tasks};
 use takt_model::Revision;
 use takt_placement::kafka::DataLossReports;
 use takt_reconcile::installation::{
@@ -30,6 +30,8 @@ pub(super) struct ObjectStoreHandles {
     pub(super) dropped: Catalogue,
     /// The disks that were lost with acknowledged spans. `None` with Kafka.
     pub(super) disk_losses: Option<DataLossReports>,
+    /// Whether the store has newer settings than this process.
+    pub(super) freshness: SettingsFreshness,
     /// Handle for the store's ownership records. `None` in read-only mode, and after
     /// `start_ownership_monitor` takes it.
     installation: Option<StoreOwnershipChecker>,
@@ -61,11 +63,12 @@ impl ObjectStoreHandles {
         let mut store = store
             .with_shared_caches(caches)
             .with_problems(problems.clone());
-        let mut installation = None;
+        let (mut installation, mut freshness) = (None, SettingsFreshness::default());
         if !settings.storage.read_only {
             let own = installation_settings(settings)?;
             let own = StoreOwnershipChecker::new(own, problems.clone(), Arc::clone(clock));
             store = store.with_access(own.store_access());
+            freshness = own.settings_freshness();
             installation = Some(own);
         }
         let of_catalogues = wiring::catalogue_settings(settings);
@@ -78,6 +81,7 @@ impl ObjectStoreHandles {
             ),
             kept: catalogue(store, metrics),
             disk_losses: losses::open_disk_losses(settings, problems, tasks)?,
+            freshness,
             installation,
             is_bucket: !matches!(settings.storage.backend, Backend::Local { .. }),
             problems: problems.clone(),

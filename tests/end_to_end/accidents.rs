@@ -2,6 +2,7 @@
 //! random sequences of such accidents, with wrong clocks.
 
 mod lost_disks;
+mod old_disk;
 mod ownership;
 mod retention;
 mod store_monitor;

@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use takt_kit::rate::Throttle;
-use takt_kit::{Clock, Problems, StoreAccess, StoreAccessLevel};
+use takt_kit::{Clock, Problems, SettingsFreshness, StoreAccess, StoreAccessLevel};
 use takt_log::RestoreError;
 
 use self::local::LastUsedStoreRecord;
@@ -135,6 +135,7 @@ pub struct StoreOwnershipChecker {
     settings: Settings,
     local: LastUsedStoreRecord,
     access: StoreAccess,
+    freshness: SettingsFreshness,
     problems: Problems,
     clock: Arc<dyn Clock>,
     is_layout_checked: bool,
@@ -160,6 +161,7 @@ impl StoreOwnershipChecker {
             settings,
             local,
             access,
+            freshness: SettingsFreshness::default(),
             problems,
             clock,
         }
@@ -170,6 +172,12 @@ impl StoreOwnershipChecker {
     #[must_use]
     pub fn store_access(&self) -> StoreAccess {
         self.access.clone()
+    }
+
+    /// Returns a shared handle that says whether the store has newer settings than this process.
+    #[must_use]
+    pub fn settings_freshness(&self) -> SettingsFreshness {
+        self.freshness.clone()
     }
 
     /// Returns a name that identifies this process across restarts: its node name and directory.

@@ -323,6 +323,7 @@ async fn build_api(
     let ready = edge::Readiness::new(
         storage.placement.local_lanes().clone(),
         control.following.clone(),
+        server.stores.freshness,
         membership,
         server.problems,
         server.clock,

@@ -1,5 +1,7 @@
 //! The background task that checks store ownership, writes the heartbeat and backs up the control log.
 
+mod freshness;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +62,8 @@ struct StoreOwnershipMonitor {
     verdict: Option<StoreOwnershipStatus>,
     /// The heartbeat that the last check read from the block store, if the installation that owns the store wrote it.
     heartbeat: Option<StoreOwnerHeartbeat>,
+    /// Whether any check has got as far as reading the heartbeat.
+    has_read_heartbeat: bool,
     /// Progress of the heartbeat of another process that uses a copy of this control log: the first sequence number
     /// seen, the latest one, and when the latest one appeared.
     rival: Option<(u64, u64, Instant)>,
@@ -96,6 +100,7 @@ impl StoreOwnershipMonitor {
             control,
             verdict: None,
             heartbeat: None,
+            has_read_heartbeat: false,
             rival: None,
             saved: None,
             scanned: Revision(0),
@@ -173,6 +178,7 @@ impl StoreOwnershipMonitor {
     async fn check_and_back_up(&mut self, running: bool) -> Result<(), StoreOwnershipError> {
         let before = self.installation.local.clone();
         let mut result = self.refresh_ownership_status().await;
+        Box::pin(self.refresh_freshness()).await;
         // A cluster's backup has its own location, which may be reachable when the block store is not.
         let is_in_cluster = self.installation.settings.cluster.is_some();
         if result.is_ok() || is_in_cluster {
@@ -228,6 +234,7 @@ impl StoreOwnershipMonitor {
             owner.is_some_and(|owner| owner.installation == it.installation)
         };
         self.heartbeat = heartbeat.filter(is_owners);
+        self.compare_first_heartbeat(id.as_deref());
         let late_beats = match self.verdict {
             Some(StoreOwnershipStatus::Owner) => MAX_LATE_BEATS,
             _ => 0,
@@ -385,6 +392,7 @@ impl StoreOwnershipMonitor {
             }
             let record = StaleLogRecord {
                 backup: backup.clone(),
+                lacks_settings: self.has_other_settings(state),
             };
             if let Err(error) = self.installation.settings.blocks.write(&record).await {
                 tracing::warn!(%error, "cannot record in the store that the control log is outdated; retrying");
@@ -452,6 +460,7 @@ impl StoreOwnershipMonitor {
             // Voters that stop together overwrite each other's backups, so none knows what the last one contains.
             if running || settings.cluster.is_none() {
                 heartbeat.backup = BackupPosition::from_state(&state);
+                heartbeat.settings_revision = Some(freshness::settings_revision(&state));
             }
         }
         let Some(id) = state.cluster.id.filter(|_| leads && may_beat) else {
@@ -629,7 +638,7 @@ mod tests {
     use crate::installation::{ClusterDataLocation, Settings, StoreLocation};
 
     /// Records that the installation `id` owns the store, and has a backup at revision 100.
-    async fn record_backup(blocks: &StoreLocation, id: &str) {
+    pub(super) async fn record_backup(blocks: &StoreLocation, id: &str) {
         let (mut state, command) = (State::default(), CommandId(Uuid::from_u128(1)));
         state.recent_commands.insert(command, Revision(100), None);
         let owner = StoreOwnerRecord {

@@ -52,6 +52,9 @@ pub(super) struct StoreOwnerHeartbeat {
     pub(super) running: bool,
     /// The last command in the newest backup of the control log, as far as known. A log without it is out of date.
     pub(super) backup: Option<BackupPosition>,
+    /// The revision of the last change to tokens, tenants or overrides in that backup. Release 0.3.0 omits it.
+    #[serde(default)]
+    pub(super) settings_revision: Option<u64>,
     /// The paths of the cluster's blocks and journals, or `None` for a single process.
     pub(super) layout: Option<StorageLayout>,
     pub(super) restored: Option<LogRestoreRecord>,
@@ -79,6 +82,9 @@ pub(super) struct RollbackRecord {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct StaleLogRecord {
     pub(super) backup: BackupPosition,
+    /// Whether the missing changes include any to tokens, tenants or overrides.
+    #[serde(default)]
+    pub(super) lacks_settings: bool,
 }
 
 /// Record that pairs a cluster with its block store. It is stored under the cluster's prefix.

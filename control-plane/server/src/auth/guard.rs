@@ -358,6 +358,13 @@ impl AuthGuard {
         {
             Ok(caller) => {
                 (call.actor, call.is_authenticated) = (caller.to_string(), true);
+                if matches!(
+                    caller.principal,
+                    Principal::Token(_) | Principal::Oidc { .. }
+                ) {
+                    let current = self.0.authenticator.settings.freshness.require_current();
+                    current.map_err(|error| (error.to_grpc_status(), error.reason))?;
+                }
                 Ok(caller)
             }
             Err(unknown) => {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use takt_http::CertificateNameRule;
+use takt_kit::SettingsFreshness;
 use takt_oidc::OAuthClientConfig;
 
 use super::{AdminToken, Role};
@@ -21,4 +22,7 @@ pub struct Settings {
     pub certificates: Vec<CertificateNameRule<Role>>,
     /// The console's OAuth clients, by the name of their issuer.
     pub sign_in: BTreeMap<String, OAuthClientConfig>,
+    /// Whether the store has newer tokens and issuers than the control log. Only the ways in these
+    /// settings then work.
+    pub freshness: SettingsFreshness,
 }

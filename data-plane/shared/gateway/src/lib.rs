@@ -29,7 +29,7 @@ use takt_follower::{AccessPolicy, FirstViewGate, ViewHandle};
 use takt_http::{CertificateNameRule, Peer};
 use takt_kit::rate::RateLimiter;
 use takt_kit::token_use::TokenUseRecorder;
-use takt_kit::{ApiError, Clock, CredentialKey, ErrorCode};
+use takt_kit::{ApiError, Clock, CredentialKey, ErrorCode, SettingsFreshness};
 use takt_model::TenantId;
 use takt_oidc::{KEYS_UNAVAILABLE, KeyCache, VerifiedToken};
 use takt_policy::access_filter::{AccessFilter, RedactionLevel, VisibilityRule};
@@ -79,6 +79,8 @@ pub struct Settings {
     pub requests_per_second: u64,
     /// Whether the process has received the tokens and access policies from the control plane.
     pub first_view: FirstViewGate,
+    /// Whether the store has newer tokens and attribute rules than this process.
+    pub freshness: SettingsFreshness,
     /// The queue in which the use of tokens is recorded, if a task reports it to the control plane.
     pub token_uses: Option<TokenUseRecorder>,
 }
@@ -187,7 +189,8 @@ impl Gateway {
     ///
     /// # Errors
     /// Fails if the caller is not authenticated, is not authorised or exceeds a limit. Until the process has its first
-    /// view, it may not know valid credentials, so the error is always the retryable `NOT_JOINED`.
+    /// view, it may not know valid credentials, so the error is always the retryable `NOT_JOINED`. While its settings
+    /// are outdated, every request fails, even if authentication is off.
     pub async fn admit(
         &self,
         headers: &mut HeaderMap,
@@ -205,6 +208,7 @@ impl Gateway {
         peer: Option<&Peer>,
         scope: Scope,
     ) -> Result<AuthorizedCaller, AuthenticationError> {
+        self.0.settings.freshness.require_current()?;
         if self.0.settings.auth == AuthMode::Off {
             return Ok(AuthorizedCaller::default());
         }

@@ -82,6 +82,7 @@ impl Node {
                 value: Role::Node,
             }],
             sign_in: BTreeMap::from([("corp".to_owned(), console_client())]),
+            ..Settings::default()
         };
         let corp = Corp::new();
         let keys = Arc::new(corp.clone());
