@@ -136,7 +136,12 @@ pub(super) async fn restore(
         let bytes = bytes.with_context(|| format!("cannot read `{from}`"))?;
         emit("checking the backup, and that the cluster has stopped; this takes 20 seconds\n")?;
         let restored = restore_cluster(&bucket, &root, bytes, matches.get_flag("force")).await;
-        return emit(&restored.with_context(|| format!("cannot restore `{from}`"))?);
+        let next_steps = restored.with_context(|| format!("cannot restore `{from}`"))?;
+        // The backup may be for a rollback. The next leader records its level.
+        let installation = Box::new(crate::store::open_ownership_checker(&settings)?);
+        let reset = Box::pin(installation.record_feature_level(0)).await;
+        reset.context("cannot reset the cluster's feature level; run the command again")?;
+        return emit(&next_steps);
     }
     let bytes = found.into_stream().map_err(std::io::Error::other);
     let bytes = SyncIoBridge::new(StreamReader::new(bytes));

@@ -113,6 +113,10 @@ pub enum StoreOwnershipError {
         .0.cluster, .0.blocks
     )]
     UnknownCluster(StorageLayout),
+    #[error(
+        "the cluster has feature level {0}, so this version would miss its changes, including token revocations; upgrade this process"
+    )]
+    LevelTooHigh(u32),
 }
 
 impl StoreOwnershipError {

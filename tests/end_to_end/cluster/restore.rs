@@ -2,7 +2,9 @@
 //!
 //! Each restore first watches the bucket for 20 seconds, to make sure that no leader is running.
 
-use takt_testkit::{Cluster, Server, settle, v1};
+use anyhow::ensure;
+use serde_json::Value;
+use takt_testkit::{Cluster, Server, TIMEOUT, eventually, settle, v1};
 
 use super::{Fixture, complete_count, run_together};
 use crate::accidents::{attention, wait_for_log};
@@ -14,6 +16,13 @@ async fn tenants(server: &Server) -> Vec<String> {
     let response = server.admin().call(v1::ListTenantsRequest::default()).await;
     let tenants = response.expect("the tenants are listed").tenants;
     tenants.into_iter().map(|it| it.tenant).collect()
+}
+
+/// Returns the feature level that the cluster has recorded in its bucket.
+async fn recorded_level(fixture: &Fixture) -> Value {
+    let objects = fixture.bucket.objects_with_suffix("/blocks.json").await;
+    let record: Value = serde_json::from_slice(&objects[0]).expect("the record is JSON");
+    record["level"].clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -71,6 +80,13 @@ async fn a_stopped_cluster_restores_a_manual_backup() {
     let error = takt_with_config(&dir_of_a, &restore).unwrap_err();
     assert!(error.contains("the cluster is running"), "{error}");
 
+    // An older release can start only after the restore has reset the feature level.
+    let recorded = eventually(TIMEOUT, || async {
+        ensure!(recorded_level(&fixture).await == takt_log::LEVEL);
+        Ok(())
+    });
+    recorded.await.unwrap();
+
     // The output says how to undo the restore.
     b.stop().await.unwrap();
     a.stop().await.unwrap();
@@ -78,6 +94,7 @@ async fn a_stopped_cluster_restores_a_manual_backup() {
     for part in ["`--from s3://", "/takt-cluster/control/1/backup`"] {
         assert!(output.contains(part), "{output}");
     }
+    assert_eq!(recorded_level(&fixture).await, 0);
 
     run_together([&mut a, &mut b]).await;
     settle(&[&a, &b]).await.unwrap();

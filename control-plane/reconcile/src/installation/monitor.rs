@@ -69,6 +69,8 @@ struct StoreOwnershipMonitor {
     rival: Option<(u64, u64, Instant)>,
     /// The revision of the last backup that this process made.
     saved: Option<Revision>,
+    /// The feature level that this process has last recorded in the cluster's bucket.
+    recorded_level: u32,
     /// Revision up to which the log has been scanned for changes that need an immediate backup.
     scanned: Revision,
     backup_due: Instant,
@@ -103,6 +105,7 @@ impl StoreOwnershipMonitor {
             has_read_heartbeat: false,
             rival: None,
             saved: None,
+            recorded_level: 0,
             scanned: Revision(0),
             backup_due: Instant::now(),
             reports_due: Instant::now(),
@@ -145,11 +148,25 @@ impl StoreOwnershipMonitor {
                 Err(error) if error.is_misconfiguration() => return error,
                 result => self.report_backup_error(result.err()),
             }
+            if let Err(error) = Box::pin(self.record_feature_level()).await {
+                tracing::debug!(%error, "cannot record the feature level in the cluster's bucket; retrying");
+            }
             if let Err(error) = self.exchange_problem_reports().await {
                 tracing::debug!(%error, "cannot exchange problems with other processes");
             }
             let _elapsed = timeout(pause, self.wait_until_backup_needed()).await;
         }
+    }
+
+    /// Records a new feature level, if this process is the leader.
+    async fn record_feature_level(&mut self) -> Result<(), StoreOwnershipError> {
+        let leader = self.log().filter(|log| log.leader() == Leader::Here);
+        let level = leader.map(|log| log.local_state().cluster.level);
+        if let Some(level) = level.filter(|level| *level > self.recorded_level) {
+            self.installation.record_feature_level(level).await?;
+            self.recorded_level = level;
+        }
+        Ok(())
     }
 
     async fn finish_at_shutdown(&mut self) -> Result<(), StoreOwnershipError> {

@@ -15,6 +15,8 @@ use super::StoreOwnershipError;
 
 pub(super) const BACKUP: &str = "@control.backup";
 const VERSION: u32 = 1;
+/// The highest feature level of release 0.3.0, which ignores [`ClusterStoreBinding::level`].
+const LEVEL_OF_0_3_0: u32 = 8;
 /// Timeout of one request, including retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -30,6 +32,13 @@ pub struct StoreLocation {
 /// A JSON record that is stored under a fixed object name.
 pub(super) trait JsonRecord: Serialize + DeserializeOwned {
     const NAME: &'static str;
+    /// The highest version of the record that this build reads.
+    const MAX_VERSION: u32 = VERSION;
+
+    /// Returns the version with which the record is written.
+    fn version(&self) -> u32 {
+        VERSION
+    }
 }
 
 /// Record of the installation that owns the store.
@@ -94,6 +103,9 @@ pub(super) struct ClusterStoreBinding {
     /// Whether the cluster was created by release 0.1.0, which did not write this record. If so, and the store has
     /// no owner, the cluster is assumed to have written the store's blocks.
     pub(super) is_upgraded: bool,
+    /// The feature level of the cluster's control log, which a member must support.
+    #[serde(default)]
+    pub(super) level: u32,
 }
 
 impl JsonRecord for StoreOwnerRecord {
@@ -118,6 +130,15 @@ impl JsonRecord for StaleLogRecord {
 
 impl JsonRecord for ClusterStoreBinding {
     const NAME: &'static str = "blocks.json";
+    const MAX_VERSION: u32 = 2;
+
+    /// A member of release 0.3.0 does not start if it cannot read this record.
+    fn version(&self) -> u32 {
+        match self.level > LEVEL_OF_0_3_0 {
+            true => Self::MAX_VERSION,
+            false => VERSION,
+        }
+    }
 }
 
 /// Where a cluster's blocks and journals are relative to each other: their paths without the common prefix. So the
@@ -183,17 +204,24 @@ struct VersionedRecord<T> {
 }
 
 pub(super) fn encode(record: &impl Serialize) -> Vec<u8> {
-    let version = VERSION;
+    encode_version(record, VERSION)
+}
+
+fn encode_version(record: &impl Serialize, version: u32) -> Vec<u8> {
     serde_json::to_vec(&VersionedRecord { version, record }).expect("text and numbers serialise")
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let read: VersionedRecord<T> =
+    decode_up_to(bytes, VERSION)
+}
+
+fn decode_up_to<T: DeserializeOwned>(bytes: &[u8], max_version: u32) -> Result<T, String> {
+    let VersionedRecord::<T> { version, record } =
         serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    match read.version {
-        VERSION => Ok(read.record),
-        other => Err(format!(
-            "its version is {other}, and this build reads {VERSION}"
+    match (VERSION..=max_version).contains(&version) {
+        true => Ok(record),
+        false => Err(format!(
+            "its version is {version}, and this build reads {max_version}"
         )),
     }
 }
@@ -215,7 +243,7 @@ impl StoreLocation {
     }
 
     pub(super) async fn read<T: JsonRecord>(&self) -> Result<Option<T>, StoreOwnershipError> {
-        let found = self.read_with_modified_time(&self.path(T::NAME)).await?;
+        let found = self.read_up_to(&self.path(T::NAME), T::MAX_VERSION).await?;
         Ok(found.map(|(record, _)| record))
     }
 
@@ -223,6 +251,14 @@ impl StoreLocation {
     pub(super) async fn read_with_modified_time<T: DeserializeOwned>(
         &self,
         path: &Path,
+    ) -> Result<Option<(T, UnixNano)>, StoreOwnershipError> {
+        self.read_up_to(path, VERSION).await
+    }
+
+    async fn read_up_to<T: DeserializeOwned>(
+        &self,
+        path: &Path,
+        max_version: u32,
     ) -> Result<Option<(T, UnixNano)>, StoreOwnershipError> {
         let get = async {
             let found = match self.store.get(path).await {
@@ -236,7 +272,8 @@ impl StoreLocation {
         let Some((bytes, written)) = self.with_timeout(get).await? else {
             return Ok(None);
         };
-        let record = decode(&bytes).map_err(|reason| StoreOwnershipError::Damaged {
+        let record = decode_up_to(&bytes, max_version);
+        let record = record.map_err(|reason| StoreOwnershipError::Damaged {
             path: format!("{}/{}", self.name, path.filename().unwrap_or_default()),
             reason,
         })?;
@@ -244,8 +281,8 @@ impl StoreLocation {
     }
 
     pub(super) async fn write<T: JsonRecord>(&self, record: &T) -> Result<(), StoreOwnershipError> {
-        let path = self.path(T::NAME);
-        let put = self.store.put(&path, encode(record).into());
+        let (path, bytes) = (self.path(T::NAME), encode_version(record, record.version()));
+        let put = self.store.put(&path, bytes.into());
         self.with_timeout(put).await.map(drop)
     }
 
@@ -254,7 +291,10 @@ impl StoreLocation {
         &self,
         record: T,
     ) -> Result<T, StoreOwnershipError> {
-        let (path, bytes) = (self.path(T::NAME), encode(&record));
+        let (path, bytes) = (
+            self.path(T::NAME),
+            encode_version(&record, record.version()),
+        );
         let create = async {
             let put = self
                 .store

@@ -21,7 +21,8 @@ impl StoreOwnershipChecker {
     /// control plane.
     ///
     /// # Errors
-    /// Fails if the block store and the cluster do not belong together, or if the cluster's bucket is unreachable.
+    /// Fails if the block store and the cluster do not belong together, if the cluster's bucket is unreachable, or if
+    /// this version is too old to be a member.
     pub async fn check_storage_layout(
         &mut self,
         is_member: bool,
@@ -59,6 +60,10 @@ impl StoreOwnershipChecker {
             blocks.read::<StoreOwnerHeartbeat>()
         );
         let binding = binding?;
+        let level = binding.as_ref().map_or(0, |it| it.level);
+        if is_member && level > takt_log::LEVEL {
+            return Err(StoreOwnershipError::LevelTooHigh(level));
+        }
         self.ensure_layouts_match(
             binding.as_ref(),
             heartbeat.as_ref().ok().and_then(Option::as_ref),
@@ -87,6 +92,7 @@ impl StoreOwnershipChecker {
                 root.create_if_absent(ClusterStoreBinding {
                     layout,
                     is_upgraded,
+                    level: 0,
                 })
                 .await?
             }
@@ -95,6 +101,24 @@ impl StoreOwnershipChecker {
         self.local.may_claim |= binding.is_upgraded;
         self.is_layout_checked = true;
         Ok(())
+    }
+
+    /// Records the cluster's feature level in its bucket. A member that is too old for that level then does not start,
+    /// instead of serving with the settings that it last had.
+    ///
+    /// # Errors
+    /// Fails if the cluster's bucket is unreachable.
+    pub async fn record_feature_level(&self, level: u32) -> Result<(), StoreOwnershipError> {
+        let Some(cluster) = &self.settings.cluster else {
+            return Ok(());
+        };
+        match cluster.location.read::<ClusterStoreBinding>().await? {
+            Some(binding) if binding.level != level => {
+                let binding = ClusterStoreBinding { level, ..binding };
+                cluster.location.write(&binding).await
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     pub(super) fn ensure_layouts_match(
@@ -232,6 +256,37 @@ mod tests {
             checked,
             Err(StoreOwnershipError::UnknownCluster(_))
         ));
+    }
+
+    #[tokio::test]
+    async fn a_member_that_is_too_old_for_the_feature_level_does_not_start() {
+        let (dir, location) = (tempfile::tempdir().unwrap(), location("cluster"));
+        let mut process = installation(Settings {
+            cluster: Some(ClusterDataLocation {
+                location: location.clone(),
+                layout: layout(),
+            }),
+            ..settings(&dir, "blocks")
+        });
+        process.check_storage_layout(true).await.unwrap();
+
+        // Release 0.3.0 supports level 8, and reads only version 1. A restore resets the level.
+        for (level, version, may_start) in [
+            (8, 1, true),
+            (takt_log::LEVEL, 2, true),
+            (takt_log::LEVEL + 1, 2, false),
+            (0, 1, true),
+        ] {
+            process.record_feature_level(level).await.unwrap();
+            let object = location.store.get(&location.path("blocks.json")).await;
+            let bytes = object.unwrap().bytes().await.unwrap();
+            let record: serde_json::Value = serde_json::from_slice(&bytes).unwrap();
+            assert_eq!(record["version"], version, "{record}");
+
+            let as_member = process.check_storage_layout(true).await;
+            assert_eq!(as_member.is_ok(), may_start, "{record}");
+            process.check_storage_layout(false).await.unwrap();
+        }
     }
 
     #[tokio::test]

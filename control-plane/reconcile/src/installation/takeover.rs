@@ -169,11 +169,16 @@ impl StoreOwnershipChecker {
             blocks.delete(&blocks.path(StorePosition::NAME)).await?;
         }
         if let Some(cluster) = &self.settings.cluster {
+            let root = &cluster.location;
+            let previous = match root.read::<ClusterStoreBinding>().await {
+                Err(StoreOwnershipError::Damaged { .. }) => None,
+                previous => previous?,
+            };
             let binding = ClusterStoreBinding {
                 layout: cluster.layout.clone(),
                 is_upgraded: false,
+                level: previous.map_or(0, |it| it.level),
             };
-            let root = &cluster.location;
             root.write(&binding).await?;
             root.delete(&root.path(RollbackRecord::NAME)).await?;
         }
