@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import time
 
 from fixture import DAY_SECONDS, Fixture
 from harness import Json, Sandbox, only, request, wait_for
@@ -47,7 +48,9 @@ def write_stale_log(writer: Writer) -> None:
     box.stop()
     shutil.copytree(box.directory / "data/control", box.directory / "older")
     writer.start()
-    box.ctl("tenant", "create", "forgotten")
+    # Without a lost change to tokens, tenants or overrides, Takt still accepts spans.
+    month = time.strftime("%Y-%m", time.gmtime())
+    box.ctl("billing", "update-rate-card", "forgotten", "--currency", "EUR", "--from", month, "--minimum", "5.00")
     box.stop()
     shutil.copy(box.directory / "older/control.redb", box.directory / "data/control")
     writer.start()
