@@ -1,6 +1,6 @@
-# Configuration of the container image. By default, any client that can reach the container can send and read spans.
-# Set TAKT_AUTH=required to require a token (docs/access.md). docs/configuration.md lists every field.
-auth: ${TAKT_AUTH:-off}
+# Configuration of the container image. docs/configuration.md lists every field.
+auth: "${TAKT_AUTH:?set it to `required`, so that clients need a token, or to `off`, so that anyone who can reach the container can send and read spans}"
+# The choice of `off` is the confirmation.
 open_to_everybody: true
 data_dir: ${TAKT_DATA_DIR:-/var/lib/takt}
 server:

@@ -1,4 +1,5 @@
-# Three identical processes, a bucket, a load balancer and Grafana: docker compose -f deploy/compose/cluster.yaml up --wait
+# Three identical processes, a bucket, a load balancer and Grafana:
+#   TAKT_AUTH=off docker compose -f deploy/compose/cluster.yaml up --wait
 name: takt-cluster
 
 x-process: &process

@@ -4,6 +4,7 @@ services:
     image: ${TAKT_IMAGE:-takt:0.4.0}
     # Build the image with `make image`. An image with this name in a registry is not from this project.
     pull_policy: never
+    env_file: &auth ./auth/${TAKT_AUTH:?set it to required or off, see docs/install.md}.env
     restart: unless-stopped
     read_only: true
     cap_drop: [ALL]
@@ -41,6 +42,9 @@ services:
     image: grafana/grafana:${GRAFANA_VERSION:-latest}
     restart: unless-stopped
     ports: ["127.0.0.1:3000:3000"]
+    env_file: *auth
+    environment:
+      TAKT_GRAFANA_TOKEN: ${TAKT_GRAFANA_TOKEN:-}
     volumes:
       - ../grafana/provisioning:/etc/grafana/provisioning:ro
       - ./config/datasource.yaml:/etc/grafana/provisioning/datasources/takt.yaml:ro

@@ -1,4 +1,5 @@
-# One process and Grafana: docker compose -f deploy/compose/compose.yaml up --wait
+# One process and Grafana:
+#   TAKT_AUTH=off docker compose -f deploy/compose/compose.yaml up --wait
 name: takt
 
 services:

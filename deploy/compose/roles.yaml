@@ -1,4 +1,5 @@
-# Separate roles, a Kafka broker, a bucket and Grafana: docker compose -f deploy/compose/roles.yaml up --wait
+# Separate roles, a Kafka broker, a bucket and Grafana:
+#   TAKT_AUTH=off docker compose -f deploy/compose/roles.yaml up --wait
 name: takt-roles
 
 # A service stops before its dependencies, so it can still flush its spans to blocks.

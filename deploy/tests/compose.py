@@ -18,13 +18,13 @@ COMPOSE = ROOT / "deploy/compose"
 
 
 @functools.cache
-def services(file):
+def services(file, auth="off"):
     command = [TOOLS / "python/bin/docker-compose", "--file", COMPOSE / file, "config", "--format", "json"]
-    return json.loads(subprocess.check_output(command, env={}))["services"]
+    return json.loads(subprocess.check_output(command, env={"TAKT_AUTH": auth}))["services"]
 
 
-def processes(file):
-    return {name: it for name, it in services(file).items() if it["image"].startswith("takt:")}
+def processes(file, auth="off"):
+    return {name: it for name, it in services(file, auth).items() if it["image"].startswith("takt:")}
 
 
 def sources(service):

@@ -240,7 +240,7 @@ class Image(Case):
         run("buildah", *self.store, "pull", "--quiet", f"docker-archive:{released('*.image.tar')}")
         confined = ["--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "--network=none"]
         try:
-            run(*self.podman, "run", "--detach", "--name=takt", *confined, *self.LIMITS, self.NAME)
+            run(*self.podman, "run", "--detach", "--name=takt", "--env=TAKT_AUTH=off", *confined, *self.LIMITS, self.NAME)
         except AssertionError:
             refusal = self.why_no_container_starts()
             if not refusal:
@@ -280,6 +280,7 @@ class Image(Case):
             *self.store,
             "run",
             "--isolation=chroot",
+            "--env=TAKT_AUTH=off",
             f"--volume={config}:/etc/takt/takt.yaml:ro",
             container,
             "takt",

@@ -1,4 +1,4 @@
-//! Expands `${VAR}` and `${VAR:-default}` in the values of the configuration file.
+//! Expands `${VAR}`, `${VAR:-default}` and `${VAR:?advice}` in the values of the configuration file.
 //!
 //! Expansion happens after YAML parsing, so a variable always yields a single value and cannot add structure.
 
@@ -40,13 +40,12 @@ fn resolve_variable(
     inner: &str,
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<String, String> {
-    let (name, default) = match inner.split_once(":-") {
-        Some((name, default)) => (name, Some(default)),
-        None => (inner, None),
-    };
+    let (name, rest) = inner.split_at(inner.find(':').unwrap_or(inner.len()));
+    let (default, advice) = (rest.strip_prefix(":-"), rest.strip_prefix(":?"));
+    let has_valid_rest = rest.is_empty() || default.is_some() || advice.is_some();
     let legal = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    if name.is_empty() || !name.chars().all(legal) || name.starts_with(|c: char| c.is_ascii_digit())
-    {
+    let is_name = name.chars().all(legal) && name.starts_with(|c: char| !c.is_ascii_digit());
+    if !is_name || !has_valid_rest {
         return Err(format!(
             "a `${{` is not a valid variable reference: write `${{NAME}}` or `${{NAME:-default}}`; {ESCAPE_HINT}"
         ));
@@ -54,9 +53,13 @@ fn resolve_variable(
     match (variable(name).filter(|value| !value.is_empty()), default) {
         (Some(value), _) => Ok(value),
         (None, Some(default)) => Ok(default.to_owned()),
-        (None, None) => Err(format!(
-            "the environment variable `{name}` is not set; set it, or write `${{{name}:-default}}`"
-        )),
+        (None, None) => {
+            let usual = format!("set it, or write `${{{name}:-default}}`");
+            let advice = advice.unwrap_or(&usual);
+            Err(format!(
+                "the environment variable `{name}` is not set; {advice}"
+            ))
+        }
     }
 }
 
@@ -86,6 +89,7 @@ mod tests {
             ("costs 5$", "costs 5$"),
             ("$${HOST} stays", "${HOST} stays"),
             ("${A:-b:-c}", "b:-c"),
+            ("${HOST:?choose one}", "db.internal"),
         ] {
             assert_eq!(with(text).as_deref(), Ok(expanded), "{text}");
         }
@@ -96,6 +100,8 @@ mod tests {
         for (text, words) in [
             ("${MISSING}", "`MISSING` is not set"),
             ("${EMPTY}", "`EMPTY` is not set"),
+            ("${EMPTY:?choose one}", "`EMPTY` is not set; choose one"),
+            ("${HOST:x}", "not a valid variable reference"),
             ("${HOST", "no closing `}`"),
             ("${}", "not a valid variable reference"),
             ("${a b}", "not a valid variable reference"),

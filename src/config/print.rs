@@ -47,7 +47,8 @@ pub(super) fn reference_page(entries: &[ConfigEntry]) -> String {
          Takt reads one YAML file, passed with `--config`. Without one, the defaults below apply. `takt check-config` reports\n\
          all problems in a file at once, and `takt print-config` prints the effective configuration.\n\n\
          `${VAR}` in a value expands to that environment variable. `${VAR:-default}` uses the default if the variable is\n\
-         unset or empty. Write `$${` for a literal `${`. Write durations as `500ms`, `30s`, `1h30m` or `14d`, and sizes as\n\
+         unset or empty, and `${VAR:?advice}` then fails with that advice.\n\
+         Write `$${` for a literal `${`. Write durations as `500ms`, `30s`, `1h30m` or `14d`, and sizes as\n\
          `64MiB`, `1.5GB`, `2Gi` or a number of bytes. An empty value selects the default, except for `auth`. See also\n\
          [YAML syntax](automation.md#yaml-syntax).\n\n\
          Takt prints a `secret` as `<secret>`, and only the scheme, host and port of a `secret URL`.\n\

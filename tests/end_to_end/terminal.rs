@@ -112,8 +112,19 @@ fn print_config_prints_a_file_that_check_config_accepts() {
 }
 
 #[test]
-fn the_configuration_of_the_container_image_is_valid() {
+fn the_configuration_of_the_container_image_needs_a_choice_of_authentication() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/takt.yaml");
-    let checked = takt(&["check-config", "--config", file]);
-    assert!(checked.status.success(), "{}", text(&checked.stderr));
+    let check = |auth: &str| {
+        let mut takt = Command::new(binary());
+        takt.args(["check-config", "--config", file]);
+        output_of(takt.env("TAKT_AUTH", auth))
+    };
+    check("required").unwrap();
+    check("off").unwrap();
+
+    let error = check("").unwrap_err();
+    assert!(
+        error.contains("`TAKT_AUTH` is not set; set it to `required`"),
+        "{error}"
+    );
 }

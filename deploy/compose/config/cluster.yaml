@@ -1,4 +1,5 @@
-# Authentication is off, because Compose publishes the ports only on localhost. See docs/access.md to enable it.
+# The variables come from the file in ../auth that TAKT_AUTH selects.
+auth: ${TAKT_AUTH}
 open_to_everybody: true
 data_dir: /var/lib/takt
 server: { http_listen_address: "0.0.0.0:3200", grpc_listen_address: "0.0.0.0:9095" }
@@ -20,6 +21,6 @@ storage:
     forcepathstyle: true
 # Each process uses its container's host name as its node name and address.
 control:
-  auth: { anonymous: admin }
+  auth: { anonymous: "${TAKT_ANONYMOUS_ROLE}" }
   zone: ${ZONE:-default}
   listen_address: 0.0.0.0:9096

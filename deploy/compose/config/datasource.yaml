@@ -8,6 +8,8 @@ datasources:
     type: tempo
     access: proxy
     url: http://takt:3200
+    basicAuth: $TAKT_GRAFANA_SENDS_TOKEN
+    basicAuthUser: single-tenant
     jsonData:
       streamingEnabled: { search: true, metrics: true }
       nodeGraph: { enabled: true }
@@ -15,3 +17,4 @@ datasources:
       httpHeaderName1: X-Takt-Fail-On-Missing-Data
     secureJsonData:
       httpHeaderValue1: "true"
+      basicAuthPassword: $TAKT_GRAFANA_TOKEN

@@ -34,7 +34,7 @@ auth:
   # Whether clients need a token to send or query spans (docs/access.md). This does not affect the control plane.
   required: true
   # Name of a Secret with the admin token under the key `token`. deploy/helm/make-secrets generates a token.
-  # Optional only in `single` mode, where Takt generates a token and logs it once.
+  # Optional only in `single` mode, where Takt generates a token. The notes of `helm install` show how to use it.
   adminTokenSecret: ""
 
 # Mutual TLS between processes in `cluster` and `roles` mode. Use either cert-manager or your own Secrets.
