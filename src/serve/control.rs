@@ -33,14 +33,6 @@ impl ServerBuilder<'_> {
         let log = self.open_control_log(log).await?;
         let (settings, tasks) = (self.settings, &self.stages.control);
         let clock = || Arc::clone(&self.clock);
-        let replica = installation::ControlStateSource::Replica {
-            log: log.clone(),
-            cluster_backup,
-        };
-        self.stores
-            .start_ownership_monitor(replica, &self.stages.cluster)
-            .await;
-        // A read-only process has no monitor to do this.
         log.record_cluster_id().await;
         let registry = &mut self.registry;
         let views = takt_views::Settings::default();
@@ -92,6 +84,7 @@ impl ServerBuilder<'_> {
         let replicas =
             ControlPlaneTransport::Local(admin.in_process_router(wiring::node_name(settings)));
         let following = takt_follower::start_follower(follower, sources, clock(), tasks, registry)?;
+        self.stores.set_saved_view(following.saved_revision());
         let admin = Some(LocalControlPlane {
             log: log.clone(),
             services: admin,
@@ -103,6 +96,15 @@ impl ServerBuilder<'_> {
             following,
             replicas,
         };
+        let replica = installation::ControlStateSource::Replica {
+            log: log.clone(),
+            cluster_backup,
+        };
+        Box::pin(
+            self.stores
+                .start_ownership_monitor(replica, &self.stages.cluster),
+        )
+        .await;
         Ok((control, log))
     }
 

@@ -110,6 +110,12 @@ impl ObjectStoreHandles {
         }
     }
 
+    pub(super) fn set_saved_view(&mut self, revision: Revision) {
+        if let Some(installation) = &mut self.installation {
+            installation.set_saved_view(revision);
+        }
+    }
+
     pub(super) async fn start_ownership_monitor(
         &mut self,
         control: ControlStateSource,

@@ -35,6 +35,7 @@ use object_store::path::Path;
 use takt_kit::rate::Throttle;
 use takt_kit::{Clock, Problems, SettingsFreshness, StoreAccess, StoreAccessLevel};
 use takt_log::RestoreError;
+use takt_model::Revision;
 
 use self::local::LastUsedStoreRecord;
 pub use self::monitor::ControlStateSource;
@@ -140,6 +141,8 @@ pub struct StoreOwnershipChecker {
     local: LastUsedStoreRecord,
     access: StoreAccess,
     freshness: SettingsFreshness,
+    /// The revision of the view that a process with a replica found on its disk.
+    saved_view: Revision,
     problems: Problems,
     clock: Arc<dyn Clock>,
     is_layout_checked: bool,
@@ -166,6 +169,7 @@ impl StoreOwnershipChecker {
             local,
             access,
             freshness: SettingsFreshness::default(),
+            saved_view: Revision(0),
             problems,
             clock,
         }
@@ -182,6 +186,11 @@ impl StoreOwnershipChecker {
     #[must_use]
     pub fn settings_freshness(&self) -> SettingsFreshness {
         self.freshness.clone()
+    }
+
+    /// Records the revision of the view that this process found on its disk. Call it before the monitor starts.
+    pub fn set_saved_view(&mut self, revision: Revision) {
+        self.saved_view = revision;
     }
 
     /// Returns a name that identifies this process across restarts: its node name and directory.

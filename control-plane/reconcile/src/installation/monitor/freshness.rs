@@ -27,7 +27,12 @@ impl StoreOwnershipMonitor {
             return;
         }
         let revision = match &self.control {
-            ControlStateSource::Replica { log, .. } => log.local_state().revision.0,
+            // After a crash, a replica with other members applies its last entries only once it has
+            // a leader. Until then, the process serves with its saved view.
+            ControlStateSource::Replica { log, .. } if !log.other_members().is_empty() => {
+                settings_revision(&log.local_state()).max(self.installation.saved_view.0)
+            }
+            ControlStateSource::Replica { log, .. } => settings_revision(&log.local_state()),
             ControlStateSource::View(view) => view().map_or(0, |(_, revision)| revision.0),
         };
         let own = self.heartbeat.as_ref();
