@@ -36,7 +36,7 @@ use std::time::Duration;
 pub(crate) use canary::CanaryConfig;
 use cluster::DeploymentMode;
 pub(crate) use cluster::{AckMode, ClusterConfig};
-pub(crate) use control::{ControlAuthConfig, ControlConfig, NodePortConfig};
+pub(crate) use control::{ControlConfig, NodePortConfig};
 pub(crate) use cors::CorsConfig;
 pub(crate) use ingest::IngestConfig;
 pub(crate) use receivers::ReceiversConfig;
