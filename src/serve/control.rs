@@ -33,6 +33,7 @@ impl ServerBuilder<'_> {
         let log = self.open_control_log(log).await?;
         let (settings, tasks) = (self.settings, &self.stages.control);
         let clock = || Arc::clone(&self.clock);
+        // The first view must already contain the ID.
         log.record_cluster_id().await;
         let registry = &mut self.registry;
         let views = takt_views::Settings::default();
