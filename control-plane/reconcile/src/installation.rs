@@ -33,8 +33,9 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use takt_kit::rate::Throttle;
-use takt_kit::{Clock, Problems, StoreAccess, StoreAccessLevel};
+use takt_kit::{Clock, Problems, SettingsFreshness, StoreAccess, StoreAccessLevel};
 use takt_log::RestoreError;
+use takt_model::Revision;
 
 use self::local::LastUsedStoreRecord;
 pub use self::monitor::ControlStateSource;
@@ -113,6 +114,10 @@ pub enum StoreOwnershipError {
         .0.cluster, .0.blocks
     )]
     UnknownCluster(StorageLayout),
+    #[error(
+        "the cluster has feature level {0}, so this version would miss its changes, including token revocations; upgrade this process"
+    )]
+    LevelTooHigh(u32),
 }
 
 impl StoreOwnershipError {
@@ -135,6 +140,9 @@ pub struct StoreOwnershipChecker {
     settings: Settings,
     local: LastUsedStoreRecord,
     access: StoreAccess,
+    freshness: SettingsFreshness,
+    /// The revision of the view that a process with a replica found on its disk.
+    saved_view: Revision,
     problems: Problems,
     clock: Arc<dyn Clock>,
     is_layout_checked: bool,
@@ -160,6 +168,8 @@ impl StoreOwnershipChecker {
             settings,
             local,
             access,
+            freshness: SettingsFreshness::default(),
+            saved_view: Revision(0),
             problems,
             clock,
         }
@@ -170,6 +180,17 @@ impl StoreOwnershipChecker {
     #[must_use]
     pub fn store_access(&self) -> StoreAccess {
         self.access.clone()
+    }
+
+    /// Returns a shared handle that says whether the store has newer settings than this process.
+    #[must_use]
+    pub fn settings_freshness(&self) -> SettingsFreshness {
+        self.freshness.clone()
+    }
+
+    /// Records the revision of the view that this process found on its disk. Call it before the monitor starts.
+    pub fn set_saved_view(&mut self, revision: Revision) {
+        self.saved_view = revision;
     }
 
     /// Returns a name that identifies this process across restarts: its node name and directory.
