@@ -11,7 +11,6 @@ use takt_journal::bucket::BucketJournals;
 use takt_journal::{LogId, Offset, Topic};
 use takt_kafka::{Kafka, TokenRefresher};
 use takt_meter::Meter;
-use takt_model::TenantId;
 use takt_peers::{JournalTracker, KafkaPartitionTracker, LossRegistry};
 use takt_placement::Placement;
 use takt_placement::kafka::{self as placement, KafkaCluster};
@@ -168,9 +167,8 @@ impl ServerBuilder<'_> {
             false => TokenRefresher::default(),
         };
         let clock = Arc::clone(&self.clock);
-        let view = following.view().clone();
-        let limits = Box::new(move |it: &TenantId| view.load().limits(it).max_bytes_per_trace.0);
-        let kafka = Kafka::new(kafka, tokens, limits, clock, metrics, tasks.clone());
+        let problems = self.problems.clone();
+        let kafka = Kafka::new(kafka, tokens, problems, clock, metrics, tasks.clone());
         let makes_arrivals = target.has_any(&[ProcessRole::Distributor, ProcessRole::Sampler]);
         let view = following.view().clone();
         let wanted = move || {

@@ -377,7 +377,7 @@ limits! {
     max_live_traces = "ingestion.max_traces_per_user": COUNT as u64, default 0, zero Unbounded;
     /// Number of processes in a cluster that store the tenant's recent spans and write its blocks. With 0, the number follows the traffic, or is all partitions with Kafka.
     shard_size = "ingestion.tenant_shard_size": COUNT as u64, default 0, zero Unbounded;
-    /// Maximum size of a trace. Further spans are dropped and counted, apart from a reserve for root and failed spans. Reading a larger trace reports that it exceeds the limit. 0 means unlimited.
+    /// Maximum size of a trace. Further spans are rejected and counted, apart from a reserve for root and failed spans. Reading a larger trace reports that it exceeds the limit. 0 means unlimited.
     max_bytes_per_trace = "global.max_bytes_per_trace": BYTES as ByteSize, default ByteSize(5_000_000), zero Unbounded;
     /// Maximum total size of the values in a tag-values response. A truncated response is marked as such.
     max_bytes_per_tag_values_query = "read.max_bytes_per_tag_values_query": BYTES as ByteSize, default ByteSize(1_000_000), zero Refused;

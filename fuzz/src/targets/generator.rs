@@ -55,7 +55,6 @@ fn run(input: &[u8]) -> Effect {
         offset: Offset(0),
         tenant: TenantId::for_single_tenant_mode(),
         received: UnixNano(first.unwrap_or_default().end),
-        trace_size_limit: None,
         origin: None,
         body: input.to_vec().into(),
     };

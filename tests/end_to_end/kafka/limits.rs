@@ -10,7 +10,7 @@ use takt_testkit::{Deployment, Server, TIMEOUT, Work, eventually, settle, settle
 use super::{batch_request, shared_deployment};
 use crate::cluster::{complete_count, finds};
 use crate::directory;
-use crate::sampling::traffic::{TestTrace, send_spans};
+use crate::sampling::traffic::TestTrace;
 
 const NODES: [(&str, &str); 3] = [
     ("gateway", "control-plane, gateway"),
@@ -26,27 +26,21 @@ async fn set_limit(servers: &[&Server], name: &str, value: &str) {
     settle_for(servers, Work::Settings).await.unwrap();
 }
 
-/// Sends spans of `TRACE`, counting them in `sent`, until the block builder drops some. Returns how
-/// many it has dropped since its start.
-async fn send_until_dropped(servers: [&Server; 3], sent: &Cell<u64>) -> u64 {
-    let [gateway, _, builder] = servers;
-    let dropped = eventually(TIMEOUT, || async {
-        sent.set(sent.get() + 1);
-        let large_span = TRACE.child(sent.get() + 1).named("x".repeat(600));
-        send_spans(gateway, [large_span]).await;
-        settle(&servers).await.unwrap();
-
-        let metric = r#"tempo_discarded_spans_total{reason="trace_too_large"}"#;
-        let dropped = builder.metric(metric).await?;
-        ensure!(dropped > 0, "the block builder has dropped nothing");
-        Ok(dropped)
-    });
-    dropped.await.unwrap()
+/// Sends a span of `TRACE` that has about 600 bytes. Returns whether it was accepted.
+async fn send_large_span(gateway: &Server, number: u64) -> bool {
+    let span = TRACE.child(number + 2).named("x".repeat(600));
+    let request = encode([service("shop", [span])]);
+    let mut sender = gateway.sender().await.unwrap();
+    let response = sender.send(request.into()).await.unwrap();
+    let is_accepted = response.rejected_spans == 0;
+    let names_limit = response.reason.contains("max_bytes_per_trace");
+    assert!(is_accepted || names_limit, "{response:?}");
+    is_accepted
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kafka; run by `make test-all`"]
-async fn kafka_readers_drop_the_same_spans_of_an_oversized_trace_and_mark_it() {
+async fn kafka_stores_every_acknowledged_span_of_an_oversized_trace_and_rejects_later_ones() {
     const LIMIT: &str = "global.max_bytes_per_trace";
     let dir = directory();
     let deployment = shared_deployment(&dir, "");
@@ -54,28 +48,25 @@ async fn kafka_readers_drop_the_same_spans_of_an_oversized_trace_and_mark_it() {
     Deployment::wait_for_ring(&gateway, 1, 1).await.unwrap();
     set_limit(&[&gateway, &live, &builder], LIMIT, "1000").await;
 
-    let sent = Cell::new(0);
-    let mut dropped = send_until_dropped([&gateway, &live, &builder], &sent).await;
-    assert!(sent.get() - dropped >= 3, "spans within the limit are kept");
-    assert_eq!(complete_count(&gateway, "").await, sent.get() - dropped);
+    // The distributor learns of the trace's size from periodic reports, so it accepts more than the limit.
+    let accepted = Cell::new(0_u64);
+    let rejected = eventually(TIMEOUT, || async {
+        while send_large_span(&gateway, accepted.get()).await {
+            accepted.set(accepted.get() + 1);
+            ensure!(!accepted.get().is_multiple_of(5), "no span was rejected");
+        }
+        Ok(())
+    });
+    rejected.await.unwrap();
+    assert!(accepted.get() >= 2, "spans within the limit are accepted");
+    settle(&[&gateway, &live, &builder]).await.unwrap();
+    assert_eq!(complete_count(&gateway, "").await, accepted.get());
 
-    // The new block builder starts at a later checkpoint than the live store did.
+    // The blocks have the same spans.
     builder.stop().await.unwrap();
-    builder.run().await.unwrap();
-    dropped += send_until_dropped([&gateway, &live, &builder], &sent).await;
-    let kept = sent.get() - dropped;
-    assert_eq!(complete_count(&gateway, "").await, kept);
-
-    // The mark is in the blocks, and outlasts the limit.
-    builder.stop().await.unwrap();
-    set_limit(&[&gateway, &live], LIMIT, "7654321").await;
     live.kill().unwrap();
     live.run().await.unwrap();
-    finds(&gateway, "", kept).await;
-    let path = format!("/api/v2/traces/{}", TRACE.id());
-    let trace = gateway.client().get(&path).await.unwrap().json().unwrap();
-    let message = trace["message"].to_string();
-    assert!(message.contains("size limit of 7654321"), "{message}");
+    finds(&gateway, "", accepted.get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

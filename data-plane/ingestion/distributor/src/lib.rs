@@ -112,7 +112,7 @@ impl Distributor {
         registry: &mut Registry,
     ) -> Self {
         Self {
-            metrics: DistributorMetrics::register(registry, placement.discarded_spans_metric()),
+            metrics: DistributorMetrics::register(registry),
             traffic: TrafficLog::new(clock.now()),
             volume: VolumeSampler::new(),
             placement,
@@ -317,23 +317,32 @@ impl Distributor {
         tenant: &TenantId,
         request: Bytes,
     ) -> Result<ValidatedRequest, PushError> {
-        let (live, room) = (
-            self.live_store(),
-            memory_budget(self.placement.max_request_bytes()),
+        let room = memory_budget(self.placement.max_request_bytes());
+        let live = self.live_store();
+        let live = live.filter(|live| live.has_oversized_traces(tenant));
+        let (reported, of) = (
+            self.placement.reported_oversized_traces(tenant),
+            tenant.clone(),
         );
+        let exceeds_limit = move |span: &ScannedSpan<'_>| match &live {
+            Some(live) => live.exceeds_trace_limit(&of, span),
+            None => {
+                let trace = span.trace_id.and_then(|id| reported.get(&id));
+                trace.is_some_and(|trace| trace.rejects(span))
+            }
+        };
         let max_attribute_bytes = self
             .view
             .load()
             .limits(tenant)
             .max_attribute_bytes
             .as_usize();
-        if request.len() <= LONG_REQUEST_BYTES {
-            return validate_request(live.as_ref(), tenant, request, room, max_attribute_bytes);
+        let is_long = request.len() > LONG_REQUEST_BYTES;
+        let work = move || validate_request(request, exceeds_limit, room, max_attribute_bytes);
+        match is_long {
+            true => takt_kit::blocking(work).await,
+            false => work(),
         }
-        let tenant = tenant.clone();
-        let work =
-            move || validate_request(live.as_ref(), &tenant, request, room, max_attribute_bytes);
-        takt_kit::blocking(work).await
     }
 
     /// Charges bytes and spans to the tenant's rate limits.
@@ -527,15 +536,11 @@ fn apply_rate_limits(
 }
 
 fn validate_request(
-    live: Option<&LiveStore>,
-    tenant: &TenantId,
     request: Bytes,
+    exceeds_limit: impl Fn(&ScannedSpan<'_>) -> bool,
     room: usize,
     max_attribute_bytes: usize,
 ) -> Result<ValidatedRequest, PushError> {
-    let live = live.filter(|live| live.has_oversized_traces(tenant));
-    let exceeds_limit =
-        |span: &ScannedSpan<'_>| live.is_some_and(|live| live.exceeds_trace_limit(tenant, span));
     let mut validation = SpanValidation::default();
     let malformed_request = |why: String| PushError {
         reject: ApiError::new(

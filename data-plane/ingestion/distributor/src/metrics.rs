@@ -10,7 +10,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use takt_kit::PerTenantMetrics;
-use takt_live::{DiscardedSpansMetric, TenantReasonLabels};
 use takt_model::TenantId;
 use takt_recent::RejectionCounts;
 
@@ -18,6 +17,12 @@ use crate::truncated::{MAX_KEYS, OTHER_KEYS};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct TenantLabel {
+    tenant: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct TenantReasonLabels {
+    reason: String,
     tenant: String,
 }
 
@@ -50,7 +55,7 @@ takt_kit::metrics! {
             "tempo_discarded_spans",
             "Spans rejected, by reason; for a request that is rejected unread, the number is estimated from its size, or is 1 if there is no estimate"
         )]
-        rejected_spans: DiscardedSpansMetric,
+        rejected_spans: Family<TenantReasonLabels, Counter>,
         #[metric(
             "takt_ingest_refused_bytes",
             "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size"
@@ -83,14 +88,14 @@ pub(crate) struct TenantCounters {
 }
 
 impl DistributorMetrics {
-    pub(crate) fn register(registry: &mut Registry, rejected_spans: DiscardedSpansMetric) -> Self {
+    pub(crate) fn register(registry: &mut Registry) -> Self {
         let metrics = Self {
             push_duration: Histogram::new(exponential_buckets(0.0005, 2.0, 16)),
             routing: takt_placement::RouteMetrics::default(),
             ingress_bytes: Family::default(),
             received_bytes: Family::default(),
             received_spans: Family::default(),
-            rejected_spans,
+            rejected_spans: Family::default(),
             rejected_bytes: Family::default(),
             unread_requests: Family::default(),
             truncated_attributes: Family::default(),
@@ -178,7 +183,7 @@ mod tests {
     #[test]
     fn reasons_are_counted_under_tempos_names() {
         let mut registry = Registry::default();
-        let metrics = DistributorMetrics::register(&mut registry, Family::default());
+        let metrics = DistributorMetrics::register(&mut registry);
         let tenant = TenantId::for_single_tenant_mode();
         let counts = RejectionCounts {
             spans: 3,

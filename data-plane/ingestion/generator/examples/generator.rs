@@ -74,7 +74,6 @@ fn records(corpus: &Corpus, round: u32) -> impl Iterator<Item = Record> {
         offset: Offset(0),
         tenant: TenantId::for_single_tenant_mode(),
         received: UnixNano(corpus.newest_timestamp() + u64::from(round) * 1_000_000_000),
-        trace_size_limit: None,
         origin: None,
         body: corpus.request(
             index,

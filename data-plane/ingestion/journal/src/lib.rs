@@ -50,17 +50,7 @@ pub struct Record {
     pub received: UnixNano,
     /// The source record, if this record is a copy.
     pub origin: Option<RecordOrigin>,
-    /// The limit that the reader must apply, if the writer could not check the size of the record's traces.
-    pub trace_size_limit: Option<TraceSizeLimit>,
     pub body: Bytes,
-}
-
-/// A tenant's `max_bytes_per_trace` at the time when a Kafka record was written (ADR 59).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TraceSizeLimit {
-    pub max_bytes: u64,
-    /// The record's timestamp. Unlike [`Record::received`], it does not depend on the reader's clock.
-    pub written: UnixNano,
 }
 
 impl Record {
@@ -99,7 +89,6 @@ impl NewRecord {
             tenant: self.tenant,
             received: self.received,
             origin: self.origin,
-            trace_size_limit: None,
             body: self.body,
         }
     }

@@ -129,7 +129,6 @@ pub(crate) fn parse(offset: Offset, payload: &Bytes) -> Option<DecodedEntry> {
                 offset,
                 tenant: TenantId::new(tenant).ok()?,
                 received: UnixNano(received),
-                trace_size_limit: None,
                 origin,
                 body: payload.slice(at + length..),
             }))

@@ -37,8 +37,7 @@ use parking_lot::Mutex;
 use rdkafka::consumer::BaseConsumer;
 use rdkafka::error::KafkaError;
 use takt_journal::{AppendError, Topic};
-use takt_kit::{Clock, Tasks};
-use takt_model::TenantId;
+use takt_kit::{Clock, Problems, Tasks};
 
 use client::{CallbackContext, Client};
 pub use generations::{OffsetGenerations, kafka_offset};
@@ -114,10 +113,6 @@ pub enum Error {
     Fatal(String),
 }
 
-/// Returns a tenant's current `max_bytes_per_trace`. The client writes it into each record of the spans topic, and
-/// applies it to the records of Tempo that it reads.
-pub type MaxTraceBytes = Box<dyn Fn(&TenantId) -> u64 + Send + Sync>;
-
 /// A client for one Kafka cluster, with the consumer group under which it commits offsets. Clones share the
 /// connections.
 #[derive(Debug, Clone)]
@@ -134,19 +129,19 @@ struct Inner {
     topics: Mutex<BTreeMap<Topic, topics::TopicMetadata>>,
     producer: producer::Producer,
     acknowledgements: Mutex<lost_writes::Acknowledgements>,
-    max_trace_bytes: MaxTraceBytes,
+    problems: Problems,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     tasks: Tasks,
 }
 
 impl Kafka {
-    /// Creates a client. Its producer tasks run in `tasks` until those stop.
+    /// Creates a client. Its producer tasks run in `tasks` until those stop. It reports unsafe topics to `problems`.
     #[must_use]
     pub fn new(
         settings: Settings,
         tokens: TokenRefresher,
-        max_trace_bytes: MaxTraceBytes,
+        problems: Problems,
         clock: Arc<dyn Clock>,
         metrics: Metrics,
         tasks: Tasks,
@@ -159,7 +154,7 @@ impl Kafka {
             topics: Mutex::default(),
             context: CallbackContext::new(tokens),
             settings,
-            max_trace_bytes,
+            problems,
             clock,
             metrics,
             tasks,

@@ -383,7 +383,7 @@ impl KafkaLog {
     ) -> usize {
         let (metrics, length) = (&self.kafka.0.metrics, message.payload_len());
         metrics.read_bytes.inc_by(length as u64);
-        match record::decode(message, &self.kafka.0.max_trace_bytes) {
+        match record::decode(message) {
             Ok(mut record) => {
                 record.offset = offset;
                 // The producer sets the timestamp. Cap it, because a record from the future would never become due.
@@ -490,7 +490,7 @@ impl Log for KafkaLog {
             }
             Ok(_) => from,
             Err(error) => {
-                tracing::warn!(%error, partition = self.number, "cannot look up the earlier records of the Kafka partition; for a few minutes, this process may bill a retry again, or keep spans of oversized traces that other readers drop");
+                tracing::warn!(%error, partition = self.number, "cannot look up the earlier records of the Kafka partition; for a few minutes, this process may bill a retry again");
                 from
             }
         }

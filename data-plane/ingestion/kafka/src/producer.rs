@@ -137,11 +137,6 @@ impl Kafka {
             true => takt_kit::blocking(encode).await?,
             false => encode()?,
         };
-        if topic == Topic::SPANS {
-            for record in encoded.values_mut().flatten() {
-                record.max_trace_bytes = (self.0.max_trace_bytes)(&record.tenant);
-            }
-        }
         // Kafka may reject an oversized span for good. Write it first, so that the rejected request leaves no spans.
         let mut oversized = BTreeMap::<u32, Vec<EncodedRecord>>::new();
         for (partition, records) in &mut encoded {

@@ -11,7 +11,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use rdkafka::message::{Header, Headers as _, Message, OwnedHeaders};
-use takt_journal::{AppendError, LogId, NewRecord, Offset, Record, RecordOrigin, TraceSizeLimit};
+use takt_journal::{AppendError, LogId, NewRecord, Offset, Record, RecordOrigin};
 use takt_model::{TenantId, UnixNano};
 use takt_trace::filter::{SpanAction, filter_spans, original_size, record_original_size};
 use takt_trace::split::split_by_trace;
@@ -25,8 +25,6 @@ use crate::client::{BATCH_MARGIN, MANAGED_MAX_MESSAGE_BYTES};
 const SIZE: &str = "takt-size";
 /// Header with the source record that a sampler copied: the log ID (16 bytes) and the offset (8 bytes).
 const ORIGIN: &str = "takt-origin";
-/// Header with the tenant's `max_bytes_per_trace` when the record was written (8 bytes, big-endian).
-const MAX_TRACE_BYTES: &str = "takt-max-trace-bytes";
 /// The Kafka header that pads a record with one random byte for every `MAX_COMPRESSION_RATIO` bytes of its value. The
 /// padding limits the compression ratio. Readers decompress a whole fetch at once, and without the padding, a few
 /// fetched kilobytes could expand to gigabytes.
@@ -59,8 +57,6 @@ pub(crate) struct EncodedRecord {
     /// Milliseconds since the Unix epoch.
     pub(crate) timestamp: i64,
     pub(crate) value: Vec<u8>,
-    /// The size limit that readers apply to the traces of this record. 0 means unlimited.
-    pub(crate) max_trace_bytes: u64,
     size: u64,
     origin: Option<RecordOrigin>,
 }
@@ -82,10 +78,6 @@ impl EncodedRecord {
             PADDING,
             &random_padding(self.value.len() / MAX_COMPRESSION_RATIO),
         );
-        let headers = match self.max_trace_bytes {
-            0 => headers,
-            limit => with(headers, MAX_TRACE_BYTES, &limit.to_be_bytes()),
-        };
         match self.origin {
             Some(RecordOrigin { log, offset }) => {
                 let origin = [&log.0.as_bytes()[..], &offset.0.to_be_bytes()].concat();
@@ -163,7 +155,6 @@ pub(crate) fn encode(
             tenant: append.tenant.clone(),
             timestamp: (append.received.0 / MILLISECOND).cast_signed(),
             value,
-            max_trace_bytes: 0,
             size: share,
             origin: append.origin,
         }
@@ -231,15 +222,11 @@ fn split_in_half(request: &[u8], limit: usize) -> Result<[Vec<u8>; 2], AppendErr
     }
 }
 
-/// Decodes a Kafka message into a journal record. `current_max_trace_bytes` returns the limit for a record of Tempo,
-/// which has none of its own.
+/// Decodes a Kafka message into a journal record.
 ///
 /// # Errors
 /// Fails with the reason if the message is not a valid Tempo or Takt record.
-pub(crate) fn decode(
-    message: &impl Message,
-    current_max_trace_bytes: impl Fn(&TenantId) -> u64,
-) -> Result<Record, String> {
+pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
     let key = String::from_utf8_lossy(message.key().unwrap_or_default());
     let tenant = TenantId::new(&key)
         .map_err(|error| format!("the record key is not a valid tenant id: {error}"))?;
@@ -280,21 +267,11 @@ pub(crate) fn decode(
     // A missing timestamp becomes the maximum, which the reader caps at the current time.
     let written = message.timestamp().to_millis().map_or(u64::MAX, whole);
     let written = UnixNano(written.saturating_mul(MILLISECOND));
-    let max_bytes = match header(MAX_TRACE_BYTES) {
-        Some(limit) => limit.try_into().map_or(0, u64::from_be_bytes),
-        // Readers count sizes by the records' timestamps.
-        None if header(SIZE).is_none() && message.timestamp().to_millis().is_some() => {
-            current_max_trace_bytes(&tenant)
-        }
-        None => 0,
-    };
-    let trace_size_limit = (max_bytes > 0).then_some(TraceSizeLimit { max_bytes, written });
     Ok(Record {
         offset: Offset(whole(message.offset())),
         tenant,
         received: written,
         origin,
-        trace_size_limit,
         body,
     })
 }
@@ -319,8 +296,6 @@ mod tests {
 
     use super::*;
 
-    const CURRENT_LIMIT: u64 = 900;
-
     /// Returns a request with one span for each of `traces`. `name` is the length of each span's name.
     fn request(traces: &[u8], name: usize) -> Vec<u8> {
         let spans = traces
@@ -341,7 +316,7 @@ mod tests {
     fn read(key: &str, value: &[u8], headers: Option<OwnedHeaders>) -> Result<Record, String> {
         let (key, at) = (Some(key.into()), Timestamp::CreateTime(5000));
         let message = OwnedMessage::new(Some(value.into()), key, "t".into(), at, 0, 7, headers);
-        decode(&message, |_| CURRENT_LIMIT)
+        decode(&message)
     }
 
     fn read_back(it: &EncodedRecord) -> Record {
@@ -538,22 +513,6 @@ mod tests {
             read_back(&encode(&append, true, 1 << 20).unwrap()[0]).body,
             append.body
         );
-    }
-
-    #[test]
-    fn a_record_carries_its_trace_size_limit() {
-        let mut encoded = encode(&append(request(&[1], 10)), false, 1 << 20).unwrap();
-        assert_eq!(read_back(&encoded[0]).trace_size_limit, None);
-        encoded[0].max_trace_bytes = 700;
-        let limit = read_back(&encoded[0]).trace_size_limit.unwrap();
-        assert_eq!(limit.max_bytes, 700);
-        assert_eq!(limit.written, UnixNano::from_secs(5));
-    }
-
-    #[test]
-    fn a_record_of_tempo_gets_the_current_trace_size_limit() {
-        let record = read("shop", &of_tempo(&[(1, request(&[1], 3))]), None).unwrap();
-        assert_eq!(record.trace_size_limit.unwrap().max_bytes, CURRENT_LIMIT);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use takt_journal::{AppendError, NewRecord, Topic};
-use takt_kit::{ManualClock, Tasks};
+use takt_kit::{ManualClock, Problems, Tasks};
 use takt_model::{TenantId, UnixNano};
 use takt_test_spans::prelude::*;
 
@@ -77,7 +77,7 @@ async fn a_span_above_the_limit_of_the_topic_is_rejected_for_good_and_alone() {
     let kafka = Kafka::new(
         settings,
         TokenRefresher::default(),
-        Box::new(|_: &TenantId| 0),
+        Problems::default(),
         Arc::new(ManualClock::default()),
         metrics.clone(),
         tasks.clone(),
@@ -103,7 +103,7 @@ async fn a_full_producer_buffer_rejects_an_append_as_busy() {
     let kafka = Kafka::new(
         settings,
         TokenRefresher::default(),
-        Box::new(|_: &TenantId| 0),
+        Problems::default(),
         Arc::new(ManualClock::default()),
         Metrics::default(),
         tasks.clone(),

@@ -351,7 +351,7 @@ mod tests {
     use std::sync::Arc;
 
     use futures::FutureExt as _;
-    use takt_kit::{ManualClock, Tasks};
+    use takt_kit::{ManualClock, Problems, Tasks};
 
     use super::*;
     use crate::tests::{mock_cluster, settings};
@@ -365,7 +365,7 @@ mod tests {
         let kafka = Kafka::new(
             settings(&cluster.bootstrap_servers()),
             TokenRefresher::default(),
-            Box::new(|_: &takt_model::TenantId| 0),
+            Problems::default(),
             Arc::new(ManualClock::default()),
             Metrics::default(),
             tasks.clone(),

@@ -84,12 +84,6 @@ impl Metrics {
         }
     }
 
-    /// Returns the metric in which block builders count the spans that they drop from oversized traces.
-    #[must_use]
-    pub fn discarded_spans(&self) -> takt_live::DiscardedSpansMetric {
-        self.kept.live.discarded_spans.clone()
-    }
-
     /// Returns metrics that export only the block builders' counters. Lanes taken over from another process use them,
     /// so that the gauges describe only the process's own lane.
     #[must_use]

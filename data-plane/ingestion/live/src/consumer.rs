@@ -10,7 +10,6 @@ use takt_model::TenantId;
 use takt_trace::decode::DecodeLimits;
 use takt_trace::scan::{ScannedSpan, memory_budget, scan};
 
-use crate::size_limiter::{TraceSizeLimiter, window_start};
 use crate::tenant::{IncomingRecord, SealPolicy, TenantSegments};
 use crate::untimed::UntimedSpans;
 use crate::{LiveStore, SegmentSize};
@@ -32,12 +31,6 @@ pub enum ConsumeError {
     Thread(#[from] tokio::task::JoinError),
 }
 
-/// The steps that remove spans from a record before it is decoded. They depend on the earlier records.
-struct RecordFilters {
-    limiter: TraceSizeLimiter,
-    untimed: UntimedSpans,
-}
-
 impl LiveStore {
     /// Consumes the journal until stopped.
     ///
@@ -56,11 +49,8 @@ impl LiveStore {
         // Below this offset, the consumer replays only the spans that earlier flushes left in memory.
         let covered_to = covered.map(|(_, covered)| covered.end_offset()).max();
         let covered_to = covered_to.unwrap_or_default();
-        let (mut next, mut has_seen_limit) = (self.consumed_offset(), false);
-        let mut filters = RecordFilters {
-            limiter: TraceSizeLimiter::default(),
-            untimed: UntimedSpans::new(),
-        };
+        let mut next = self.consumed_offset();
+        let mut untimed = UntimedSpans::new();
         loop {
             if *end.borrow_and_update() <= next {
                 tokio::select! {
@@ -81,48 +71,29 @@ impl LiveStore {
             }
             let batch_bytes = self.inner.settings.batch_bytes;
             let batch = self.inner.deps.log.read(next, batch_bytes).await?;
-            // The limiter must count the earlier records of its window, as a reader that started sooner has.
-            if !has_seen_limit
-                && let Some(limit) = batch.records.iter().find_map(|it| it.trace_size_limit)
-            {
-                has_seen_limit = true;
-                let since = window_start(limit.written);
-                let earlier = self.inner.deps.log.rewind(next, since).await;
-                if earlier < next {
-                    next = earlier;
-                    continue;
-                }
-            }
             next = batch.next;
             let live = self.clone();
             let consume = move || {
-                live.consume(&batch, &mut filters);
-                filters
+                live.consume(&batch, &mut untimed);
+                untimed
             };
-            filters = takt_kit::spawn_blocking(consume).await?;
+            untimed = takt_kit::spawn_blocking(consume).await?;
             if tasks.is_stopped() {
                 return Ok(());
             }
         }
     }
 
-    /// Decodes a batch of records into the open segments. Blocks the thread while it decodes. Records before the
-    /// consumed offset are only counted in the size limiter.
-    fn consume(&self, batch: &LogBatch, filters: &mut RecordFilters) {
+    /// Decodes a batch of records into the open segments. Blocks the thread while it decodes.
+    fn consume(&self, batch: &LogBatch, untimed: &mut UntimedSpans) {
         if let Some(meter) = &self.inner.deps.meter {
             let max_bytes = self.inner.max_bytes.load(Ordering::Relaxed);
             meter.set_max_recent_bytes(max_bytes / RECENT_SPANS_DIVISOR);
         }
 
-        let RecordFilters { limiter, untimed } = filters;
         let view = self.inner.deps.view.load();
         let log = self.inner.deps.log.id();
-        let consumed = self.consumed_offset();
-        let first_new = batch.records.partition_point(|it| it.offset < consumed);
-        let (earlier, mut rest) = batch.records.split_at(first_new);
-        for record in earlier {
-            limiter.apply(record);
-        }
+        let mut rest = &batch.records[..];
         while let Some(first) = rest.first() {
             let tenant = &first.tenant;
             let same = rest
@@ -135,17 +106,8 @@ impl LiveStore {
                 max_attribute_bytes: limits.max_attribute_bytes.as_usize(),
             };
             for record in &rest[..same] {
-                let limited = limiter.apply(record);
-                let (record, dropped) = match &limited {
-                    Some(limited) => (&limited.record, limited.dropped_spans),
-                    None => (record, 0),
-                };
                 let meter = self.inner.deps.meter.as_ref();
                 let is_billed = meter.map_or_else(Vec::new, |it| it.record(log, record, &view));
-                // Every reader of a partition drops these spans, but only the block builder has a meter.
-                if meter.is_some() && dropped > 0 {
-                    self.inner.deps.metrics.count_dropped_spans(tenant, dropped);
-                }
 
                 let max_bytes = limits.max_bytes_per_trace.0;
                 if let Some((reduced, repeats)) = untimed.remove_repeats(record, &is_billed) {
@@ -163,9 +125,8 @@ impl LiveStore {
         }
 
         // Publish the offset last, so that a task that waits for it sees every effect of the batch.
-        let consumed = consumed.max(batch.next);
-        self.count_journal_bytes(&batch.records[first_new..], consumed);
-        self.inner.consumed.send_replace(Some(consumed));
+        self.count_journal_bytes(&batch.records, batch.next);
+        self.inner.consumed.send_replace(Some(batch.next));
     }
 
     /// Seals a tenant's open segment (closes it to new spans) if it has reached a size limit. `last` is the record that

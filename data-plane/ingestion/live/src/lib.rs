@@ -11,9 +11,8 @@
 //! - If another process writes the blocks of the same journal, [`LiveStore::release_spans_in_blocks`] frees the spans
 //!   in those blocks.
 //! - Before memory or the journal fills up, the tenants that cause it are sealed early (see the module `pressure`).
-//! - When memory runs out, the consumer waits and newer records stay in the journal. Apart from repeats, the store
-//!   drops acknowledged spans only if they come from Kafka and their trace exceeds its size limit (see the module
-//!   `size_limiter`).
+//! - When memory runs out, the consumer waits and newer records stay in the journal. No limit drops an
+//!   acknowledged span.
 //!
 //! Start reading at [`LiveStore`], then `consumer`.
 
@@ -22,7 +21,6 @@ mod metrics;
 mod open;
 mod oversized;
 mod pressure;
-mod size_limiter;
 mod tenant;
 mod untimed;
 
@@ -38,11 +36,11 @@ use takt_kit::Clock;
 use takt_meter::Meter;
 use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use takt_trace::scan::ScannedSpan;
-use takt_trace::walk::SpanHeader;
 use tokio::sync::watch;
 
 pub use consumer::ConsumeError;
-pub use metrics::{DiscardedSpansMetric, Metrics, TenantReasonLabels};
+pub use metrics::Metrics;
+pub use oversized::OversizedTrace;
 pub use takt_trace::Segment;
 pub use tenant::{SealedSegment, SegmentSize};
 
@@ -249,9 +247,18 @@ impl LiveStore {
         let trace = span
             .trace_id
             .and_then(|id| self.tenant_segments(tenant)?.oversized_trace(id));
-        trace.is_some_and(|trace| {
-            !SpanHeader::parse(span.message).is_ok_and(|it| trace.accepts_extra_span(&it))
-        })
+        trace.is_some_and(|trace| trace.rejects(span))
+    }
+
+    /// Returns at most `max` of the tenant's traces that have exceeded `max_bytes_per_trace`.
+    #[must_use]
+    pub fn oversized_traces(
+        &self,
+        tenant: &TenantId,
+        max: usize,
+    ) -> Vec<(TraceId, OversizedTrace)> {
+        self.tenant_segments(tenant)
+            .map_or_else(Vec::new, |live| live.oversized_traces(max))
     }
 
     /// Returns whether the tenant has any oversized trace. This is cheaper than checking each trace.

@@ -1,7 +1,5 @@
 //! Prometheus metrics of the live store.
 
-use std::sync::Arc;
-
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -16,15 +14,6 @@ use crate::SegmentSize;
 struct TenantLabel {
     tenant: String,
 }
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct TenantReasonLabels {
-    pub reason: String,
-    pub tenant: String,
-}
-
-/// The counters of `tempo_discarded_spans_total`.
-pub type DiscardedSpansMetric = Family<TenantReasonLabels, Counter>;
 
 takt_kit::metrics! {
     /// Counters and gauges of the live store. Those that Tempo's dashboards use keep Tempo's names.
@@ -45,8 +34,6 @@ takt_kit::metrics! {
             "Batches of in-memory spans (segments) that the live store has completed, ready to be written as blocks"
         )]
         blocks_cut: Family<TenantLabel, Counter>,
-        /// The distributor registers this metric, and also counts rejected spans in it.
-        pub discarded_spans: DiscardedSpansMetric,
         tenants: PerTenantMetrics<TenantCounters>,
         #[metric("takt_live_spans", "Spans held in memory by the live store")]
         live_spans: Gauge,
@@ -66,8 +53,6 @@ pub(crate) struct TenantCounters {
     pub(crate) reversed: Counter,
     pub(crate) malformed: Counter,
     pub(crate) blocks_cut: Counter,
-    /// The tenant's label value.
-    name: Arc<str>,
 }
 
 impl Metrics {
@@ -90,18 +75,8 @@ impl Metrics {
                 reversed: self.reversed.get_or_create_owned(&tenant),
                 malformed: self.malformed.get_or_create_owned(&tenant),
                 blocks_cut: self.blocks_cut.get_or_create_owned(&tenant),
-                name: name.into(),
             }
         })
-    }
-
-    /// Counts spans that were dropped because their trace exceeds `max_bytes_per_trace`.
-    pub(crate) fn count_dropped_spans(&self, tenant: &TenantId, spans: u64) {
-        let labels = TenantReasonLabels {
-            reason: "trace_too_large".to_owned(),
-            tenant: self.for_tenant(tenant).name.to_string(),
-        };
-        self.discarded_spans.get_or_create(&labels).inc_by(spans);
     }
 
     /// Adds the difference between `now` and `before` to the size gauges. Several live stores may share the gauges, so

@@ -5,6 +5,7 @@
 //!
 //! Spans are counted only after their request was accepted, so a trace can exceed these reserves.
 
+use takt_trace::scan::ScannedSpan;
 use takt_trace::walk::SpanHeader;
 use takt_trace::{SpanColumns, SpanKind, SpanStatusCode};
 
@@ -18,10 +19,10 @@ const MAX_EXTRA_REQUESTS: u32 = 100;
 
 /// Counts the root, failed and request spans that a trace has received since it exceeded `max_bytes_per_trace`.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct OversizedTrace {
-    roots: u32,
-    failures: u32,
-    requests: u32,
+pub struct OversizedTrace {
+    pub roots: u32,
+    pub failures: u32,
+    pub requests: u32,
 }
 
 impl OversizedTrace {
@@ -35,24 +36,19 @@ impl OversizedTrace {
         }
     }
 
-    pub(crate) fn accepts_extra_span(mut self, span: &SpanHeader<'_>) -> bool {
-        self.try_accept(span)
-    }
-
-    /// Counts a span and returns true if the trace still accepts spans of its kind.
-    pub(crate) fn try_accept(&mut self, span: &SpanHeader<'_>) -> bool {
-        let (count, max) = if span.parent_id.iter().all(|byte| *byte == 0) {
-            (&mut self.roots, MAX_EXTRA_ROOTS)
-        } else if span.status == SpanStatusCode::ERROR.0 {
-            (&mut self.failures, MAX_EXTRA_FAILURES)
-        } else if is_server_or_consumer(span.kind) {
-            (&mut self.requests, MAX_EXTRA_REQUESTS)
-        } else {
-            return false;
+    /// Returns whether the trace has no reserve left for a span of this kind.
+    #[must_use]
+    pub fn rejects(self, span: &ScannedSpan<'_>) -> bool {
+        let Ok(span) = SpanHeader::parse(span.message) else {
+            return true;
         };
-        let is_accepted = *count < max;
-        *count += u32::from(is_accepted);
-        is_accepted
+        if span.parent_id.iter().all(|byte| *byte == 0) {
+            self.roots >= MAX_EXTRA_ROOTS
+        } else if span.status == SpanStatusCode::ERROR.0 {
+            self.failures >= MAX_EXTRA_FAILURES
+        } else {
+            !is_server_or_consumer(span.kind) || self.requests >= MAX_EXTRA_REQUESTS
+        }
     }
 }
 

@@ -297,6 +297,12 @@ impl TenantSegments {
         self.oversized.read().get(&trace).copied()
     }
 
+    pub(crate) fn oversized_traces(&self, max: usize) -> Vec<(TraceId, OversizedTrace)> {
+        let oversized = self.oversized.read();
+        let traces = oversized.iter().map(|(id, trace)| (*id, *trace));
+        traces.take(max).collect()
+    }
+
     pub(crate) fn has_oversized_traces(&self) -> bool {
         !self.oversized.read().is_empty()
     }

@@ -75,7 +75,6 @@ fn main() -> ExitCode {
             offset: Offset(offset),
             tenant: tenant.clone(),
             received: UnixNano::from_secs(offset / 1000),
-            trace_size_limit: None,
             origin: None,
             body: bodies[usize::try_from(offset / TENANTS).unwrap()].clone(),
         });

@@ -22,7 +22,6 @@ pub(crate) fn record_of(offset: u64, second: u64, body: Bytes) -> Record {
         offset: Offset(offset),
         tenant: TenantId::for_single_tenant_mode(),
         received: UnixNano::from_secs(second),
-        trace_size_limit: None,
         origin: None,
         body,
     }
@@ -176,7 +175,6 @@ fn what_a_tenant_tells_apart_sums_to_what_it_sent() {
         offset: Offset(0),
         tenant: TenantId::for_single_tenant_mode(),
         received: UnixNano(0),
-        trace_size_limit: None,
         origin: None,
         body: body.clone(),
     };
@@ -242,7 +240,6 @@ fn what_a_sampler_copies_again_is_billed_once() {
             offset: Offset(offset),
             tenant: TenantId::for_single_tenant_mode(),
             received: UnixNano::from_secs(second),
-            trace_size_limit: None,
             origin: Some(RecordOrigin {
                 log: LogId(Uuid::from_u128(source)),
                 offset: Offset(at),
@@ -294,7 +291,6 @@ fn a_record_that_is_read_again_is_not_counted_again() {
                 offset: Offset(offset),
                 tenant: TenantId::for_single_tenant_mode(),
                 received: UnixNano(0),
-                trace_size_limit: None,
                 origin,
                 body: ten_bytes(100 * u64::try_from(log).unwrap() + offset),
             };

@@ -17,6 +17,7 @@ mod leftovers;
 mod lifecycle;
 mod route;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,8 +27,9 @@ use takt_journal::bucket::JournalName;
 pub use takt_journal::bucket::SPOOL_MARKERS;
 use takt_lane::QueryAdapter;
 use takt_lane::{JournalTopics, Lane, LaneContext, LaneStageTasks, Lanes};
-use takt_live::DiscardedSpansMetric;
+use takt_live::OversizedTrace;
 use takt_meter::Meter;
+use takt_model::{TenantId, TraceId};
 use takt_peers::Peers;
 use takt_recent::{LaneReader, ReadMeter, RecentSpanLocator};
 
@@ -111,12 +113,16 @@ impl Placement {
         }
     }
 
-    /// Returns the metric of discarded spans, which the distributor registers. With Kafka, block builders add to it.
+    /// Returns the tenant's traces that the readers of Kafka partitions have reported as oversized. Without Kafka there
+    /// are none, because the process that owns a trace checks its size.
     #[must_use]
-    pub fn discarded_spans_metric(&self) -> DiscardedSpansMetric {
+    pub fn reported_oversized_traces(
+        &self,
+        tenant: &TenantId,
+    ) -> BTreeMap<TraceId, OversizedTrace> {
         match self {
-            Self::Local(_) | Self::Bucket(_) => DiscardedSpansMetric::default(),
-            Self::Kafka(cluster) => cluster.deps.lane.metrics.discarded_spans(),
+            Self::Local(_) | Self::Bucket(_) => BTreeMap::new(),
+            Self::Kafka(cluster) => cluster.oversized_traces(tenant),
         }
     }
 

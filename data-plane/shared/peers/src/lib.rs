@@ -35,7 +35,9 @@ use takt_model::TenantId;
 use takt_model::journal::JournalName;
 use takt_policy::shards;
 use takt_wire::takt::ingest::v1::ingest_service_client::IngestServiceClient;
-use takt_wire::takt::ingest::v1::{GreetRequest, GreetResponse, ProbeBucketRequest};
+use takt_wire::takt::ingest::v1::{
+    GreetRequest, GreetResponse, OversizedTrace, ProbeBucketRequest,
+};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tonic::Status;
@@ -312,6 +314,12 @@ impl Peers {
     pub fn lowest_live_trace_count(&self, tenant: &TenantId, partition: u32) -> Option<u64> {
         let reports = self.0.live_traces.lock();
         reports.lowest(tenant, partition, Instant::now())
+    }
+
+    /// Returns the tenant's traces that the readers of Kafka partitions in peers have recently reported as oversized.
+    #[must_use]
+    pub fn oversized_traces(&self, tenant: &TenantId) -> Vec<OversizedTrace> {
+        self.0.live_traces.lock().oversized(tenant, Instant::now())
     }
 
     /// Handles a health check from another process. The response lists the journals that this process serves.

@@ -1,22 +1,18 @@
-//! Copies an export request with only the spans that a sampler or a limit keeps. A copied span is unchanged, except
-//! that it may get another trace state or a mark.
+//! Copies an export request with only the spans that a sampler keeps. A copied span is unchanged, except
+//! that it may get another trace state.
 
 use takt_model::TraceId;
 
 use crate::scan::RESOURCE_SPANS;
-use crate::wire::{Field, ProtobufError, ProtobufReader, put_bytes, put_message, put_varint_field};
+use crate::wire::{Field, ProtobufError, ProtobufReader, put_bytes, put_message};
 
 /// The protobuf field numbers of `resource_spans`, `scope_spans` and `spans`, which lead from a request to its spans.
 const PATH: [u32; 3] = [RESOURCE_SPANS, 2, 2];
 const TRACE_ID: u32 = 1;
 const TRACE_STATE: u32 = 3;
-const ATTRIBUTES: u32 = 9;
-/// The field numbers of `KeyValue.key`, `KeyValue.value` and `AnyValue.bool_value`.
-const KEY: u32 = 1;
-const VALUE: u32 = 2;
-const BOOL_VALUE: u32 = 2;
 
-/// The span attribute which shows that later spans of the trace may have been dropped because of its size.
+/// The span attribute with which releases up to 0.3.0 marked a trace whose later spans they dropped because of its size.
+/// Their blocks still contain it.
 pub const TRACE_TOO_LARGE: &str = "takt.trace_too_large";
 
 /// The action to take for one span.
@@ -26,8 +22,6 @@ pub enum SpanAction {
     Keep,
     /// Copy the span and replace its trace state with this one.
     KeepWithTraceState(String),
-    /// Copy the span and add the attribute [`TRACE_TOO_LARGE`].
-    KeepAndMarkTraceTooLarge,
 }
 
 /// The result of [`filter_spans`].
@@ -162,13 +156,6 @@ impl<C: FnMut(TraceId, &str) -> SpanAction> RequestFilter<'_, C> {
                 put_bytes(out, TRACE_STATE, state.as_bytes());
                 Ok::<(), ProtobufError>(())
             })?,
-            SpanAction::KeepAndMarkTraceTooLarge => put_message(out, PATH[2], |out| {
-                out.extend_from_slice(span);
-                put_message(out, ATTRIBUTES, |out| {
-                    put_bytes(out, KEY, TRACE_TOO_LARGE.as_bytes());
-                    put_message(out, VALUE, |out| put_varint_field(out, BOOL_VALUE, 1));
-                });
-            }),
         }
         let is_kept = choice != SpanAction::Drop;
         self.picked.kept += u64::from(is_kept);
@@ -206,7 +193,7 @@ mod tests {
                         let trace = TraceId(span.trace_id.clone().try_into().unwrap_or_default());
                         match choose(trace, &span.trace_state) {
                             SpanAction::Drop => return false,
-                            SpanAction::Keep | SpanAction::KeepAndMarkTraceTooLarge => {}
+                            SpanAction::Keep => {}
                             SpanAction::KeepWithTraceState(state) => span.trace_state = state,
                         }
                         true

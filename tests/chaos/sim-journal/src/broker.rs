@@ -114,7 +114,6 @@ impl Environment {
             offset: *partition.end.borrow(),
             tenant: append.tenant,
             received: append.received,
-            trace_size_limit: None,
             origin: append.origin,
             body: append.body,
         };

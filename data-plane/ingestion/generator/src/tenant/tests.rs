@@ -73,7 +73,6 @@ impl World {
             offset: Offset(0),
             tenant: self.tenant.clone(),
             received: self.now,
-            trace_size_limit: None,
             origin: None,
             body,
         };

@@ -91,7 +91,6 @@ fn records_come_back_in_order_across_segments_and_restarts() {
             offset: Offset(5),
             tenant: TenantId::for_single_tenant_mode(),
             received: UnixNano(7),
-            trace_size_limit: None,
             origin: None,
             body: Bytes::from(vec![5; 5])
         }]

@@ -128,7 +128,7 @@ mod tests {
 
     use anyhow::ensure;
     use parking_lot::Mutex;
-    use takt_kit::{ManualClock, Tasks};
+    use takt_kit::{ManualClock, Problems, Tasks};
     use takt_testkit::eventually;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpStream};
@@ -217,7 +217,7 @@ mod tests {
         let kafka = Kafka::new(
             settings,
             TokenRefresher::default(),
-            Box::new(|_: &takt_model::TenantId| 0),
+            Problems::default(),
             Arc::new(ManualClock::default()),
             Metrics::default(),
             Tasks::default(),

@@ -119,7 +119,7 @@ mod tests {
     use std::time::Duration;
 
     use anyhow::ensure;
-    use takt_kit::{ManualClock, Tasks};
+    use takt_kit::{ManualClock, Problems, Tasks};
     use takt_testkit::eventually;
     use tempfile::NamedTempFile;
 
@@ -165,7 +165,7 @@ mod tests {
         let kafka = Kafka::new(
             settings(&cluster.bootstrap_servers()),
             TokenRefresher::default(),
-            Box::new(|_: &takt_model::TenantId| 0),
+            Problems::default(),
             Arc::new(ManualClock::default()),
             Metrics::default(),
             tasks.clone(),

@@ -34,7 +34,7 @@ pub(crate) struct TraceFragment {
 }
 
 impl TraceFragment {
-    /// Returns whether a reader of a Kafka partition has marked the trace as exceeding its size limit.
+    /// Returns whether an earlier release has marked the trace as exceeding its size limit.
     pub(crate) fn is_marked_too_large(&self) -> bool {
         let marks = self.columns.attrs.column(TRACE_TOO_LARGE);
         marks.is_some_and(|marks| self.rows.iter().any(|row| marks.get(*row).is_some()))
