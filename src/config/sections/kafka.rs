@@ -54,7 +54,7 @@ pub(super) fn read_kafka(
         let buffered: ByteSize = fields.value_or("producer_max_buffered_bytes", server.memory_divided_by(8), "an eighth of `server.max_memory`", "Maximum size of the data waiting to be sent to the brokers. Above it, writes are rejected with a retry hint. Tenants within their fair share get a quarter more.");
         let compression: ProducerCompression = fields.value("producer_compression", "zstd", "Compression of the records that Takt writes. Takt reads all codecs. Azure Event Hubs accepts only `none`, and `gzip` in its Premium and Dedicated tiers.");
         let tempo_records = fields.value("tempo_records", "false", "Whether to write one entry per trace, the only format that Tempo can read. It is less efficient, so enable it only while a Tempo component reads the topic. Takt reads both formats.");
-        let creates: bool = fields.value("auto_create_topic_enabled", "true", "Whether Takt creates its topics and adds Kafka partitions when you increase the number of partitions in Takt. Replication and retention use the brokers' defaults.");
+        let creates: bool = fields.value("auto_create_topic_enabled", "true", "Whether Takt creates its topics and adds Kafka partitions when you increase the number of partitions in Takt. A new topic gets three replicas if there are enough brokers, and the brokers' default retention.");
         let partitions: u32 = fields.value("auto_create_topic_default_partitions", "1", "Minimum number of partitions for a new topic.");
         let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         if !topic.chars().all(is_name) || topic.len() > MAX_TOPIC_BYTES {

@@ -86,8 +86,10 @@ async fn takt_connects_with_tls_and_sasl_and_explains_a_failed_connection() {
     server.settle().await.unwrap();
     assert_eq!(complete_count(&server, "").await, batch_spans([0]));
 
-    // The client that reads the topic's settings connects too, and finds an unsuitable one.
-    wait_for_log(&server, "`cleanup.policy=compact`").await;
+    // The client that reads the topic's settings connects too, and Takt has not used the broker's unsafe default.
+    wait_for_log(&server, "has only one broker").await;
+    let log = server.log();
+    assert!(!log.contains("cleanup.policy"), "{log}");
     let config = server.client().get("/status/config").await.unwrap().text();
     assert!(!config.contains("sesame"), "{config}");
 }

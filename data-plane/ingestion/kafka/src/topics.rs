@@ -33,8 +33,10 @@ pub(crate) struct TopicMetadata {
     at: Option<Instant>,
     /// A problem that an operator must fix.
     problem: Option<String>,
-    /// Whether Takt has started its one-time check for topic settings with which Kafka can lose or reject spans.
+    /// Whether Takt has started to watch for topic settings with which Kafka can lose or reject spans.
     is_checked: bool,
+    /// A sentence for each setting with which Kafka can lose acknowledged spans.
+    risks: Vec<String>,
 }
 
 impl Kafka {
@@ -143,7 +145,7 @@ impl Kafka {
         (seen.at, seen.problem) = (Some(Instant::now()), trouble);
         if !seen.is_checked && !seen.leaders.is_empty() {
             seen.is_checked = true;
-            self.warn_about_risky_settings(topic);
+            self.watch_risky_settings(topic);
         }
     }
 

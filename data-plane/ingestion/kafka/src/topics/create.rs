@@ -2,17 +2,78 @@
 
 use std::time::Duration;
 
-use rdkafka::admin::{AdminOptions, NewPartitions, NewTopic, TopicReplication, TopicResult};
+use rdkafka::admin::{
+    AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication, TopicResult,
+};
 use rdkafka::error::{KafkaResult, RDKafkaErrorCode as Code};
 use takt_journal::Topic;
 use tokio::time::timeout;
 
 use crate::Kafka;
-use crate::client::{BATCH_MARGIN, MANAGED_MAX_MESSAGE_BYTES};
+use crate::client::{BATCH_MARGIN, CallbackContext, MANAGED_MAX_MESSAGE_BYTES};
 
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The replication factor that selects the brokers' default.
 const DEFAULT_REPLICAS: i32 = -1;
+const REPLICAS: i32 = 3;
+const MIN_IN_SYNC_REPLICAS: i32 = 2;
+
+/// Which settings of a new topic Takt chooses. Managed services reject those that they control themselves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Durability {
+    Full,
+    WithoutLeaderElection,
+    BrokerDefaults,
+}
+
+/// One attempt to create a topic.
+#[derive(Debug, Clone, Copy)]
+struct TopicRequest<'a> {
+    name: &'a str,
+    partitions: u32,
+    durability: Durability,
+    max_message_bytes: usize,
+}
+
+impl TopicRequest<'_> {
+    /// Sends the request with as many replicas as the brokers allow. Returns the error code if they reject it.
+    async fn send(self, admin: &AdminClient<CallbackContext>) -> Result<Option<Code>, String> {
+        let mut replicas = match self.durability {
+            Durability::Full | Durability::WithoutLeaderElection => REPLICAS,
+            Durability::BrokerDefaults => DEFAULT_REPLICAS,
+        };
+        // Metadata would not do to count the brokers, because it omits those that are restarting.
+        loop {
+            match self.send_with_replicas(admin, replicas).await? {
+                Some(Code::InvalidReplicationFactor) if replicas > 1 => replicas -= 1,
+                rejection => return Ok(rejection),
+            }
+        }
+    }
+
+    async fn send_with_replicas(
+        self,
+        admin: &AdminClient<CallbackContext>,
+        replicas: i32,
+    ) -> Result<Option<Code>, String> {
+        let bytes = self.max_message_bytes.to_string();
+        let in_sync = replicas.min(MIN_IN_SYNC_REPLICAS).to_string();
+        let replication = TopicReplication::Fixed(replicas);
+        let mut new = NewTopic::new(self.name, self.partitions.cast_signed(), replication)
+            .set("max.message.bytes", &bytes);
+        if self.durability != Durability::BrokerDefaults {
+            new = new
+                .set("min.insync.replicas", &in_sync)
+                .set("cleanup.policy", "delete");
+        }
+        if self.durability == Durability::Full {
+            new = new.set("unclean.leader.election.enable", "false");
+        }
+
+        let options = AdminOptions::new().request_timeout(Some(ADMIN_TIMEOUT));
+        await_rejection(admin.create_topics([&new], &options)).await
+    }
+}
 
 impl Kafka {
     /// Creates a topic, or extends it to `wanted` partitions. Several processes may do this concurrently.
@@ -33,15 +94,10 @@ impl Kafka {
 
     async fn create_topic(&self, name: &str, partitions: u32) -> Result<(), String> {
         let preferred = self.0.settings.max_record_bytes + BATCH_MARGIN;
-        let mut bytes = preferred;
-        let mut rejection = self.request_topic(name, partitions, bytes).await?;
-        // The limit applies to compressed batches, so a lower one still fits nearly all records.
-        if bytes > MANAGED_MAX_MESSAGE_BYTES && rejection.is_some_and(is_about_settings) {
-            bytes = MANAGED_MAX_MESSAGE_BYTES;
-            rejection = self.request_topic(name, partitions, bytes).await?;
-        }
+        let (request, rejection) = self.request_topic(name, partitions, preferred).await?;
+        let bytes = request.max_message_bytes;
         let Some(code) = rejection else {
-            tracing::info!(topic = name, "created Kafka partitions");
+            tracing::info!(topic = name, durability = ?request.durability, "created Kafka partitions");
             if bytes < preferred {
                 tracing::warn!(
                     "Kafka rejected `max.message.bytes={preferred}`, so topic `{name}` has {bytes}; to request no more than that, set `ingest.kafka.producer_max_record_size_bytes` to {}",
@@ -67,19 +123,38 @@ impl Kafka {
         Err(format!("Kafka rejected the new topic: {code}; {remedy}"))
     }
 
-    async fn request_topic(
+    /// Requests a topic with the safest settings first, and with fewer while the brokers reject them. Returns the last
+    /// request, and its error code if it was rejected too.
+    async fn request_topic<'a>(
         &self,
-        name: &str,
+        name: &'a str,
         partitions: u32,
-        max_message_bytes: usize,
-    ) -> Result<Option<Code>, String> {
-        let bytes = max_message_bytes.to_string();
-        let replicas = TopicReplication::Fixed(DEFAULT_REPLICAS);
-        let new = NewTopic::new(name, partitions.cast_signed(), replicas);
-        let new = new.set("max.message.bytes", &bytes);
+        preferred_bytes: usize,
+    ) -> Result<(TopicRequest<'a>, Option<Code>), String> {
         let admin = self.admin_client().map_err(|error| error.to_string())?;
-        let options = AdminOptions::new().request_timeout(Some(ADMIN_TIMEOUT));
-        await_rejection(admin.create_topics([&new], &options)).await
+        let mut request = TopicRequest {
+            name,
+            partitions,
+            durability: Durability::Full,
+            max_message_bytes: preferred_bytes,
+        };
+        loop {
+            let rejection = request.send(&admin).await?;
+            if !rejection.is_some_and(is_about_settings) {
+                return Ok((request, rejection));
+            }
+            // The limit applies to compressed batches, so a lower one still fits nearly all records.
+            if request.max_message_bytes > MANAGED_MAX_MESSAGE_BYTES {
+                request.max_message_bytes = MANAGED_MAX_MESSAGE_BYTES;
+                continue;
+            }
+            request.durability = match request.durability {
+                Durability::Full => Durability::WithoutLeaderElection,
+                Durability::WithoutLeaderElection => Durability::BrokerDefaults,
+                Durability::BrokerDefaults => return Ok((request, rejection)),
+            };
+            request.max_message_bytes = preferred_bytes;
+        }
     }
 
     async fn extend_topic(&self, name: &str, partitions: u32) -> Result<(), String> {
@@ -105,7 +180,10 @@ impl Kafka {
 fn is_about_settings(code: Code) -> bool {
     matches!(
         code,
-        Code::InvalidConfig | Code::PolicyViolation | Code::InvalidRequest
+        Code::InvalidConfig
+            | Code::PolicyViolation
+            | Code::InvalidRequest
+            | Code::InvalidReplicationFactor
     )
 }
 
@@ -145,13 +223,41 @@ mod tests {
         0, 0, 4, 0, 3, 0, 1, 0, 1, 0, 0, 18, 0, 0, 0, 3, 0, 0, 19, 0, 4, 0, 4, 0, 0, 0, 0, 0, 0,
     ];
 
-    /// A broker that responds with `code` to a new topic whose `max.message.bytes` exceeds `limit`.
+    /// A topic that a client has requested.
+    #[derive(Debug, Clone)]
+    struct Requested {
+        replicas: i16,
+        /// The encoded request, as text.
+        text: String,
+    }
+
+    impl Requested {
+        fn parse(request: &[u8]) -> Self {
+            // The topic's name is followed by four bytes of partitions and two of replicas.
+            let name = request.windows(5).position(|it| it == b"spans").unwrap();
+            Self {
+                replicas: i16::from_be_bytes([request[name + 9], request[name + 10]]),
+                text: String::from_utf8_lossy(request).into_owned(),
+            }
+        }
+
+        fn setting(&self, name: &str) -> Option<&str> {
+            // The value follows the name and two bytes of length. The next field starts with a zero byte.
+            let (_, rest) = self.text.split_once(name)?;
+            rest[2..].split('\0').next()
+        }
+
+        fn max_message_bytes(&self) -> usize {
+            self.setting("max.message.bytes").unwrap().parse().unwrap()
+        }
+    }
+
+    /// A broker that responds with `code` to each new topic that `rejects` selects.
     #[derive(Clone)]
     struct Broker {
-        limit: usize,
+        rejects: Arc<dyn Fn(&Requested) -> bool + Send + Sync>,
         code: Code,
-        /// The `max.message.bytes` of the topic that it has accepted.
-        accepted: Arc<Mutex<Option<usize>>>,
+        accepted: Arc<Mutex<Option<Requested>>>,
     }
 
     impl Broker {
@@ -185,13 +291,10 @@ mod tests {
         }
 
         fn create_topic(&self, request: &[u8]) -> Vec<u8> {
-            // The value follows the name and two bytes of length. The timeout after it starts with a zero byte.
-            let text = String::from_utf8_lossy(request);
-            let (_, rest) = text.split_once("max.message.bytes").unwrap();
-            let bytes: usize = rest[2..].split('\0').next().unwrap().parse().unwrap();
+            let topic = Requested::parse(request);
             let mut code = u8::try_from(self.code as i32).unwrap();
-            if bytes <= self.limit {
-                *self.accepted.lock() = Some(bytes);
+            if !(self.rejects)(&topic) {
+                *self.accepted.lock() = Some(topic);
                 code = 0;
             }
             let mut response = b"\0\0\0\0\0\0\0\x01\0\x05spans".to_vec();
@@ -200,8 +303,11 @@ mod tests {
         }
     }
 
-    /// Creates a topic with the default record size. Returns its `max.message.bytes`, or the error.
-    async fn create_on_broker(limit: usize, code: Code) -> Result<usize, String> {
+    /// Creates a topic with the default record size. Returns the request that the broker accepted, or the error.
+    async fn create_on_broker(
+        code: Code,
+        rejects: impl Fn(&Requested) -> bool + Send + Sync + 'static,
+    ) -> Result<Requested, String> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let settings = Settings {
             max_record_bytes: DEFAULT_RECORD_BYTES,
@@ -209,7 +315,7 @@ mod tests {
             ..settings(&listener.local_addr().unwrap().to_string())
         };
         let broker = Broker {
-            limit,
+            rejects: Arc::new(rejects),
             code,
             accepted: Arc::default(),
         };
@@ -230,16 +336,50 @@ mod tests {
             Ok(created)
         });
         responded.await.unwrap()?;
-        let accepted = *broker.accepted.lock();
+        let accepted = broker.accepted.lock().take();
         Ok(accepted.unwrap())
     }
 
     #[tokio::test]
     async fn a_topic_gets_a_limit_of_8_mib_only_if_the_broker_rejects_more() {
-        let unlimited = create_on_broker(usize::MAX, Code::InvalidConfig).await;
-        assert_eq!(unlimited, Ok(DEFAULT_RECORD_BYTES + BATCH_MARGIN));
+        let unlimited = create_on_broker(Code::InvalidConfig, |_| false).await;
+        let bytes = unlimited.unwrap().max_message_bytes();
+        assert_eq!(bytes, DEFAULT_RECORD_BYTES + BATCH_MARGIN);
         for code in [Code::InvalidConfig, Code::PolicyViolation] {
-            assert_eq!(create_on_broker(8 << 20, code).await, Ok(8 << 20));
+            let topic = create_on_broker(code, |it| it.max_message_bytes() > 8 << 20);
+            let topic = topic.await.unwrap();
+            assert_eq!((topic.max_message_bytes(), topic.replicas), (8 << 20, 3));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_topic_gets_up_to_three_replicas_and_safe_settings() {
+        for (brokers, replicas, in_sync) in [(5, 3, "2"), (2, 2, "2"), (1, 1, "1")] {
+            let code = Code::InvalidReplicationFactor;
+            let topic = create_on_broker(code, move |it| it.replicas > brokers);
+            let topic = topic.await.unwrap();
+            assert_eq!(topic.replicas, replicas);
+            assert_eq!(topic.setting("min.insync.replicas"), Some(in_sync));
+            assert_eq!(topic.setting("cleanup.policy"), Some("delete"));
+            assert_eq!(
+                topic.setting("unclean.leader.election.enable"),
+                Some("false")
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_topic_lacks_safe_settings_only_if_the_broker_rejects_them() {
+        for (forbidden, replicas, in_sync) in [
+            ("unclean.leader.election.enable", 3, Some("2")),
+            ("min.insync.replicas", -1, None),
+        ] {
+            let code = Code::PolicyViolation;
+            let topic = create_on_broker(code, move |it| it.setting(forbidden).is_some());
+            let topic = topic.await.unwrap();
+            assert_eq!(topic.replicas, replicas);
+            assert_eq!(topic.setting("min.insync.replicas"), in_sync);
+            assert!(topic.max_message_bytes() > DEFAULT_RECORD_BYTES);
         }
     }
 
@@ -253,7 +393,7 @@ mod tests {
             ),
             (Code::InvalidReplicationFactor, "default.replication.factor"),
         ] {
-            let error = create_on_broker(1 << 20, code).await.unwrap_err();
+            let error = create_on_broker(code, |_| true).await.unwrap_err();
             assert!(error.contains(setting), "{error}");
         }
     }
