@@ -69,6 +69,7 @@ impl ServerBuilder<'_> {
             clock: Arc::clone(&self.clock),
             metrics: takt_lane::Metrics::register(&mut self.registry, self.problems.clone()),
         };
+        let lane_metrics = parts.metrics.clone();
         let start = IngestionDeps {
             control: &control,
             lane: parts,
@@ -85,6 +86,7 @@ impl ServerBuilder<'_> {
                 self.start_kafka_placement(kafka, cluster, it.bucket, start)?
             }
         };
+        self.record_unreadable_spans(&placement, lane_metrics);
         let storage = SpanStorage {
             view,
             placement,

@@ -1,6 +1,7 @@
-//! Detects disks that were lost with acknowledged spans, and serves the list of all recorded losses (ADR 80).
+//! Detects lost disks and unreadable spans, and serves the list of all recorded losses (ADR 80).
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use takt_model::UnixNano;
 use takt_peers::{LossRegistry, SpanLoss};
 use takt_placement::bucket::Spool;
 use takt_placement::kafka::DataLossReports;
-use takt_placement::{Leftovers, SPOOL_MARKERS};
+use takt_placement::{Leftovers, Placement, SPOOL_MARKERS};
 use tokio::time::{sleep, timeout};
 
 use super::ring::format_time;
@@ -35,6 +36,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time by which the removal of a [`SpoolMarker`] delays a shutdown.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(6);
+/// Pause after a failure to record a loss.
+const RECORD_RETRY: Duration = Duration::from_secs(5);
 
 /// Opens the list of lost disks in the block store, and keeps it up to date until `tasks` stop. Returns `None` with
 /// Kafka, because a process then keeps no spans on its disk.
@@ -74,6 +77,34 @@ impl ServerBuilder<'_> {
             reported.context("the local journal is lost, and the loss cannot be recorded; make sure that `storage` is writable, and start again")?;
         }
         Ok(())
+    }
+
+    /// Starts a task that records a loss whenever a journal skips a damaged part, or a block builder of `lanes`
+    /// quarantines spans.
+    pub(super) fn record_unreadable_spans(&self, placement: &Placement, lanes: takt_lane::Metrics) {
+        let (reports, journal) = match (placement, &self.stores.disk_losses) {
+            // With Kafka, this process's journals contain no kept spans.
+            (Placement::Kafka(cluster), _) => (
+                cluster.data_loss_reports().clone(),
+                takt_journal::Metrics::default(),
+            ),
+            (_, Some(reports)) => (reports.clone(), self.journal.clone()),
+            (_, None) => return,
+        };
+        let node = wiring::node_name(self.settings).to_owned();
+        let (clock, tasks) = (Arc::clone(&self.clock), self.stages.control.clone());
+        self.stages.control.spawn("unreadable_spans", async move {
+            loop {
+                tokio::select! {
+                    biased;
+                    () = journal.wait_for_loss() => {}
+                    () = lanes.wait_for_quarantine() => {}
+                    () = tasks.stopped() => return Ok::<(), Infallible>(()),
+                }
+                let loss = SpanLoss::of_unreadable_spans(&node, clock.now());
+                record_loss(&reports, loss, &tasks).await;
+            }
+        });
     }
 
     /// Starts a task that makes results partial while a node that has a spool marker is not running (ADR 80). `own` is
@@ -140,6 +171,19 @@ impl ServerBuilder<'_> {
             _ => Router::new(),
         }
     }
+}
+
+/// Records a loss, and retries until that succeeds or `tasks` stop.
+async fn record_loss(reports: &DataLossReports, loss: SpanLoss, tasks: &Tasks) {
+    reports.losses.set_unrecorded_loss(Some(loss.clone()));
+    while let Err(error) = reports.report(&loss).await {
+        tracing::warn!(%error, "cannot record that acknowledged spans are unreadable");
+        if tasks.is_stopped() {
+            return;
+        }
+        let _elapsed = timeout(RECORD_RETRY, tasks.stopped()).await;
+    }
+    reports.losses.set_unrecorded_loss(None);
 }
 
 /// An object in the cluster's bucket that exists while a node's spool may contain spans that are not uploaded yet.

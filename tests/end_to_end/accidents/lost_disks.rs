@@ -9,9 +9,9 @@ use takt_testkit::{Server, TIMEOUT, eventually, free_ports, plain_http_client, v
 
 use super::{SPANS, attention, config, set_retention, start_with_spans, wait_for_log};
 use crate::cluster::{Fixture, complete_count, edit_config, finds, partial_count};
-use crate::maintenance::TENANT;
+use crate::maintenance::{TENANT, orders};
 use crate::terminal::takt_with_config;
-use crate::{UNBOUNDED, binary, ctl, directory};
+use crate::{LIVE, UNBOUNDED, binary, ctl, directory, start};
 
 async fn retention(server: &Server) -> String {
     let scope = Some(v1::scope::Scope::Tenant(TENANT.to_owned()));
@@ -74,6 +74,35 @@ async fn check_loss_until_dismissed(server: &mut Server, spans: u64) {
     assert!(dismissed.contains(r#""node":"#), "{dismissed}");
     finds(server, "", spans).await;
     attention(server, "A disk was lost", false).await;
+}
+
+#[tokio::test]
+async fn a_damaged_journal_makes_results_partial_until_the_loss_is_dismissed() {
+    const REASON: &str = "could not read or store some acknowledged spans";
+    let dir = directory();
+    let mut server = start(&dir, LIVE).await;
+    server.send(orders(0..3)).await.unwrap();
+    server.kill().unwrap();
+    for entry in fs::read_dir(server.data_path("journal/spans")).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_stem().unwrap().to_str().unwrap();
+        if name.parse::<u64>().is_ok() {
+            fs::write(path, [0xff; 4096]).unwrap();
+        }
+    }
+
+    server.run().await.unwrap();
+    attention(&server, REASON, true).await;
+    assert_eq!(partial_count(&server, REASON).await, 0);
+
+    // The next start finds no damage, because the file was moved away.
+    server.stop().await.unwrap();
+    server.run().await.unwrap();
+    partial_count(&server, REASON).await;
+
+    let url = format!("{}/partition/losses", server.client().base_url());
+    plain_http_client().delete(url).send().await.unwrap();
+    finds(&server, "", 0).await;
 }
 
 /// The restore first watches the store for 25 seconds, to make sure that its owner has stopped.

@@ -201,7 +201,7 @@ impl LocalLog {
         }
         let oldest = segments.first().expect("one was made if need be");
         if cuts.low_watermark() < oldest.first {
-            metrics.lost.inc();
+            metrics.count_loss();
             tracing::error!(dir = %settings.dir.display(), from = cuts.low_watermark().0, to = oldest.first.0, "the oldest journal records are missing; any of their spans not yet stored in a block are lost");
             cuts.apply(&Checkpoint::Mark(oldest.first));
         }
@@ -423,7 +423,7 @@ fn open_segment_files(
             });
         }
         if segment.first > expected {
-            metrics.lost.inc();
+            metrics.count_loss();
             tracing::error!(path = %path.display(), from = expected.0, to = segment.first.0, "records before this journal segment are missing; any of their spans not yet stored in a block are lost unless you restore the missing segment");
         }
         segments.push(Arc::new(segment));

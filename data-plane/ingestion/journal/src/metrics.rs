@@ -1,8 +1,11 @@
 //! The journal's metrics.
 
+use std::sync::Arc;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use tokio::sync::Notify;
 
 takt_kit::metrics! {
     /// Counters of the journal.
@@ -23,6 +26,7 @@ takt_kit::metrics! {
         pub(crate) torn: Counter,
         #[metric("takt_journal_damaged_parts", "Unreadable parts of the journal that were skipped at startup")]
         pub(crate) lost: Counter,
+        loss: Arc<Notify>,
         #[metric("takt_journal_held_bytes", "Bytes of the journal on disk")]
         pub(crate) held: Gauge,
         #[metric("takt_journal_waiting_bytes", "Bytes of records waiting to be written to the journal, on disk or in the bucket")]
@@ -42,6 +46,17 @@ impl Metrics {
         let metrics = Self::default();
         metrics.register_fields(registry);
         metrics
+    }
+
+    /// Counts an unreadable part of the journal that may contain acknowledged records.
+    pub(crate) fn count_loss(&self) {
+        self.lost.inc();
+        self.loss.notify_one();
+    }
+
+    /// Waits until the journal has skipped acknowledged records since the last call. Only one task may call this.
+    pub async fn wait_for_loss(&self) {
+        self.loss.notified().await;
     }
 
     /// Returns the bytes of records that wait to be written, and the bytes that are cached for readers.

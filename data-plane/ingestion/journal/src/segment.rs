@@ -129,7 +129,7 @@ impl SegmentFile {
                 let path = path.to_owned();
                 return Err(OpenError::Foreign { path });
             }
-            metrics.lost.inc();
+            metrics.count_loss();
             tracing::error!(path = %path.display(), "a journal segment has a damaged header and is being quarantined; any of its spans not yet stored in a block are lost");
             takt_kit::file::rename_durably(path, &path.with_extension(DAMAGED)).map_err(io)?;
             return Ok(None);
@@ -147,7 +147,11 @@ impl SegmentFile {
             return Ok(None);
         }
         for lost in &lost {
-            metrics.lost.inc();
+            // A power failure can damage a write that was never synced, and so never promised to be durable.
+            match lost.was_synced {
+                true => metrics.count_loss(),
+                false => _ = metrics.lost.inc(),
+            }
             tracing::error!(path = %path.display(), from_byte = lost.bytes.start, to_byte = lost.bytes.end, next_record = lost.next.0, was_synced = lost.was_synced, "skipping an unreadable part of the journal; any of its spans not yet stored in a block are lost");
         }
         if next.is_none() && state.bytes < length {

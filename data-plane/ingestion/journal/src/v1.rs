@@ -104,7 +104,7 @@ impl V1Journal {
                 tracing::warn!(path = %file.path.display(), "skipping an incomplete write at the end of the journal; this is normal after a crash, and no acknowledged spans are lost unless the disk itself lost data");
             }
             if is_damaged {
-                metrics.lost.inc();
+                metrics.count_loss();
                 tracing::error!(path = %file.path.display(), "a journal segment is damaged and is being quarantined; spans in its unreadable records that are not yet stored in a block are lost");
             }
             if let Some(last) = records.last() {

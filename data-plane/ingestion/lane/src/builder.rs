@@ -365,7 +365,7 @@ impl BlockBuilder {
                 let segment = sealed.segment.clone();
                 let written = move || aside.write(&of, block, segment.columns());
                 let path = takt_kit::spawn_blocking(written).await??;
-                self.deps.metrics.set_aside.inc();
+                self.deps.metrics.count_quarantined_block();
                 tracing::error!(%tenant, %block, path = %path.display(), %error, "cannot write a block; its spans are quarantined in this file, restore them with `takt send`");
             }
             // The journal's new owner has voided the block. Writing a checkpoint makes this process notice the fence.

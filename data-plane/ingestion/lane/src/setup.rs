@@ -84,6 +84,11 @@ impl Metrics {
         }
     }
 
+    /// Waits until a block builder has quarantined kept spans since the last call. Only one task may call this.
+    pub async fn wait_for_quarantine(&self) {
+        self.kept.builder.quarantined.notified().await;
+    }
+
     /// Returns metrics that export only the block builders' counters. Lanes taken over from another process use them,
     /// so that the gauges describe only the process's own lane.
     #[must_use]

@@ -1,4 +1,4 @@
-//! Lists the Kafka partitions and disks that lost spans before those were in blocks (ADR 80).
+//! Lists the Kafka partitions, disks and processes that lost spans before those were in blocks (ADR 80).
 //!
 //! Each loss is recorded as an empty object named `<milliseconds>.<journal name>`. Queries that the loss may affect
 //! return partial results until an operator dismisses the loss.
@@ -30,6 +30,10 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Maximum number of partitions that a message names. The message has to fit into an HTTP header.
 const MAX_NAMED: usize = 4;
 const MILLISECOND: u64 = 1_000_000;
+/// The slot in the journal name of a loss of [unreadable spans](SpanLoss::of_unreadable_spans). A lost disk has slot 0.
+const UNREADABLE_SLOT: u32 = 1;
+pub(crate) const UNREADABLE_WARNING: &str =
+    "a process could not read or store some acknowledged spans, so spans may be missing";
 
 /// A report that a Kafka partition or a disk lost spans before Takt had written them to blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +43,27 @@ pub struct SpanLoss {
     pub log: JournalName,
     /// When the loss was detected. The lost spans were received before this time.
     pub detected: UnixNano,
+}
+
+impl SpanLoss {
+    /// Describes spans that `node` has skipped in a damaged journal, or has quarantined.
+    #[must_use]
+    pub fn of_unreadable_spans(node: &str, detected: UnixNano) -> Self {
+        let log = JournalName {
+            node: node.to_owned(),
+            started_ms: detected.0 / MILLISECOND,
+            slot: UNREADABLE_SLOT,
+        };
+        Self { log, detected }
+    }
+
+    pub(crate) fn is_of_unreadable_spans(&self) -> bool {
+        self.log.partition_role().is_none() && self.log.slot == UNREADABLE_SLOT
+    }
+
+    fn is_of_disk(&self) -> bool {
+        self.log.partition_role().is_none() && !self.is_of_unreadable_spans()
+    }
 }
 
 /// The recorded losses of spans, except those that an operator has dismissed. Clones share their state.
@@ -57,6 +82,8 @@ struct LossRegistryInner {
     known: parking_lot::Mutex<CachedLosses>,
     /// See [`LossRegistry::set_stopped_spool_time`].
     stopped_spool: parking_lot::Mutex<Option<UnixNano>>,
+    /// See [`LossRegistry::set_unrecorded_loss`].
+    unrecorded: parking_lot::Mutex<Option<SpanLoss>>,
 }
 
 #[derive(Debug, Default)]
@@ -84,6 +111,7 @@ impl LossRegistry {
             listing: Mutex::default(),
             known: parking_lot::Mutex::default(),
             stopped_spool: parking_lot::Mutex::default(),
+            unrecorded: parking_lot::Mutex::default(),
         }))
     }
 
@@ -111,10 +139,13 @@ impl LossRegistry {
 
     /// Returns the losses. Returns `None` if the cached list is outdated and the bucket does not respond.
     pub(crate) async fn current(&self) -> Option<Vec<SpanLoss>> {
+        // Read this first, because it is cleared after the version has increased.
+        let unrecorded = self.0.unrecorded.lock().clone();
         let version = self.0.version.load(Ordering::Relaxed);
         let cached = || {
             let known = self.0.known.lock();
-            (known.version >= Some(version)).then(|| known.losses.clone())
+            let losses = known.losses.iter().chain(&unrecorded).cloned();
+            (known.version >= Some(version)).then(|| losses.collect::<Vec<_>>())
         };
         if let Some(losses) = cached() {
             return Some(losses);
@@ -131,22 +162,32 @@ impl LossRegistry {
         cached()
     }
 
+    /// Sets a loss that this process has not written to the bucket yet, so that its own results are partial meanwhile.
+    pub fn set_unrecorded_loss(&self, loss: Option<SpanLoss>) {
+        *self.0.unrecorded.lock() = loss;
+    }
+
     /// Sets the latest time at which this process noticed that a node had stopped with spans that may be only on its
     /// disk. `None` means that there is no such node.
     pub fn set_stopped_spool_time(&self, noticed: Option<UnixNano>) {
         *self.0.stopped_spool.lock() = noticed;
     }
 
-    /// Returns a warning if a lost or unavailable disk may have spans of a time range that begins at `start`.
+    /// Returns a warning if a lost, damaged or unavailable disk may have spans of a time range that begins at `start`.
     pub async fn lost_disk_warning(&self, start: UnixNano) -> Option<String> {
         let stopped_spool = *self.0.stopped_spool.lock();
         let reason = match self.current().await {
             None => {
                 "results may be incomplete: cannot read the list of lost disks, because the store is not responding"
             }
-            Some(losses) if losses.iter().any(|it| it.detected >= start) => {
+            Some(losses)
+                if losses
+                    .iter()
+                    .any(|it| it.detected >= start && it.is_of_disk()) =>
+            {
                 "a disk was lost before its newest spans were stored, so spans may be missing"
             }
+            Some(losses) if losses.iter().any(|it| it.detected >= start) => UNREADABLE_WARNING,
             Some(_) if stopped_spool.is_some_and(|noticed| noticed >= start) => {
                 "a stopped process may not have uploaded its newest spans, so spans may be missing"
             }
@@ -186,8 +227,10 @@ impl LossRegistry {
                 "kafka_lost_records",
                 describe_partitions(&losses).map(lost_records_warning),
             );
-            let has_lost_disk = losses.iter().any(|it| it.log.partition_role().is_none());
+            let has_lost_disk = losses.iter().any(SpanLoss::is_of_disk);
             problems.set("lost_disk", has_lost_disk.then(lost_disk_problem));
+            let unreadable = losses.iter().find(|it| it.is_of_unreadable_spans());
+            problems.set("unreadable_spans", unreadable.map(unreadable_spans_problem));
         }
         *self.0.known.lock() = CachedLosses { losses, version };
     }
@@ -205,6 +248,18 @@ fn lost_disk_problem() -> Problem {
         "A disk was lost before its newest spans were stored",
         "A process started without its journal after a crash, so acknowledged spans may be missing. Queries whose time \
          range starts before the loss return partial results. `GET /partition/losses` lists the losses, and \
+         `DELETE /partition/losses` dismisses them.",
+    )
+}
+
+fn unreadable_spans_problem(loss: &SpanLoss) -> Problem {
+    Problem::warning(
+        format!(
+            "Node `{}` could not read or store some acknowledged spans",
+            loss.log.node
+        ),
+        "It has skipped a damaged part of a journal, or quarantined spans in a file; its log says which. Queries whose \
+         time range starts before that return partial results. `GET /partition/losses` lists the losses, and \
          `DELETE /partition/losses` dismisses them.",
     )
 }

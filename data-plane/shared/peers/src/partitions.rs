@@ -13,7 +13,7 @@ use takt_model::journal::{JournalName, PartitionRole};
 use takt_model::{TenantId, UnixNano};
 use takt_store_reader::CatalogueReader;
 
-use crate::losses::describe_partitions;
+use crate::losses::{SpanLoss, UNREADABLE_WARNING, describe_partitions};
 use crate::{JournalEpoch, LossRegistry, SamplerGaps};
 
 /// Number of recent readers remembered for each partition. Each zone has its own reader, so this number must exceed the
@@ -88,7 +88,10 @@ impl KafkaPartitionTracker {
             loss.detected >= start
                 && (samples || loss.log.partition_role() != Some(PartitionRole::Sample))
         });
-        let logs = describe_partitions(&losses)?;
+        let Some(logs) = describe_partitions(&losses) else {
+            let has_unreadable = losses.iter().any(SpanLoss::is_of_unreadable_spans);
+            return has_unreadable.then(|| UNREADABLE_WARNING.to_owned());
+        };
         Some(format!(
             "Kafka lost records of {logs}, so spans may be missing"
         ))

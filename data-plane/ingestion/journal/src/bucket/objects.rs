@@ -209,7 +209,7 @@ impl EntryStore {
     /// Logs and counts an unreadable entry as lost. Tries to copy the entry's bytes to a `.damaged` object, which is
     /// kept when the log is truncated or ended.
     pub(super) async fn quarantine_entry(&self, number: u64) {
-        self.metrics.lost.inc();
+        self.metrics.count_loss();
         let entry = self.path(number);
         let copy = self.dir.clone().join(format!("{number:020}.damaged"));
         let copied = async {

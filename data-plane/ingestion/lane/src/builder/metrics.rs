@@ -1,7 +1,10 @@
 //! The block builder's metrics.
 
+use std::sync::Arc;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
+use tokio::sync::Notify;
 
 takt_kit::metrics! {
     /// Counters of the block builder.
@@ -16,7 +19,8 @@ takt_kit::metrics! {
         #[metric("takt_ingest_store_failures", "Failed attempts to store a block")]
         pub(super) failures: Counter,
         #[metric("takt_ingest_blocks_set_aside", "Blocks that could not be encoded; their spans are quarantined in files")]
-        pub(super) set_aside: Counter,
+        set_aside: Counter,
+        pub(crate) quarantined: Arc<Notify>,
     }
 }
 
@@ -26,6 +30,11 @@ impl Metrics {
         let metrics = Self::default();
         metrics.register_fields(registry);
         metrics
+    }
+
+    pub(super) fn count_quarantined_block(&self) {
+        self.set_aside.inc();
+        self.quarantined.notify_one();
     }
 
     pub(super) fn count_stored_block(&self, spans: usize, bytes: usize) {
