@@ -2,7 +2,8 @@
 //! with Takt's.
 //!
 //! The translation goes to standard output, and remarks go to standard error. No setting is dropped silently:
-//! [`source`] tracks which ones were translated, and [`remarks`] reports the rest.
+//! [`source`] tracks which ones were translated, and [`remarks`] reports the rest. A conversion that would change
+//! which spans are kept, or who can read them, fails and prints no translation.
 
 mod compare;
 mod config;
@@ -25,6 +26,9 @@ use crate::input::encoding;
 use remarks::MigrationRemarks;
 use source::TempoConfigNode;
 
+const UNSAFE_CONVERSION: &str = "nothing was converted, because the result could change which spans are kept or who can read them; \
+    follow the notes marked `unsafe` in a copy of the file, and convert that copy";
+
 /// Options of the migration commands.
 #[derive(Debug, Parser)]
 pub(crate) struct Args {
@@ -36,7 +40,7 @@ pub(crate) struct Args {
 enum Command {
     /// Converts a Tempo configuration (2.x or 3.x) to a Takt configuration, and reports each setting that has no equivalent.
     ///
-    /// Exits with 1 if the result does not pass `takt check-config`; the notes on standard error say what to fix.
+    /// Exits with 1 if the result does not pass `takt check-config`, or would change which spans are kept or who can read them. The notes on standard error say what to fix.
     Config {
         /// Tempo's configuration file.
         file: PathBuf,
@@ -45,6 +49,8 @@ enum Command {
         open: bool,
     },
     /// Converts Tempo's overrides and their tenants to documents for `takt ctl apply`.
+    ///
+    /// Exits with 1 if the result could change which spans are kept or who can read them.
     Overrides {
         /// Tempo's `per_tenant_override_config` file, or user-configurable overrides as `TENANT/overrides.json`.
         #[arg(required = true)]
@@ -65,16 +71,17 @@ enum Command {
 /// invalid, or if a comparison does not show that the servers agree.
 ///
 /// # Errors
-/// Fails if a file cannot be read or has the wrong format, or if a comparison cannot run.
+/// Fails if a file cannot be read or has the wrong format, if a conversion is unsafe, or if a comparison cannot run.
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let (text, is_in_order) = match args.command {
         Command::Config { file, open } => {
             let made = config::translate(&read_source_file(&file)?, open)?;
             print_remarks(&file, &made.remarks)?;
+            ensure!(!made.remarks.has_unsafe(), "{UNSAFE_CONVERSION}");
             (made.text, made.is_valid)
         }
         Command::Overrides { files } => {
-            let mut layers = Vec::new();
+            let (mut layers, mut is_unsafe) = (Vec::new(), false);
             for file in &files {
                 let mut remarks = MigrationRemarks::default();
                 layers.extend(overrides::read_overrides_by_scope(
@@ -83,7 +90,9 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                     &mut remarks,
                 )?);
                 print_remarks(file, &remarks)?;
+                is_unsafe |= remarks.has_unsafe();
             }
+            ensure!(!is_unsafe, "{UNSAFE_CONVERSION}");
             ensure!(
                 !layers.is_empty(),
                 "the given files contain no tenant overrides"

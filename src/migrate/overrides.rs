@@ -26,12 +26,23 @@ const ZERO_IS_UNSET: [&str; 9] = [
 ];
 
 const PROCESSORS: &str = "metrics_generator.processors";
+pub(super) const RETENTION: &str = "compaction.block_retention";
+pub(super) const MAX_ATTRIBUTE_BYTES: &str = "ingestion.max_attribute_bytes";
+pub(super) const FORWARDERS: &str = "forwarders";
+const MAX_TRACE_BYTES: &str = "global.max_bytes_per_trace";
+const COMPACTION_DISABLED: &str = "compaction.compaction_disabled";
+
+/// The overrides that decide which spans are kept or who can read them. They must be neither omitted nor inherited.
+const PROTECTED: [&str; 4] = [RETENTION, MAX_ATTRIBUTE_BYTES, FORWARDERS, MAX_TRACE_BYTES];
+
+/// The values of overrides, by name.
+type OverrideValues = BTreeMap<&'static str, String>;
 
 /// The translated overrides of one scope: the defaults, a tenant, or a tenant's user-configurable overrides.
 #[derive(Debug)]
 pub(super) struct MigratedOverrides {
     scope: OverridesScope,
-    fields: BTreeMap<&'static str, String>,
+    fields: OverrideValues,
 }
 
 #[derive(Debug)]
@@ -65,18 +76,25 @@ pub(super) fn read_overrides_by_scope(
                 file.display()
             )
         }
-        Some(all) => read_operator_overrides(all, remarks)?,
+        Some(all) => read_operator_overrides(all, root.children_at("profiles"), remarks)?,
         None => vec![read_user_configurable_overrides(root, file, remarks)?],
     };
-    remarks.add_for_unhandled_settings(root);
+    // Tempo rejects unknown keys, so such a key is a feature of another version, and can stand for any override.
+    remarks.add_for_unhandled_settings(root, |_| true);
     Ok(layers)
 }
 
 fn read_operator_overrides(
     all: &TempoConfigNode,
+    profiles: &[TempoConfigNode],
     remarks: &mut MigrationRemarks,
 ) -> Result<Vec<MigratedOverrides>> {
-    remarks.add_for_key(all, RemarkKind::Differs, "if a tenant's entry omits a field, Takt uses the value from the `*` entry or the configured defaults; Tempo uses 0 instead, which usually means no limit");
+    remarks.add_for_key(all, RemarkKind::Differs, "if a tenant's entry omits a limit on rates, queries or generated metrics, Takt uses the value from the `*` entry or the configured defaults; Tempo uses 0 instead, which usually means no limit");
+    let profiles: BTreeMap<&str, OverrideValues> = profiles
+        .iter()
+        .map(|profile| (profile.key.as_str(), read_entry(profile, remarks)))
+        .collect();
+
     let mut layers = Vec::new();
     for entry in &all.children {
         let scope = match entry.key.as_str() {
@@ -86,24 +104,71 @@ fn read_operator_overrides(
                     .with_context(|| format!("line {}", entry.line))?,
             ),
         };
-        let found = find_overrides(entry, "", remarks);
-        layers.push(MigratedOverrides::new(scope, found, remarks));
+        let fields = match entry.get("profile") {
+            None => read_entry(entry, remarks),
+            Some(name) => {
+                entry.mark_handled();
+                let profile = profiles.get(name.text.as_str());
+                let profile = profile.filter(|_| entry.children.len() == 1);
+                let profile = profile.with_context(|| {
+                    format!("line {}: `profile` must name an entry of `profiles`, and be the tenant's only field", name.line)
+                })?;
+                profile.clone()
+            }
+        };
+        layers.push(MigratedOverrides { scope, fields });
     }
-    let defaults = layers
-        .iter()
-        .find(|it| matches!(it.scope, OverridesScope::Defaults));
-    for (entry, layer) in all.children.iter().zip(&layers) {
-        let names = defaults.iter().flat_map(|it| it.fields.keys().copied());
-        let names: Vec<_> = names.filter(|it| !layer.fields.contains_key(it)).collect();
-        if !names.is_empty() {
-            let names = names.join("`, `");
-            let text = format!(
-                "this tenant now inherits `{names}` from `*`, unlike in Tempo; set explicit values if you do not want that"
-            );
-            remarks.add_for_key(entry, RemarkKind::ToDo, text);
+
+    let is_defaults = |it: &&MigratedOverrides| matches!(it.scope, OverridesScope::Defaults);
+    if let Some(defaults) = layers.iter().find(is_defaults) {
+        for (entry, layer) in all.children.iter().zip(&layers) {
+            report_inherited_fields(entry, &layer.fields, &defaults.fields, remarks);
         }
     }
     Ok(layers)
+}
+
+/// Reads the overrides of a tenant or a profile.
+fn read_entry(entry: &TempoConfigNode, remarks: &mut MigrationRemarks) -> OverrideValues {
+    let found = find_overrides(entry, "", remarks);
+    let mut fields = to_values(found, remarks);
+    // In Tempo, an entry without this limit keeps traces of any size.
+    fields
+        .entry(MAX_TRACE_BYTES)
+        .or_insert_with(|| "0".to_owned());
+    fields
+}
+
+/// Reports the overrides that a tenant would get from the `*` entry, which Tempo applies only to tenants without an entry.
+fn report_inherited_fields(
+    entry: &TempoConfigNode,
+    own: &OverrideValues,
+    defaults: &OverrideValues,
+    remarks: &mut MigrationRemarks,
+) {
+    let inherited = defaults.iter();
+    let inherited = inherited.filter(|(name, value)| !own.contains_key(*name) && !value.is_empty());
+    let (protected, others): (Vec<&str>, Vec<&str>) = inherited
+        .map(|(name, _)| *name)
+        .partition(|name| PROTECTED.contains(name));
+    for name in protected {
+        let in_tempo = match name {
+            RETENTION => "the compactor's `block_retention` (336h by default)",
+            MAX_ATTRIBUTE_BYTES => "the distributor's `max_attribute_bytes` (2048 by default)",
+            _ => "an empty list",
+        };
+        let text = format!(
+            "this tenant would inherit `{name}` from `*`, whereas Tempo uses {in_tempo}; add the value to this entry"
+        );
+        remarks.add_for_key(entry, RemarkKind::Unsafe, text);
+    }
+    if !others.is_empty() {
+        let names = others.join("`, `");
+        let text = format!(
+            "this tenant now inherits `{names}` from `*`, unlike in Tempo; set explicit values if you do not want that"
+        );
+        remarks.add_for_key(entry, RemarkKind::ToDo, text);
+    }
 }
 
 fn read_user_configurable_overrides(
@@ -140,25 +205,16 @@ fn read_user_configurable_overrides(
         !is_processors || !it.value.is_empty()
     });
     let scope = OverridesScope::UserConfigurable(tenant.to_string_lossy().parse()?);
-    Ok(MigratedOverrides::new(scope, found, remarks))
+    let fields = to_values(found, remarks);
+    Ok(MigratedOverrides { scope, fields })
 }
 
-impl MigratedOverrides {
-    fn new(
-        scope: OverridesScope,
-        matched_override: Vec<SupportedOverride<'_>>,
-        remarks: &mut MigrationRemarks,
-    ) -> Self {
-        for it in matched_override.iter().filter(|it| it.value.contains("${")) {
-            let text = "`takt ctl apply` does not expand variables; pipe the documents through `envsubst` first";
-            remarks.add_for_key(it.node, RemarkKind::ToDo, text);
-        }
-        let fields = matched_override
-            .into_iter()
-            .map(|it| (it.name, it.value))
-            .collect();
-        Self { scope, fields }
+fn to_values(found: Vec<SupportedOverride<'_>>, remarks: &mut MigrationRemarks) -> OverrideValues {
+    for it in found.iter().filter(|it| it.value.contains("${")) {
+        let text = "`takt ctl apply` does not expand variables; pipe the documents through `envsubst` first";
+        remarks.add_for_key(it.node, RemarkKind::ToDo, text);
     }
+    found.into_iter().map(|it| (it.name, it.value)).collect()
 }
 
 /// Returns YAML documents for `takt ctl apply`: one for each tenant that `layers` names, and then one with the
@@ -196,13 +252,43 @@ pub(super) fn find_overrides<'a>(
     prefix: &str,
     remarks: &mut MigrationRemarks,
 ) -> Vec<SupportedOverride<'a>> {
+    let mut found = collect_overrides(section, prefix, remarks);
+    let is_disabled =
+        |it: &&SupportedOverride<'_>| it.name == COMPACTION_DISABLED && it.value != "false";
+    let Some(disabled) = found.iter().find(is_disabled) else {
+        return found;
+    };
+
+    // In Tempo, disabling compaction also disables retention.
+    let node = disabled.node;
+    if disabled.value == "true" {
+        let text = "Tempo deletes no blocks while compaction is disabled, so `block_retention` was set to `0s` (forever)";
+        remarks.add_for_key(node, RemarkKind::Differs, text);
+        found.retain(|it| it.name != RETENTION);
+        found.push(SupportedOverride {
+            name: RETENTION,
+            value: "0s".to_owned(),
+            node,
+        });
+    } else {
+        let text = "in Tempo this setting also disables retention; replace the variable with `true` or `false`";
+        remarks.add_for_key(node, RemarkKind::Unsafe, text);
+    }
+    found
+}
+
+fn collect_overrides<'a>(
+    section: &'a TempoConfigNode,
+    prefix: &str,
+    remarks: &mut MigrationRemarks,
+) -> Vec<SupportedOverride<'a>> {
     let mut found = Vec::new();
     for node in section.children.iter().filter(|node| !node.is_handled()) {
         let name = format!("{prefix}{}", node.key);
         let Some(known) =
             takt_model::all_overrides().find(|it| matches_override_name(it.field.name, &name))
         else {
-            found.extend(find_overrides(node, &format!("{name}."), remarks));
+            found.extend(collect_overrides(node, &format!("{name}."), remarks));
             continue;
         };
         node.mark_handled();
@@ -269,7 +355,10 @@ fn translate_value(
     if let Err(error) = OverridesPatch::default().set(name, &value)
         && !value.contains("${")
     {
-        remarks.add_for_subtree(node, RemarkKind::ToDo, format!("omitted: {error}"));
+        match PROTECTED.contains(&name) || name == COMPACTION_DISABLED {
+            true => remarks.add_for_subtree(node, RemarkKind::Unsafe, error.to_string()),
+            false => remarks.add_for_subtree(node, RemarkKind::ToDo, format!("omitted: {error}")),
+        }
         return None;
     }
     if name == "ingestion.max_traces_per_user" && value != "0" {

@@ -1,6 +1,6 @@
 //! Explanations for the Tempo settings that have no equivalent in Takt.
 
-use super::remarks::RemarkKind::{self, Differs, NotNeeded, ToDo, Unsupported};
+use super::remarks::RemarkKind::{self, Differs, NotNeeded, ToDo, Unsafe, Unsupported};
 
 /// A category, the keys to which it applies, and the explanation. Keys are separated by spaces, and `*` is a wildcard.
 pub(super) type SettingExplanation = (RemarkKind, &'static str, &'static str);
@@ -55,7 +55,7 @@ const REASONS: &[SettingExplanation] = &[
     (NotNeeded, "distributor.kafka_config", "`ingest.kafka` configures Kafka for all roles"),
     (Unsupported, "distributor.artificial_delay", "Takt cannot add an artificial delay to responses"),
     (NotNeeded, "distributor.usage distributor.cost_attribution", "`/usage_metrics` is served for tenants with the override `cost_attribution.dimensions`"),
-    (Unsupported, "distributor.forwarders.*.filter.traces.spanevent", "Takt cannot filter span events, so forwarded spans keep all their events"),
+    (Unsafe, "distributor.forwarders.*.filter.traces.spanevent", "Takt cannot filter span events, so the destination would get all of them; filter them in a Collector in between, and remove this setting"),
     (NotNeeded, "distributor.forwarders.*.backend", "forwarders use OTLP over gRPC unless `protocol` is `http`"),
     (Unsupported, "ingest.kafka.sasl_oauth* ingest.kafka.sasl_msk*", "Takt gets OAuth tokens only from a token endpoint, and AWS credentials only from its environment; see docs/kafka.md"),
     (NotNeeded, "ingest.kafka.sasl_username ingest.kafka.sasl_password distributor.receivers.kafka.auth.sasl.username distributor.receivers.kafka.auth.sasl.password distributor.receivers.kafka.auth.sasl.aws_msk", "the selected SASL mechanism does not use this setting in Takt"),
@@ -72,7 +72,8 @@ const REASONS: &[SettingExplanation] = &[
     (NotNeeded, "storage.trace.block", "Takt has no block tuning settings; the `block_format` override selects each tenant's format"),
     (NotNeeded, "storage.trace.pool storage.trace.search", "`query.concurrent_blocks` and `query.max_memory` limit reads"),
     (NotNeeded, "storage.trace.blocklist_poll_* storage.trace.empty_tenant_deletion_*", "this setting tunes Tempo's blocklist polling"),
-    (ToDo, "storage.trace.s3.sse", "Takt supports `type: SSE-S3`, and `type: SSE-KMS` with `kms_key_id`, but no encryption context or customer-provided key (SSE-C); check `storage.s3.sse` before sending spans"),
+    (NotNeeded, "storage.trace.s3.sse.kms_key_id", "only `type: SSE-KMS` uses this key"),
+    (Unsafe, "storage.trace.s3.sse", "Takt supports `type: SSE-S3`, and `type: SSE-KMS` with `kms_key_id`, but no encryption context or customer-provided key (SSE-C); use one of these two types, and remove this setting"),
     (Unsupported, "storage.trace.s3.tls_* storage.trace.s3.insecure_skip_verify storage.trace.gcs.insecure", "Takt always verifies the store's certificate with the system's CA certificates and `storage.tls_ca_path`, and sends no client certificate"),
     (Differs, "storage.trace.s3.storage_class", "new blocks use the bucket's default storage class, and compacted blocks use `storage.merged_class`"),
     (Unsupported, "storage.trace.s3.tags storage.trace.s3.metadata storage.trace.gcs.object_*", "Takt does not set tags or metadata on objects"),
@@ -92,7 +93,7 @@ const REASONS: &[SettingExplanation] = &[
     (Unsupported, "*.redis.tls_* *.memcached.tls_*", "Takt supports only `tls_enabled` and `tls_ca_path` for Redis, and no TLS for memcached"),
 
     // Queries.
-    (ToDo, "query_frontend.url_deny_list", "Takt has no URL deny list and will serve these requests; block them in a proxy, or with the `routing.off` override"),
+    (Unsafe, "query_frontend.url_deny_list", "Takt has no URL deny list and would serve these requests; block them in a proxy or with the `routing.off` override, and remove this setting"),
     (Unsupported, "query_frontend.*_slo query_frontend.*_slo.*", "Takt has no settings for query SLOs"),
     (Unsupported, "query_frontend.trace_by_id.external_enabled querier.trace_by_id.external querier.search.external_*", "to query another Tempo or Takt, configure it as a cell; see docs/tenants.md"),
     (NotNeeded, "query_frontend.query_end_cutoff query_frontend.*.query_backend_after query_frontend.*.query_ingesters_until", "queries see all acknowledged spans, whether recent or stored in blocks"),
@@ -108,7 +109,7 @@ const REASONS: &[SettingExplanation] = &[
     (Unsupported, "metrics_generator.storage.remote_write_add_org_id_header", "Takt always sends the `X-Scope-OrgID` header"),
     (NotNeeded, "metrics_generator.*.send_exemplars metrics_generator.*.send_native_histograms", "Takt always sends exemplars and native histograms when it has any"),
     (NotNeeded, "metrics_generator.*.queue_config metrics_generator.*.metadata_config metrics_generator.processor.*.workers metrics_generator.processor.*.max_items metrics_generator.ingest_concurrency *metrics_generator_send_*", "`metrics_generator.max_memory` and `metrics_generator.storage.max_bytes` limit the generator's queues"),
-    (ToDo, "metrics_generator.*.write_relabel_configs", "Takt does not apply relabeling rules, so it also sends the series that Tempo drops with these rules; apply the rules at the destination"),
+    (Unsafe, "metrics_generator.*.write_relabel_configs", "Takt does not apply relabeling rules, so it would also send what Tempo drops with them; apply the rules in a proxy or at the destination, and remove this setting"),
     (ToDo, "metrics_generator.*.remote_write.*.headers", "Takt sends the tenant as `X-Scope-OrgID`; set other headers in the `metrics_generator.remote_write_headers` override with `takt ctl overrides change`"),
     (Unsupported, "metrics_generator.*.tls_config metrics_generator.*.sigv4 metrics_generator.*.oauth2 metrics_generator.*.azuread metrics_generator.*.google_iam metrics_generator.*.proxy_* metrics_generator.*.no_proxy metrics_generator.*.http_headers metrics_generator.*.enable_http2 metrics_generator.*.follow_redirects metrics_generator.*.round_robin_dns", "remote write supports only `authorization` and `ca_file`; use a proxy for other options"),
     (Unsupported, "metrics_generator.registry.max_label_*", "Takt always truncates label values at 2,048 bytes"),
@@ -123,13 +124,23 @@ const REASONS: &[SettingExplanation] = &[
     (NotNeeded, "overrides.per_tenant_override_period overrides.enable_legacy_overrides", "Takt does not read an overrides file"),
     (Differs, "read.max_condition_groups_per_tag_query", "`query.max_condition_groups_per_tag_query` in Takt's configuration file applies to all tenants"),
     (Differs, "read.span_pruning_enabled", "`query.trace_by_id.span_pruning_enabled_by_default` in Takt's configuration file applies to all tenants"),
+    (Unsupported, "*read.query_budget *read.max_*_scanned_bytes *read.min_*_duration *read.metrics_extrapolate", "Takt has no such override; see docs/tenants.md for its limits on queries"),
     (NotNeeded, "*max_search_bytes_per_trace", "this setting has no effect in Tempo 2 either"),
 ];
 
 /// Space-separated patterns of the Tempo sections that have no effect if they are empty, and so need no remark.
 const SECTIONS: &str = "server distributor ingester compactor querier query_frontend query_frontend.* metrics_generator \
-    metrics_generator.* storage storage.* overrides overrides.* memberlist cache cache.* ingest ingest.* live_store \
+    metrics_generator.* storage storage.* overrides overrides.* profiles profiles.* memberlist cache cache.* ingest ingest.* live_store \
     block_builder backend_scheduler backend_worker distributor.receivers distributor.forwarders *.protocols *.tls *.cors";
+
+/// Patterns of the settings in Tempo's configuration that may decide which spans are kept or who can read them.
+const SENSITIVE: &str =
+    "*retention* *auth* *tenan* *tls* *deny* *allow* *encrypt* *filter* overrides.*";
+
+/// Whether it is unsafe to omit an unknown setting at `path` in Tempo's configuration.
+pub(super) fn may_affect_retention_or_access(path: &str) -> bool {
+    matches_any_pattern(SENSITIVE, path)
+}
 
 pub(super) fn explanation_for(path: &str) -> Option<&'static SettingExplanation> {
     REASONS

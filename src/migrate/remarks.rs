@@ -8,6 +8,8 @@ use crate::terminal::escape_for_terminal;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RemarkKind {
+    /// The result could change which spans are kept, or who can read them. The conversion fails.
+    Unsafe,
     /// The user has to act or decide.
     ToDo,
     /// Takt does not support the feature.
@@ -59,11 +61,26 @@ impl MigrationRemarks {
         self.push(None, "", kind, text.into());
     }
 
-    /// Adds remarks for all settings that have not been handled.
-    pub(super) fn add_for_unhandled_settings(&mut self, root: &TempoConfigNode) {
+    /// Adds remarks for all settings that have not been handled. `is_unsafe` says whether an unknown setting at a path
+    /// makes the conversion fail.
+    pub(super) fn add_for_unhandled_settings(
+        &mut self,
+        root: &TempoConfigNode,
+        is_unsafe: fn(&str) -> bool,
+    ) {
         for node in &root.children {
             self.report_unhandled_subtree(node, None);
         }
+        for remark in &mut self.0 {
+            if remark.kind == RemarkKind::Unknown && is_unsafe(&remark.key) {
+                remark.kind = RemarkKind::Unsafe;
+                "Takt does not know what this setting or its value means; correct it, or remove it if you do not need it".clone_into(&mut remark.text);
+            }
+        }
+    }
+
+    pub(super) fn has_unsafe(&self) -> bool {
+        self.0.iter().any(|it| it.kind == RemarkKind::Unsafe)
     }
 
     /// Formats the remarks, one per line, in the order of the file.
@@ -78,6 +95,7 @@ impl MigrationRemarks {
                 Some((first, last)) => format!(":{first}-{last}: {}", remark.key),
             };
             let kind = match remark.kind {
+                RemarkKind::Unsafe => "unsafe",
                 RemarkKind::ToDo => "to do",
                 RemarkKind::Unsupported => "not supported",
                 RemarkKind::Differs => "differs",
@@ -110,6 +128,9 @@ impl MigrationRemarks {
             return;
         }
         match reason {
+            Some((RemarkKind::Unsafe, ..)) if !node.has_value() => {
+                self.add_for_subtree(node, RemarkKind::NotNeeded, "this setting is empty");
+            }
             Some((kind, _, text)) => self.add_for_subtree(node, *kind, *text),
             None => self.add_for_subtree(
                 node,

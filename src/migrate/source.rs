@@ -118,6 +118,11 @@ impl TempoConfigNode {
         self.text.is_empty() && self.children.is_empty()
     }
 
+    /// Whether this node, or a node below it, has a scalar value.
+    pub(super) fn has_value(&self) -> bool {
+        !self.text.is_empty() || self.children.iter().any(Self::has_value)
+    }
+
     pub(super) fn last_line(&self) -> usize {
         let lines = self.children.iter().map(Self::last_line);
         lines.fold(self.line, usize::max)

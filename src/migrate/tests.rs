@@ -1,6 +1,7 @@
 //! Translates typical Tempo files and compares the results with the `.expected` files. `UPDATE_EXPECT=1` rewrites them.
 
 mod coverage;
+mod safety;
 
 use std::path::{Path, PathBuf};
 

@@ -63,6 +63,23 @@ async fn translated_overrides_can_be_applied() {
     assert!(applied.contains("9000000"), "{applied}");
 }
 
+#[test]
+fn a_conversion_that_would_shorten_a_retention_fails_and_prints_no_documents() {
+    let dir = directory();
+    let overrides = dir.path().join("overrides.yaml");
+    let text = "overrides: { '*': { block_retention: 24h }, shop: { max_traces_per_user: 5 } }";
+    fs::write(&overrides, text).unwrap();
+
+    let mut migrate = Command::new(binary());
+    let output = migrate
+        .args(["migrate", "overrides"])
+        .arg(overrides)
+        .output();
+    let output = output.unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(output.stdout.is_empty(), "{output:?}");
+}
+
 #[tokio::test]
 async fn compare_succeeds_for_forwarded_spans_and_reports_missing_ones() {
     let (tempo_dir, takt_dir) = (directory(), directory());

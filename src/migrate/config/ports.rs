@@ -134,6 +134,14 @@ fn listen_address(
         (_, Ok(ip), Ok(port)) => SocketAddr::new(ip, port).to_string(),
         ("", ..) => format!("0.0.0.0:{port}"),
         ("localhost", ..) => format!("127.0.0.1:{port}"),
+        // Without authentication, the address of the API is all that limits who can read.
+        (_, Err(_), _) if !host.contains("${") && draft.is_open && node.path == "server" => {
+            let text = format!(
+                "Takt listens on IP addresses, not host names; replace `{host}` with its address"
+            );
+            draft.remarks.add_for_key(node, RemarkKind::Unsafe, text);
+            format!("127.0.0.1:{port}")
+        }
         (_, Err(_), _) if !host.contains("${") => {
             let text = format!(
                 "Takt listens on IP addresses, not host names, so `{host}` was replaced with `0.0.0.0` (all interfaces)"

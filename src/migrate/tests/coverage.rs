@@ -65,7 +65,9 @@ fn has_field(node: &TempoConfigNode, path: &[&str]) -> bool {
 #[test]
 fn every_tempo_setting_is_recognized() {
     let remarks = translated(&full_configuration(), true).remarks.render("");
-    let unknown = remarks.lines().filter(|it| it.contains(": unknown: "));
+    let unknown = remarks
+        .lines()
+        .filter(|it| it.contains(": unknown: ") || it.contains("Takt does not know"));
     assert_eq!(unknown.collect::<Vec<_>>(), [""; 0]);
 }
 
