@@ -197,9 +197,24 @@ mod tests {
     }
 
     #[test]
-    fn an_escaped_dollar_sign_gets_a_note() {
-        let file = collector("string_attribute", "{ key: k, values: ['^a$$'] }");
-        let remarks = parse_policies(&file).unwrap().remarks;
-        assert!(remarks[0].starts_with("`p`: `$$`"), "{remarks:?}");
+    fn text_that_the_collector_expands_is_rejected() {
+        for (value, reason) in [
+            ("^a$$", "reads `$$` as `$`"),
+            ("${env:ROUTE}", "does not expand"),
+        ] {
+            let file = collector(
+                "string_attribute",
+                &format!("{{ key: k, values: ['{value}'] }}"),
+            );
+            let error = parse_policies(&file).unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
+        }
+    }
+
+    #[test]
+    fn rules_on_nested_fields_are_rejected() {
+        let file = "RulesVersion: 2\nSamplers: { __default__: { RulesBasedSampler: { CheckNestedFields: true, Rules: [] } } }";
+        let error = parse_policies(file).unwrap_err().to_string();
+        assert!(error.contains("remove `CheckNestedFields`"), "{error}");
     }
 }

@@ -23,6 +23,7 @@ pub(crate) fn import(processor: &Value) -> Result<Translation<Vec<PolicySpec>>> 
         let (name, mut rule) = read::read_policy(policy)?;
         let name = names.allocate(&name);
         remarks.with_policy_context(&name, |remarks| {
+            reject_unexpanded_text(policy).map_err(|error| error.with_object(policy))?;
             warn_about_pitfalls(policy, remarks);
             adapt_imported_rule(&mut rule, remarks).map_err(|error| error.with_object(policy))
         })?;
@@ -54,7 +55,7 @@ pub(crate) fn import(processor: &Value) -> Result<Translation<Vec<PolicySpec>>> 
     Ok(remarks.into_translation(specs))
 }
 
-/// Adds a warning for each setting of a Collector policy that may surprise its author, such as an unexpanded `${…}`.
+/// Adds a warning for each setting of a Collector policy that may surprise its author.
 fn warn_about_pitfalls(policy: &Value, remarks: &mut TranslationWarnings) {
     let body = &policy[policy["type"].as_str().unwrap_or_default()];
     if body["invert_match"] == true {
@@ -66,14 +67,22 @@ fn warn_about_pitfalls(policy: &Value, remarks: &mut TranslationWarnings) {
     if body["policy_order"].is_array() {
         remarks.add("`policy_order` has no effect, as in the Collector: sub-policies are evaluated in the order they are written");
     }
+}
+
+/// Rejects the text that the Collector replaces when it reads its file. Kept as written, it would match other traces.
+fn reject_unexpanded_text(policy: &Value) -> Result<()> {
     let text = policy.to_string();
     if text.contains("$$") {
-        remarks
-            .add("`$$` is kept as written, but the Collector reads it as `$`: replace it with `$`");
+        return Err(Error::new(
+            "the Collector reads `$$` as `$`; replace it with `$`",
+        ));
     }
     if text.contains("${") {
-        remarks.add("`${…}` variables are not expanded: replace them with their values");
+        return Err(Error::new(
+            "the importer does not expand `${…}` variables; replace them with their values",
+        ));
     }
+    Ok(())
 }
 
 fn adapt_imported_rule(rule: &mut Rule, remarks: &mut TranslationWarnings) -> Result<()> {

@@ -64,7 +64,9 @@ fn import_sampler(sampler: &Value, remarks: &mut TranslationWarnings) -> Result<
     let mut names = UniqueNameAllocator::default();
     let cases = JsonFieldReader::read(&settings, |fields| {
         if fields.read_or_default("CheckNestedFields")? {
-            remarks.add("`CheckNestedFields` is ignored: Takt does not match fields nested inside attribute values");
+            return Err(Error::new(
+                "Takt does not match fields nested inside attribute values, so the rules would keep other traces; remove `CheckNestedFields` if no rule needs it",
+            ));
         }
         fields.read_list("Rules", |rule| {
             let name = names.allocate(rule["Name"].as_str().unwrap_or_default());
