@@ -7,16 +7,18 @@ use takt_kit::SystemClock;
 
 use crate::certificates;
 use crate::config::{self, TargetRoles};
+use crate::serve::preflight;
 
-/// Prints the warnings and the result.
+/// Prints the warnings and the result. Call it inside the runtime.
 ///
 /// A certificate file that cannot be read is only a warning, because the command often runs on a
 /// machine or as a user without the server's secrets.
 ///
 /// # Errors
-/// Fails if the configuration is invalid, or if it names a certificate that cannot be used.
+/// Fails if the configuration is invalid, if the server cannot start with it, or if it names a certificate that cannot be used.
 pub(crate) fn run(path: Option<&Path>, target: Option<TargetRoles>) -> Result<()> {
     let config = config::load(path, target)?;
+    preflight::check(&config.settings)?;
     let mut warnings = config.settings.warnings();
     let mut errors = Vec::new();
 

@@ -33,10 +33,7 @@ impl StorageLocation {
     fn from_url(text: &str, variables: &BTreeMap<String, String>) -> Result<Self> {
         // The client ignores credentials in the URL, and its errors would quote them.
         let text = public_address(text);
-        let url =
-            reqwest::Url::parse(&text).with_context(|| format!("`{text}` is not a valid URL"))?;
-        let (scheme, path) = ObjectStoreScheme::parse(&url)
-            .with_context(|| format!("cannot use `{text}` as a storage location; expected a local path or an `s3://`, `gs://` or `az://` URL"))?;
+        let (url, scheme, path) = parse_bucket_url(&text)?;
         let unusable = || format!("cannot use `{text}` as a storage location");
         let bucket = takt_store::open_url(&scheme, url.as_str(), variables);
         let store = match bucket.with_context(unusable)? {
@@ -62,6 +59,26 @@ impl StorageLocation {
         let store = Arc::new(LocalFileSystem::new().with_fsync(true));
         Ok(Self { store, path })
     }
+}
+
+fn parse_bucket_url(
+    text: &str,
+) -> Result<(reqwest::Url, ObjectStoreScheme, object_store::path::Path)> {
+    let url = reqwest::Url::parse(text).with_context(|| format!("`{text}` is not a valid URL"))?;
+    let (scheme, path) = ObjectStoreScheme::parse(&url)
+        .with_context(|| format!("cannot use `{text}` as a storage location; expected a local path or an `s3://`, `gs://` or `az://` URL"))?;
+    Ok((url, scheme, path))
+}
+
+/// Checks the text of a location, without using credentials or the file system.
+///
+/// # Errors
+/// Fails if it is a URL that [`StorageLocation::parse`] does not support.
+pub(crate) fn check_location(text: &str) -> Result<()> {
+    if text.contains("://") {
+        parse_bucket_url(&public_address(text))?;
+    }
+    Ok(())
 }
 
 /// Returns a path as it is, and a URL without its credentials.

@@ -131,7 +131,10 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Migrate(args) => return build_runtime()?.block_on(migrate::run(args)),
         Command::Doctor(args) => return build_runtime()?.block_on(doctor::run(args)),
         Command::Version => println!("takt {}", env!("CARGO_PKG_VERSION")),
-        Command::CheckConfig(file) => check_config::run(file.config.as_deref(), file.target)?,
+        Command::CheckConfig(file) => {
+            build_runtime()?
+                .block_on(async { check_config::run(file.config.as_deref(), file.target) })?;
+        }
         Command::PrintConfig(file) => {
             let config = config::load(file.config.as_deref(), file.target)?;
             print!("{}", config.to_yaml());

@@ -23,6 +23,7 @@ mod nodes;
 pub(crate) mod open_files;
 mod panics;
 mod peer_http;
+pub(crate) mod preflight;
 mod queries;
 mod query_log;
 mod receivers;
@@ -84,6 +85,7 @@ use shutdown::ShutdownStages;
 /// Fails if the process cannot start, or if an essential component stops unexpectedly.
 pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let settings = &config.settings;
+    preflight::check(settings)?;
     let mut signals = ShutdownSignals::install(reload)?;
     let telemetry = telemetry::start(&settings.telemetry)?;
     open_files::raise_limit();

@@ -96,7 +96,13 @@ fn log_layer(settings: &TelemetryConfig) -> Box<dyn Layer<Registry> + Send + Syn
     }
 }
 
-fn tracer_provider(settings: &SelfTracingConfig) -> Result<SdkTracerProvider> {
+/// Creates the exporter of Takt's own traces, without connecting. Call it inside the runtime.
+///
+/// # Errors
+/// Fails if the endpoint, the tenant or the token cannot be used in a request.
+pub(crate) fn span_exporter(
+    settings: &SelfTracingConfig,
+) -> Result<opentelemetry_otlp::SpanExporter> {
     let tenant = settings.tenant.to_string();
     let Ok(header) = MetadataValue::try_from(&tenant) else {
         bail!(
@@ -116,7 +122,7 @@ fn tracer_provider(settings: &SelfTracingConfig) -> Result<SdkTracerProvider> {
         headers.insert("authorization", bearer);
     }
     let endpoint = &settings.endpoint;
-    let exporter = opentelemetry_otlp::SpanExporter::builder()
+    opentelemetry_otlp::SpanExporter::builder()
         .with_tonic()
         .with_endpoint(endpoint.reveal().as_str())
         .with_metadata(headers)
@@ -124,7 +130,11 @@ fn tracer_provider(settings: &SelfTracingConfig) -> Result<SdkTracerProvider> {
         .map_err(|error| anyhow::Error::msg(endpoint.mask_echoes(&error.to_string(), None)))
         .with_context(|| {
             format!("cannot set up the export of Takt's own traces to `{endpoint}` (`telemetry.self_tracing.endpoint`)")
-        })?;
+        })
+}
+
+fn tracer_provider(settings: &SelfTracingConfig) -> Result<SdkTracerProvider> {
+    let exporter = span_exporter(settings)?;
     let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(settings.sample_ratio)));
     Ok(SdkTracerProvider::builder()
         .with_resource(Resource::builder().with_service_name("takt").build())

@@ -84,6 +84,52 @@ receivers: []
 }
 
 #[test]
+fn check_config_rejects_the_files_with_which_the_server_cannot_start() {
+    let dir = directory();
+    let file = dir.path().join("takt.yaml");
+    let check = |yaml: &str| {
+        fs::write(&file, yaml).expect("a file in a temporary directory");
+        takt(&["check-config", "--config", &file.display().to_string()])
+    };
+    let s3 = "bucket: traces, access_key: id, secret_key: key";
+
+    for (yaml, reason) in [
+        (
+            "server: { http_listen_address: '127.0.0.1:4318' }",
+            "use the same port",
+        ),
+        (
+            "auth: required\nserver: { http_listen_address: '0.0.0.0:4317' }",
+            "use the same port",
+        ),
+        (
+            "control: { listen_address: '127.0.0.1:3200' }",
+            "use the same port",
+        ),
+        ("query: { http_api_prefix: tempo }", "query.http_api_prefix"),
+        (
+            "query: { queriers: 'http://127.0.0.1:1<' }",
+            "query.queriers",
+        ),
+        (
+            "control: { audit_archive: 'ftp://127.0.0.1/audit' }",
+            "control.audit_archive",
+        ),
+        (
+            &format!("storage: {{ backend: s3, s3: {{ {s3}, endpoint: '127.0.0.1:1<' }} }}"),
+            "storage.s3.endpoint",
+        ),
+    ] {
+        let output = check(yaml);
+        assert_eq!(output.status.code(), Some(1), "{yaml}: {output:?}");
+        assert!(text(&output.stderr).contains(reason), "{yaml}: {output:?}");
+    }
+
+    let on_other_address = check("server: { http_listen_address: '127.0.0.2:4318' }");
+    assert!(on_other_address.status.success(), "{on_other_address:?}");
+}
+
+#[test]
 fn check_config_warns_about_a_retention_in_minutes() {
     let dir = directory();
     let file = dir.path().join("takt.yaml");
