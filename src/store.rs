@@ -7,6 +7,7 @@ use clap::Subcommand;
 use takt_compact::retention::retention_impact;
 use takt_follower::{TenantState, View};
 use takt_kit::{Clock as _, Problems, SystemClock};
+use takt_model::TenantId;
 use takt_reconcile::installation::{StoreOwnershipChecker, StoreOwnershipReport};
 use takt_store::{Catalogue, Store, catalogue};
 
@@ -172,9 +173,7 @@ async fn describe_takeover_effects(
     let deleted = tenants
         .iter()
         .filter(|it| view.tenants.get(*it).is_some_and(is_deleted));
-    lines.extend(deleted.map(|tenant| {
-        format!("Tenant `{tenant}` is deleted in this installation, so all of its blocks are deleted. This cannot be undone.")
-    }));
+    lines.extend(deleted.map(|tenant| describe_deletion(view, tenant)));
     lines.extend(view.unfinished_redactions().iter().map(|job| {
         format!(
             "Redaction job {} of tenant `{}` will run. Traces that it deletes cannot be restored; `takt ctl job cancel` cancels it.",
@@ -199,4 +198,16 @@ async fn describe_takeover_effects(
         }
     }
     Ok(lines)
+}
+
+/// Describes what happens to the blocks of a tenant that this installation has deleted.
+fn describe_deletion(view: &View, tenant: &TenantId) -> String {
+    match view.is_in_grace_period(tenant.as_str()) {
+        true => format!(
+            "Tenant `{tenant}` is deleted in this installation. Its blocks stay until its grace period ends, and `takt ctl tenant undelete {tenant}` keeps them."
+        ),
+        false => format!(
+            "Tenant `{tenant}` is deleted in this installation, so all of its blocks are deleted. This cannot be undone."
+        ),
+    }
 }

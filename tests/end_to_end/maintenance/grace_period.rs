@@ -5,6 +5,7 @@ use takt_testkit::{TIMEOUT, Work, eventually, v1};
 
 use super::{TENANT, block_totals, jobs, orders, start_with_jobs, store};
 use crate::cluster::complete_count;
+use crate::terminal::takt_with_config;
 use crate::{complaint, ctl, directory};
 
 #[tokio::test]
@@ -33,6 +34,14 @@ async fn a_tenant_is_purged_only_after_its_grace_period() {
     let purge = server.admin().jobs("tenant_purge").await.unwrap().remove(0);
     let error = complaint(&server, &["job", "cancel", &purge.job]);
     assert!(error.contains("grace period"), "{error}");
+
+    // The command reads the settings that the server saves in the background.
+    let described = eventually(TIMEOUT, || async {
+        let effects = takt_with_config(dir.path(), &["store", "take-over", "--dry-run"]).unwrap();
+        ensure!(effects.contains("until its grace period ends"), "{effects}");
+        Ok(())
+    });
+    described.await.unwrap();
 
     ctl(&server, &["tenant", "undelete", TENANT]);
     server.settle().await.unwrap();
