@@ -87,9 +87,7 @@ async fn takt_connects_with_tls_and_sasl_and_explains_a_failed_connection() {
     assert_eq!(complete_count(&server, "").await, batch_spans([0]));
 
     // The client that reads the topic's settings connects too, and Takt has not used the broker's unsafe default.
-    wait_for_log(&server, "has only one broker").await;
-    let log = server.log();
-    assert!(!log.contains("cleanup.policy"), "{log}");
+    wait_for_log(&server, "`cleanup.policy=delete`").await;
     let config = server.client().get("/status/config").await.unwrap().text();
     assert!(!config.contains("sesame"), "{config}");
 }

@@ -44,7 +44,12 @@ impl Kafka {
             if let Ok(replication) = self.replication(name.clone()).await {
                 // Report the replicas without waiting for the settings.
                 self.report_risks(topic, describe_risks(&config, replication));
-                config = self.topic_config(&name).await.unwrap_or(config);
+                if let Ok(current) = self.topic_config(&name).await
+                    && current != config
+                {
+                    config = current;
+                    log_durability(&name, &config, replication);
+                }
                 self.report_risks(topic, describe_risks(&config, replication));
 
                 let max_record_bytes = self.0.settings.max_record_bytes;
@@ -104,6 +109,16 @@ impl Kafka {
             false => Ok(config),
         }
     }
+}
+
+fn log_durability(topic: &str, config: &TopicConfig, replication: Replication) {
+    let text = |name: &str| config.get(name).map_or("unknown", String::as_str);
+    tracing::info!(
+        "Kafka topic `{topic}` has the replication factor {}, `min.insync.replicas={}` and `cleanup.policy={}`",
+        replication.replicas,
+        text("min.insync.replicas"),
+        text("cleanup.policy")
+    );
 }
 
 fn is_below(config: &TopicConfig, name: &str, min: usize) -> bool {
