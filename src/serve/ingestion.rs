@@ -71,6 +71,7 @@ impl ServerBuilder<'_> {
             clock: Arc::clone(&self.clock),
             metrics: takt_lane::Metrics::register(&mut self.registry, self.problems.clone()),
         };
+        let lane_metrics = parts.metrics.clone();
         let start = IngestionDeps {
             control: &control,
             lane: parts,
@@ -89,6 +90,7 @@ impl ServerBuilder<'_> {
         };
         let leftovers = self.start_leftover_tracking()?;
         holders.register(&inventory::JOURNALS, leftovers.damaged_files(view.clone()));
+        self.record_unreadable_spans(&placement, lane_metrics);
         let storage = SpanStorage {
             view,
             placement,

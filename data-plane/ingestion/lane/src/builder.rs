@@ -444,7 +444,7 @@ impl BlockBuilder {
             return Err(AppendError::Fenced.into());
         }
 
-        self.deps.metrics.set_aside.inc();
+        self.deps.metrics.count_quarantined_block();
         let (block, object) = (key.block, store.quarantine_path(tenant, key));
         tracing::error!(%tenant, %block, %object, %error, "cannot write a block; its spans are quarantined in this object, restore them with `takt send`");
         Ok(())

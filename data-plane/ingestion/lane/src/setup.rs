@@ -84,10 +84,9 @@ impl Metrics {
         }
     }
 
-    /// Returns the metric in which block builders count the spans that they drop from oversized traces.
-    #[must_use]
-    pub fn discarded_spans(&self) -> takt_live::DiscardedSpansMetric {
-        self.kept.live.discarded_spans.clone()
+    /// Waits until a block builder has quarantined kept spans since the last call. Only one task may call this.
+    pub async fn wait_for_quarantine(&self) {
+        self.kept.builder.quarantined.notified().await;
     }
 
     /// Returns metrics that export only the block builders' counters. Lanes taken over from another process use them,
