@@ -71,7 +71,13 @@ impl Re2Expression {
     /// # Errors
     /// Fails in the same cases as [`Re2Expression::compile_unanchored`].
     pub fn compile_anchored(&self, max_bytes: usize) -> Result<Regex, String> {
-        compile_regex(&format!(r"\A(?s:{})\z", self.translation), max_bytes)
+        compile_regex(&self.anchored(), max_bytes)
+    }
+
+    /// Returns the text that [`Re2Expression::compile_anchored`] compiles.
+    #[must_use]
+    pub fn anchored(&self) -> String {
+        format!(r"\A(?s:{})\z", self.translation)
     }
 
     fn translate(&mut self, text: &str) -> Result<(), String> {

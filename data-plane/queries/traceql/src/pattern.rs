@@ -1,23 +1,41 @@
 //! A regular expression that must match the whole text.
 
-use regex::Regex;
+mod registry;
+
+use std::sync::Arc;
+
+use regex_automata::meta::Regex;
 use regex_syntax::hir::{Hir, HirKind};
 use takt_model::re2::Re2Expression;
 
+use registry::Registered;
+
 /// A compiled regular expression in RE2 syntax, anchored at both ends. `.` also matches a line break.
 #[derive(Clone, derive_more::Debug)]
-#[debug("Pattern({text:?})")]
+#[debug("Pattern({:?})", self.as_str())]
 pub struct Pattern {
-    text: String,
+    /// Lets later patterns with the same text use `automaton`.
+    registered: Arc<Registered>,
+    automaton: Arc<Automaton>,
+}
+
+struct Automaton {
     regex: Regex,
     /// A substring of every matching text, or an empty string. Searching for it is much faster than running `regex`.
     required: String,
+}
+
+/// The result of compiling an expression.
+struct Compilation {
+    automaton: Result<Arc<Automaton>, String>,
+    /// The bytes to count against a query's regex memory budget. A failure counts too.
     charged_bytes: usize,
 }
 
-/// Limits on the compiled size of an expression, in bytes, which are tried in turn. The query's regex memory budget is
-/// charged for each limit tried, so a small expression costs little.
-const SIZES: [usize; 3] = [64 << 10, 1 << 20, 10 << 20];
+/// Maximum compiled size of an expression.
+const MAX_COMPILED_BYTES: usize = 10 << 20;
+/// A smaller expression counts as this size.
+const MIN_COMPILED_BYTES: usize = 64 << 10;
 /// Bytes charged to a query's regex memory budget for the state that each thread keeps while it matches.
 const STATES_BYTES: usize = 512 << 10;
 /// Bytes charged to a query's regex memory budget for each character class with thousands of characters, whose
@@ -25,7 +43,7 @@ const STATES_BYTES: usize = 512 << 10;
 const WIDE_CLASS_BYTES: usize = 1 << 20;
 
 impl Pattern {
-    /// Compiles a pattern.
+    /// Compiles a pattern, unless one with the same text exists.
     ///
     /// # Errors
     /// Fails if the text is not a valid regular expression, or is too large to compile.
@@ -33,74 +51,112 @@ impl Pattern {
         Self::compile(text).0
     }
 
-    /// Combines `patterns` into one alternation. Returns `None` if the alternation does not compile, or needs more
-    /// memory than all of the separate patterns together.
+    /// Combines `patterns` into one alternation. Returns `None` if one of them is too large to be
+    /// worth compiling again, or if the alternation does not compile.
     pub(crate) fn any_of(patterns: &[Self]) -> Option<Self> {
         if let [pattern] = patterns {
             return Some(pattern.clone());
         }
+        if !patterns.iter().all(Self::is_small) {
+            return None;
+        }
         let alternatives: Vec<String> = patterns
             .iter()
-            .map(|pattern| format!("(?:{})", pattern.text))
+            .map(|pattern| format!("(?:{})", pattern.as_str()))
             .collect();
-        let given: usize = patterns.iter().map(|pattern| pattern.charged_bytes).sum();
-        let joined = Self::new(&alternatives.join("|")).ok();
-        joined.filter(|joined| joined.charged_bytes <= given)
+        Self::new(&alternatives.join("|")).ok()
+    }
+
+    fn is_small(&self) -> bool {
+        self.registered.compilation().charged_bytes <= STATES_BYTES + MIN_COMPILED_BYTES
     }
 
     /// Compiles a pattern. Also returns the number of bytes to count against the query's regex memory budget, which can
     /// be above zero even if compilation fails.
     pub(crate) fn compile(text: &str) -> (Result<Self, String>, usize) {
-        let read = match Re2Expression::new(text) {
-            Ok(read) => read,
-            Err(cause) => return (Err(cause), 0),
-        };
-        let mut charged_bytes = STATES_BYTES + read.wide_class_count() * WIDE_CLASS_BYTES;
-        let mut last_error = String::new();
-        for bytes in SIZES {
-            charged_bytes += bytes;
-            match read.compile_anchored(bytes) {
-                Ok(regex) => {
-                    let text = text.to_owned();
-                    // Parsing large character classes again would cost more than it gains.
-                    let required =
-                        (read.wide_class_count() == 0).then(|| required_substring(&regex));
-                    return (
-                        Ok(Self {
-                            text,
-                            required: required.flatten().unwrap_or_default(),
-                            regex,
-                            charged_bytes,
-                        }),
-                        charged_bytes,
-                    );
-                }
-                Err(cause) => last_error = cause,
-            }
-        }
-        (Err(last_error), charged_bytes)
+        let registered = Registered::for_text(text);
+        let compilation = registered.compilation();
+        let pattern = compilation.automaton.clone().map(|automaton| Self {
+            registered: Arc::clone(&registered),
+            automaton,
+        });
+        (pattern, compilation.charged_bytes)
     }
 
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.text
+        self.registered.text()
     }
 
     /// Returns a substring of every matching text. It may be empty.
     #[must_use]
     pub fn required_substring(&self) -> &str {
-        &self.required
+        &self.automaton.required
     }
 
     #[must_use]
     pub fn is_match(&self, text: &str) -> bool {
-        text.contains(&self.required) && self.regex.is_match(text)
+        text.contains(self.required_substring()) && self.automaton.regex.is_match(text)
+    }
+}
+
+impl Compilation {
+    fn new(text: &str) -> Self {
+        let expression = match Re2Expression::new(text) {
+            Ok(expression) => expression,
+            Err(cause) => {
+                return Self {
+                    automaton: Err(cause),
+                    charged_bytes: 0,
+                };
+            }
+        };
+
+        let automaton = Automaton::new(&expression).map(Arc::new);
+        let compiled_bytes = match &automaton {
+            Ok(automaton) => automaton.regex.memory_usage(),
+            Err(_) => MAX_COMPILED_BYTES,
+        };
+        let charged_bytes = STATES_BYTES
+            + expression.wide_class_count() * WIDE_CLASS_BYTES
+            + compiled_bytes.clamp(MIN_COMPILED_BYTES, MAX_COMPILED_BYTES);
+        Self {
+            automaton,
+            charged_bytes,
+        }
+    }
+}
+
+impl Automaton {
+    fn new(expression: &Re2Expression) -> Result<Self, String> {
+        // An error's full text quotes the translation, which the user did not write.
+        let tree = regex_syntax::parse(&expression.anchored()).map_err(|error| match error {
+            regex_syntax::Error::Parse(error) => error.kind().to_string(),
+            regex_syntax::Error::Translate(error) => error.kind().to_string(),
+            other => other.to_string(),
+        })?;
+
+        // Unlike `regex`, this interface reports the compiled size. A match needs neither groups nor a
+        // complete DFA, so their engines are not built.
+        let config = Regex::config()
+            .nfa_size_limit(Some(MAX_COMPILED_BYTES))
+            .onepass(false)
+            .dfa(false);
+        let regex = Regex::builder().configure(config).build_from_hir(&tree);
+        let regex = regex.map_err(|error| match error.size_limit() {
+            Some(_) => "the expression is too large".to_owned(),
+            None => error.to_string(),
+        })?;
+        Ok(Self {
+            regex,
+            required: required_substring(tree).unwrap_or_default(),
+        })
     }
 }
 
 /// Returns the longest literal of an expression that is a concatenation, such as `deadlock` in `.*deadlock.*`.
-fn required_substring(regex: &Regex) -> Option<String> {
-    let HirKind::Concat(parts) = regex_syntax::parse(regex.as_str()).ok()?.into_kind() else {
+fn required_substring(tree: Hir) -> Option<String> {
+    let HirKind::Concat(parts) = tree.into_kind() else {
         return None;
     };
     let literals = parts
@@ -115,7 +171,7 @@ fn required_substring(regex: &Regex) -> Option<String> {
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
-        self.text == other.text
+        self.as_str() == other.as_str()
     }
 }
 
@@ -135,7 +191,7 @@ mod tests {
             (r"\Q.*\E.", ".*", ".*é"),
         ] {
             let pattern = Pattern::new(expression).unwrap();
-            assert_eq!(pattern.required, required, "{expression}");
+            assert_eq!(pattern.required_substring(), required, "{expression}");
             assert!(pattern.is_match(matching), "{expression}");
         }
     }

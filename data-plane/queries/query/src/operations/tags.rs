@@ -96,16 +96,17 @@ pub async fn tag_names(
     request: &request::TagNamesRequest,
 ) -> Result<TagNamesResult, QueryError> {
     let places = route_to_cells(context, tenants, RequestCategory::Tags)?;
-    let window = request.window.range();
-    let bounds = tag_list_limits(context, tenants, request.query.as_deref(), request.limit)?;
     let (scope, stored_scope) = (request.scope, TagScope::from_name(request.scope.name()));
+    let window = request.window.range();
+    let bounds = tag_list_limits(context, tenants, request.limit);
+    let query = request.query.clone().unwrap_or_default();
+    let list = TagListQuery::new(TagListTarget::Names(stored_scope), query, window, bounds);
+    check_condition_groups(context, &list)?;
     // The scopes `intrinsic` and `trace` have no attributes.
     if stored_scope.is_none() && scope != TagScopeParam::None {
         let found = QueryResponse::new(TagList::default(), Vec::new());
         return Ok(TagNamesResult { found, scope });
     }
-    let query = request.query.clone().unwrap_or_default();
-    let list = TagListQuery::new(TagListTarget::Names(stored_scope), query, window, bounds);
     let path = "/api/v2/search/tags";
     let others = query_other_cells(context, &places, path, request.parameters());
     let add = |listed: &mut TagListResult, answer: tempopb::SearchTagsV2Response| {
@@ -189,13 +190,17 @@ async fn field_values(
     request: &request::TagValuesRequest,
 ) -> Result<QueryResponse<TagList>, QueryError> {
     let routes = route_to_cells(context, tenants, RequestCategory::Tags)?;
-    let bounds = tag_list_limits(context, tenants, request.query.as_deref(), request.limit)?;
-    let query = request.query.clone().unwrap_or_default();
     // Always use the v2 API for other cells, because it returns the types of the values.
     let path = format!(
         "/api/v2/search/tag/{}/values",
         escape_path_segment(&field.to_string())
     );
+    let window = request.window.range();
+    let bounds = tag_list_limits(context, tenants, request.limit);
+    let query = request.query.clone().unwrap_or_default();
+    let list = TagListQuery::new(TagListTarget::Values(field), query, window, bounds);
+    check_condition_groups(context, &list)?;
+
     let others = query_other_cells(context, &routes, &path, request.parameters());
     let add = |listed: &mut TagListResult, reply: tempopb::SearchTagValuesV2Response| {
         let values = reply.tag_values.into_iter().map(|value| TagValue {
@@ -204,8 +209,6 @@ async fn field_values(
         });
         listed.add(None, values);
     };
-    let window = request.window.range();
-    let list = TagListQuery::new(TagListTarget::Values(field), query, window, bounds);
     run_tag_list(context, &routes, list, others, add).await
 }
 
@@ -256,24 +259,23 @@ async fn run_tag_list<T: CellResponse>(
     })
 }
 
-/// Returns the size limits of the result.
-fn tag_list_limits(
-    context: &RequestContext,
-    tenants: &[TenantId],
-    query: Option<&str>,
-    limit: u32,
-) -> Result<TagLimits, QueryError> {
+fn check_condition_groups(context: &RequestContext, list: &TagListQuery) -> Result<(), QueryError> {
     let max = context.settings().max_condition_groups_per_tag_query;
-    let groups = query.map_or(0, |query| takt_traceql::parse_lenient(query).groups);
-    if groups > max {
+    let groups = list.condition_groups;
+    if groups > max && !list.query.is_empty() {
         let text = format!("the query has {groups} condition groups, the limit is {max}");
         return Err(InvalidRequest::message(text).into());
     }
+    Ok(())
+}
+
+/// Returns the size limits of the result.
+fn tag_list_limits(context: &RequestContext, tenants: &[TenantId], limit: u32) -> TagLimits {
     let limits = context.executor().limits(tenants);
-    Ok(TagLimits {
+    TagLimits {
         entries: limit as usize,
         bytes: limits.max_bytes_per_tag_values_query.as_usize(),
-    })
+    }
 }
 
 /// Parses a tag name of the v1 API, which allows unscoped attributes and legacy names such as `root.name`.

@@ -19,6 +19,8 @@ pub(crate) struct TagListQuery {
     /// The filter's source text. Parts that cannot be parsed match every span.
     pub(crate) query: String,
     pub(crate) filter: Option<Filter>,
+    /// The number of alternatives in the filter, which the API limits.
+    pub(crate) condition_groups: usize,
     pub(crate) window: TimeRange,
     pub(crate) limits: TagLimits,
 }
@@ -37,12 +39,14 @@ impl TagListQuery {
         window: TimeRange,
         limits: TagLimits,
     ) -> Self {
-        let mut filter = takt_traceql::parse_lenient(&query).filter;
+        let takt_traceql::LenientFilter { mut filter, groups } =
+            takt_traceql::parse_lenient(&query);
         // Grafana Traces Drilldown sends `true && true` instead of an empty filter.
         takt_traceql::fold_filter(&mut filter);
         Self {
             target,
             filter: filter.expr.is_some().then_some(filter),
+            condition_groups: groups,
             query,
             window,
             limits,

@@ -139,7 +139,7 @@ impl FieldAlternatives {
         }
     }
 
-    /// Converts the test to one condition, or to one per pattern if the combined pattern would be too large.
+    /// Converts the test to one condition, or to one per pattern if the patterns are too large to combine.
     fn into_conditions(self, negated: bool, field: &Field) -> Vec<Expr> {
         let matching = |pattern| Expr::Match {
             negated,

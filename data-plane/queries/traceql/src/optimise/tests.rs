@@ -132,7 +132,7 @@ fn what_is_shown_as_it_was_written_is_left_alone() {
 
 /// Other processes parse the text of an optimised query again, so it must fit the same regex memory budget.
 #[test]
-fn patterns_that_take_more_together_stay_apart() {
+fn large_patterns_are_not_compiled_again_as_one() {
     let (one, other) = ("([a-z]{1000}){10}", "([b-z]{1000}){10}");
     let query = format!("{{ (name =~ `{one}`) || (name =~ `{other}`) }}");
     check(&[(&query, &query)]);
