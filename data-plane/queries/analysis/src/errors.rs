@@ -1,6 +1,8 @@
 //! The error groups of `/api/errors`: failures by the service in which they began, their
 //! cause and the functions that threw it.
 
+mod variants;
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -14,6 +16,7 @@ use crate::timeline::{
     FailureSeries, Series, ServicePart, StepCounts, Steps, Timeline, TimelineRequest,
     analyze_timeline,
 };
+use variants::{GroupOutline, have_earlier_variants};
 
 /// The time before the requested range that shows whether an error is new.
 const HISTORY_MINUTES: u32 = 120;
@@ -93,18 +96,17 @@ fn build_report(timeline: &Timeline<'_>, selection: &ServiceSelection) -> ErrorR
     let mut groups = Vec::new();
     for of_service in Vec::from_iter(selected).chunk_by(|a, b| a.0.0 == b.0.0) {
         let requests = timeline.requests_of(of_service[0].0.0);
-        for &(key, series) in of_service {
-            let Some(mut group) = build_group(timeline.steps, *key, series, &requests) else {
-                continue;
-            };
-            group.is_new = group.is_new
-                && !of_service.iter().any(|&(other, other_series)| {
-                    other != key
-                        && (may_stand_for(other.1, key.1, series)
-                            || may_stand_for(key.1, other.1, other_series))
-                        && fails_by(timeline.steps, other_series, group.first_seen)
-                });
-            groups.push(group);
+        let outlines = of_service.iter().map(|&(key, series)| GroupOutline {
+            description: ErrorDescription::parse(key.1),
+            wrappers: &series.wrappers,
+            first_step: first_failure(&series.all.by_step(timeline.steps)).unwrap_or(usize::MAX),
+        });
+        let are_known = have_earlier_variants(&Vec::from_iter(outlines));
+        for (&(key, series), is_known) in of_service.iter().zip(are_known) {
+            if let Some(mut group) = build_group(timeline.steps, *key, series, &requests) {
+                group.is_new &= !is_known;
+                groups.push(group);
+            }
         }
     }
     groups.sort_by(|a, b| b.is_new.cmp(&a.is_new).then(b.count.total_cmp(&a.count)));
@@ -129,7 +131,7 @@ fn build_group(
     requests: &[StepCounts],
 ) -> Option<ErrorGroup> {
     let failures = series.all.by_step(steps);
-    let first = failures.iter().position(|it| it.total > 0.0)?;
+    let first = first_failure(&failures)?;
     let last = failures.iter().rposition(|it| it.total > 0.0);
     let last = last.filter(|it| *it >= steps.history)?;
     let count = total(&failures[steps.history..]);
@@ -161,22 +163,9 @@ fn build_group(
     })
 }
 
-/// Whether the group `coarse` may have the same errors as the group `exact`, whose failures are
-/// `series`. An error has both descriptions if only some of its exceptions have a stack trace.
-fn may_stand_for(coarse: &str, exact: &str, series: &FailureSeries<'_>) -> bool {
-    let coarse = ErrorDescription::parse(coarse);
-    series.wrappers.iter().any(|wrapper| {
-        let mut exact = ErrorDescription::parse(exact);
-        exact.wrapper = wrapper;
-        coarse.may_stand_for(exact)
-    })
-}
-
-/// Whether a group has a failure in a step that starts at `time` or earlier.
-fn fails_by(steps: Steps, series: &FailureSeries<'_>, time: u64) -> bool {
-    let failures = series.all.by_step(steps);
-    let first = failures.iter().position(|it| it.total > 0.0);
-    first.is_some_and(|step| steps.start_of(step) <= time)
+/// Returns the first step with a failure.
+fn first_failure(failures: &[StepCounts]) -> Option<usize> {
+    failures.iter().position(|it| it.total > 0.0)
 }
 
 fn most_frequent(series: &BTreeMap<&str, Series<'_>>, steps: Steps) -> Vec<NamedCount> {

@@ -51,19 +51,6 @@ impl<'a> ErrorDescription<'a> {
         let frames = self.frames.split(FRAME_SEPARATOR);
         frames.filter(|it| !it.is_empty())
     }
-
-    /// Whether this may be a less exact description of the error `other`. An exception without a
-    /// stack trace has neither causes nor frames.
-    #[must_use]
-    pub fn may_stand_for(self, other: Self) -> bool {
-        if !self.frames.is_empty() || !self.wrapper.is_empty() {
-            return false;
-        }
-        if !other.wrapper.is_empty() && self.kind == other.wrapper {
-            return true;
-        }
-        self.kind == other.kind && self.message == other.message
-    }
 }
 
 impl fmt::Display for ErrorDescription<'_> {
@@ -92,22 +79,6 @@ mod tests {
         ] {
             assert_eq!(ErrorDescription::parse(text).to_string(), text);
             assert_eq!(ErrorDescription::group_of(text), group);
-        }
-    }
-
-    #[test]
-    fn an_error_is_recognised_without_its_stack_trace() {
-        for (coarse, exact, expected) in [
-            ("Error\nstatus 401", "Error\nstatus 401\nlogin", true),
-            ("Error\nstatus 429", "Error\nstatus 401\nlogin", false),
-            ("Timeout\nfull", "Error\nfull\nwrite", false),
-            ("Error\n", "Error\n\nCart.add", true),
-            ("Wrapper\nfailed", "Error\nfull\nwrite\nWrapper", true),
-            ("Error\nfull\nread", "Error\nfull\nwrite", false),
-            ("\nfailed", "Error\nfull", false),
-        ] {
-            let [coarse, exact] = [coarse, exact].map(ErrorDescription::parse);
-            assert_eq!(coarse.may_stand_for(exact), expected, "{coarse}");
         }
     }
 }
