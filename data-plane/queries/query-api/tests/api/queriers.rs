@@ -126,7 +126,7 @@ async fn a_querier_elsewhere_finds_the_same() {
     )
     .await
     .unwrap_err();
-    assert_eq!(failure.status().as_u16(), 500);
+    assert_eq!(failure.status().as_u16(), 503);
     assert!(failure.to_string().contains("querier"), "{failure}");
     fixture.close().await;
 }

@@ -127,6 +127,9 @@ pub enum QueryError {
     Busy(String),
     #[error("the request to a querier (`query.queriers`) failed: {0}")]
     Querier(String),
+    /// A querier cannot be reached, is stopping, or does not respond in time.
+    #[error("a querier (`query.queriers`) is unavailable: {0}")]
+    QuerierUnavailable(String),
     /// A bug in Takt, such as stored spans that cannot be encoded or a worker that panicked.
     #[error("{0}")]
     Internal(String),
@@ -193,9 +196,10 @@ impl QueryError {
             | Self::OverFairShare { .. }
             | Self::OutOfMemory
             | Self::Busy(_) => StatusCode::TOO_MANY_REQUESTS,
-            Self::TimedOut | Self::StoreUnavailable(_) | Self::MissingData(_) => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            Self::TimedOut
+            | Self::StoreUnavailable(_)
+            | Self::QuerierUnavailable(_)
+            | Self::MissingData(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Cancelled | Self::CancelledByAuditor(_) => {
                 StatusCode::from_u16(499).expect("499 is in the range of status codes")
             }
@@ -232,6 +236,7 @@ impl QueryError {
                 | Self::Unreadable(_)
                 | Self::Internal(_)
                 | Self::Querier(_)
+                | Self::QuerierUnavailable(_)
         )
     }
 
@@ -248,6 +253,9 @@ impl QueryError {
     /// Returns the status that Tempo's gRPC clients expect.
     #[must_use]
     pub fn to_grpc(&self) -> tonic::Status {
+        if let Self::Rejected(error) = self {
+            return error.to_grpc_status();
+        }
         if let Some(seconds) = self.retry_after_seconds() {
             let busy = ApiError::new(ErrorCode::Exhausted, "QUERIES_BUSY", self.to_string());
             return busy
@@ -257,14 +265,11 @@ impl QueryError {
         let code = match self.status().as_u16() {
             400 | 422 => tonic::Code::InvalidArgument,
             401 => tonic::Code::Unauthenticated,
-            403 => tonic::Code::PermissionDenied,
             404 => tonic::Code::NotFound,
             429 => tonic::Code::ResourceExhausted,
             499 => tonic::Code::Cancelled,
-            503 if matches!(self, Self::StoreUnavailable(_) | Self::MissingData(_)) => {
-                tonic::Code::Unavailable
-            }
-            503 => tonic::Code::DeadlineExceeded,
+            503 if matches!(self, Self::TimedOut) => tonic::Code::DeadlineExceeded,
+            503 => tonic::Code::Unavailable,
             _ => tonic::Code::Internal,
         };
         let mut status = tonic::Status::new(code, self.to_string());
@@ -273,5 +278,26 @@ impl QueryError {
             status.metadata_mut().insert(MEMORY_LIMIT_KEY, limit);
         }
         status
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+
+    #[test]
+    fn a_temporary_state_is_unavailable_in_both_protocols() {
+        let moved = ApiError::new(ErrorCode::Unavailable, "MOVED", "the tenant has just moved");
+        for error in [
+            QueryError::Rejected(moved.clone()),
+            QueryError::Rejected(moved.with_retry_after(Duration::from_secs(1))),
+            QueryError::QuerierUnavailable("connection refused".to_owned()),
+            QueryError::StoreUnavailable("connection refused".to_owned()),
+        ] {
+            assert_eq!(error.status(), StatusCode::SERVICE_UNAVAILABLE, "{error}");
+            assert_eq!(error.to_grpc().code(), Code::Unavailable, "{error}");
+        }
     }
 }

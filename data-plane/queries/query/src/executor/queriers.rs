@@ -126,7 +126,7 @@ impl QuerierClient {
         let reply = client.run(request);
         let reply = tokio::time::timeout(self.timeout, reply)
             .await
-            .map_err(|_| QueryError::Querier("the querier did not respond in time".to_owned()))?
+            .map_err(|_| QueryError::QuerierUnavailable("it did not respond in time".to_owned()))?
             .map_err(error_from_status)?;
         self.missed.store(0, Ordering::Relaxed);
         let reply = reply.into_inner();
@@ -149,6 +149,11 @@ pub(crate) fn error_from_status(status: Status) -> QueryError {
             QueryError::StoreUnavailable(status.message().to_owned())
         }
         tonic::Code::DataLoss => QueryError::Unreadable(status.message().to_owned()),
+        // tonic reports a broken connection as `Unknown`.
+        tonic::Code::Unavailable
+        | tonic::Code::DeadlineExceeded
+        | tonic::Code::Cancelled
+        | tonic::Code::Unknown => QueryError::QuerierUnavailable(status.message().to_owned()),
         _ => QueryError::Querier(format!("{}: {}", status.code(), status.message())),
     }
 }
