@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::UnixNano;
 use takt_policy::selector;
-use takt_wire::takt::admin::v1::{ClaimMapping, OidcIssuer, OidcIssuerSpec};
+use takt_wire::takt::admin::v1::{OidcIssuer, OidcIssuerSpec};
 
 use key_set::PublicKey;
 pub use keys::{
@@ -298,8 +298,22 @@ fn is_id_token(claims: &Claims) -> bool {
 fn access_policies_for_claims(spec: &OidcIssuerSpec, claims: &Claims) -> Vec<String> {
     let mut policies = Vec::new();
     for mapping in &spec.mappings {
+        // A token can list hundreds of groups, so compile the pattern only once.
+        let Ok(pattern) = selector::compile_regex(&mapping.pattern) else {
+            continue;
+        };
         for value in claim_strings(find_claim(claims, &mapping.claim)) {
-            if let Some(policy) = map_claim_to_policy(mapping, value)
+            // Patterns assume a single line, so reject line breaks and other control characters.
+            let is_one_line = !value.contains(char::is_control);
+            let Some(groups) = pattern.captures(value).filter(|_| is_one_line) else {
+                continue;
+            };
+            // The policy is the one that the mapping names, or else the pattern's first group.
+            let policy = match mapping.policy.as_str() {
+                "" => groups.get(1).map(|group| group.as_str()),
+                policy => Some(policy),
+            };
+            if let Some(policy) = policy.map(str::to_owned)
                 && !policies.contains(&policy)
             {
                 policies.push(policy);
@@ -307,21 +321,6 @@ fn access_policies_for_claims(spec: &OidcIssuerSpec, claims: &Claims) -> Vec<Str
         }
     }
     policies
-}
-
-/// Returns the name of the access policy that a claim's `value` maps to, if the value matches the mapping's pattern.
-/// The name is the one configured in the mapping, or else the pattern's first capture group.
-fn map_claim_to_policy(mapping: &ClaimMapping, value: &str) -> Option<String> {
-    // Patterns assume a single line, so reject line breaks and other control characters.
-    if value.contains(char::is_control) {
-        return None;
-    }
-    let found = selector::compile_regex(&mapping.pattern).ok()?;
-    let groups = found.captures(value)?;
-    match mapping.policy.as_str() {
-        "" => Some(groups.get(1)?.as_str().to_owned()),
-        policy => Some(policy.to_owned()),
-    }
 }
 
 /// Looks up a claim by its exact name, or else as a dotted path into nested objects.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use takt_kit::ManualClock;
+use takt_wire::takt::admin::v1::ClaimMapping;
 
 use super::*;
 
