@@ -240,7 +240,7 @@ impl Proposer {
     ) -> Result<Vec<Result<UnsentCommandResult, ProposeError>>, RaftAttemptError> {
         let locked = self.lock_membership_if_required(jobs).await?;
         let membership = locked.as_ref().map(|locked| &locked.current);
-        let (decisions, batches, expected) = self.evaluate_proposals(jobs, membership);
+        let (decisions, batches, expected) = self.evaluate_proposals(jobs, membership).await?;
         let mut applied = self.replicate(batches).await?.into_iter();
         let mut results = Vec::with_capacity(jobs.len());
         let mut from_state = false;
@@ -302,32 +302,35 @@ impl Proposer {
 
     /// Evaluates each command against the state that the earlier ones will produce. Returns each command's evaluation,
     /// the batches of events to replicate, and the revision that the state will have after them.
-    fn evaluate_proposals(
+    ///
+    /// This runs on a blocking thread, because validating a command can compile hundreds of regular expressions.
+    async fn evaluate_proposals(
         &self,
         jobs: &[QueuedProposal],
         membership: Option<&Arc<RaftMembership>>,
-    ) -> (Vec<CommandEvaluation>, Vec<EventBatch>, Revision) {
-        let (at, space) = (self.clock.now(), self.store.disk_space());
+    ) -> Result<(Vec<CommandEvaluation>, Vec<EventBatch>, Revision), RaftAttemptError> {
+        let (at, space, guard) = (self.clock.now(), self.store.disk_space(), self.guard);
         let mut state = State::clone(&self.published.state.load());
-        let mut batches = Vec::new();
-        let decisions = jobs
-            .iter()
-            .map(|job| {
-                let required = job.required_membership.as_ref();
-                if required.is_some() && required != membership {
-                    return CommandEvaluation::Immediate(Err(ProposeError::Conflict));
-                }
-                evaluate_proposal(
-                    &mut state,
-                    &mut batches,
-                    &job.proposal,
-                    at,
-                    space,
-                    self.guard,
-                )
-            })
-            .collect();
-        (decisions, batches, state.revision)
+        let proposals = Vec::from_iter(jobs.iter().map(|job| {
+            let required = job.required_membership.as_ref();
+            if required.is_some() && required != membership {
+                return Err(ProposeError::Conflict);
+            }
+            Ok(job.proposal.clone())
+        }));
+
+        let evaluate = move || {
+            let (mut decisions, mut batches) = (Vec::new(), Vec::new());
+            for proposal in proposals {
+                decisions.push(match proposal {
+                    Ok(it) => evaluate_proposal(&mut state, &mut batches, &it, at, space, guard),
+                    Err(conflict) => CommandEvaluation::Immediate(Err(conflict)),
+                });
+            }
+            Ok((decisions, batches, state.revision))
+        };
+        let evaluated = self.store.disk().run_blocking(evaluate).await;
+        evaluated.map_err(|_panicked| RaftAttemptError::Fatal(Fatal::Panicked))
     }
 
     async fn replicate(

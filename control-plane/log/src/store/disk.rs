@@ -72,7 +72,7 @@ impl Disk {
         }
     }
 
-    /// Runs I/O that may block: on the blocking pool for a file, or inline for a simulated disk.
+    /// Runs work that may block: on the blocking pool for a file, or inline for a simulated disk.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
