@@ -5,7 +5,6 @@
 mod admission;
 mod memory;
 mod partial_reasons;
-mod threads;
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -19,12 +18,11 @@ use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
 use takt_engine::{Bitmap, EvalAborted, EvalContext};
 use takt_kit::clock::thread_cpu_time;
-use takt_kit::{FairPermit, FairSemaphore};
+use takt_kit::{FairPermit, FairPool, PoolShare};
 use takt_model::TimeRange;
 use takt_recent::ReadUsage;
 use takt_trace::{Segment, SpanColumns};
-use tokio::runtime::Handle;
-use tokio::sync::{RwLock, oneshot};
+use tokio::sync::RwLock;
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
@@ -41,17 +39,21 @@ const LARGE_INPUT_BYTES: usize = 256 << 10;
 
 /// The worker threads that all queries share. Waiting tenants are served round-robin.
 #[derive(Debug, Clone)]
-pub struct WorkerPool(FairSemaphore);
+pub struct WorkerPool(FairPool);
 
 impl WorkerPool {
     pub(crate) fn new(count: usize) -> Self {
-        Self(FairSemaphore::new(count.max(1)))
+        Self(FairPool::new(count))
+    }
+
+    fn share(&self, handle: &QueryHandle) -> PoolShare {
+        let budget = handle.query.memory.budget_handle();
+        self.0.share(budget.tenant(), budget.credential())
     }
 
     /// Waits for a permit of the pool, without starting a thread.
     pub(crate) async fn acquire_permit(&self, handle: &QueryHandle) -> FairPermit {
-        let budget = handle.query.memory.budget_handle();
-        self.0.acquire(budget.tenant(), budget.credential()).await
+        self.share(handle).acquire().await
     }
 
     /// Runs `work` on a worker thread once a permit is free, and counts its CPU time. Dropping the future before then cancels `work`.
@@ -63,30 +65,21 @@ impl WorkerPool {
         handle: &QueryHandle,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let (budget, handle) = (handle.query.memory.budget_handle(), handle.clone());
-        let (finish, finished) = oneshot::channel();
-        let runtime = Handle::current();
-        let start = move |turn: FairPermit| {
-            threads::run(&runtime, move || {
-                let began = thread_cpu_time();
-                let result = catch_unwind(AssertUnwindSafe(work));
-                handle.add_cpu_time(thread_cpu_time().saturating_sub(began));
-                // Dropping the last handle bills the query, which must not happen after the caller has its result.
-                drop(handle);
-                threads::release_to_same_thread(turn);
-                let _cancelled = finish.send(result);
-            });
+        let (share, handle) = (self.share(handle), handle.clone());
+        // Dropping the last handle bills the query, which thus happens before the caller has its result.
+        let timed = move || {
+            let began = thread_cpu_time();
+            let result = catch_unwind(AssertUnwindSafe(work));
+            handle.add_cpu_time(thread_cpu_time().saturating_sub(began));
+            result
         };
-        let _request = self
-            .0
-            .acquire_with_callback(budget.tenant(), budget.credential(), start);
-        let failure = match finished.await {
-            Ok(Ok(result)) => return Ok(result),
-            Ok(Err(panic)) => panic,
-            Err(_) => Box::new("the runtime is shutting down"),
-        };
-        // Only a task can create a `JoinError`.
-        takt_kit::spawn_blocking(|| resume_unwind(failure)).await
+        // Erasing the type keeps the futures of whole queries within the compiler's recursion limit.
+        let call: BoxFuture<'_, _> = Box::pin(share.call(timed));
+        match call.await {
+            Ok(result) => Ok(result),
+            // Only a task can create a `JoinError`.
+            Err(panic) => takt_kit::spawn_blocking(|| resume_unwind(panic)).await,
+        }
     }
 
     /// Like [`spawn`](Self::spawn), but skips `work` if the query has ended. `work` should check `should_continue` and stop early.
@@ -108,7 +101,7 @@ impl WorkerPool {
 
     /// [Runs](Self::run) `work` on a worker if its input of `bytes` is large, and otherwise at once.
     ///
-    /// The runtime's threads also receive spans, and they do not take turns among tenants.
+    /// Only a worker's CPU time is billed, and the caller may be on a thread of the runtime.
     pub async fn run_if_large<T: Send + 'static>(
         &self,
         handle: &QueryHandle,

@@ -5,8 +5,9 @@
 
 use std::cell::Cell;
 
-use takt_kit::FairPermit;
 use tokio::runtime::Handle;
+
+use crate::FairPermit;
 
 thread_local! {
     /// Whether this thread is releasing a permit, and can take the job that receives it.
