@@ -5,6 +5,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Body;
 use hyper::body::Incoming;
@@ -16,12 +17,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tower::Service;
 
+use crate::delivery::Delivery;
 use crate::idle::IdleTimeoutStream;
 use crate::keep_alive::HeaderTimer;
 use crate::linger::SharedSocketReader;
 use crate::max_age::ConnectionAge;
 use crate::slots::ConnectionSlot;
-use crate::{Peer, Settings, certificate_names, in_flight};
+use crate::{Peer, Settings, certificate_names};
 
 const MAX_STREAMS: u32 = 256;
 const MAX_HEADER_BYTES: u32 = 16 << 10;
@@ -62,7 +64,7 @@ where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
     S: Clone + Send + 'static,
     S::Future: Send,
-    B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
 {
     // Responses are small and clients wait for them. If this call fails, only latency suffers.
     let _ = stream.set_nodelay(true);
@@ -116,16 +118,16 @@ async fn serve_http<S, B>(
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
     S: Clone + Send + 'static,
     S::Future: Send,
-    B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
 {
     let stream = IdleTimeoutStream::new(stream, settings.read_timeout);
     let builder = connection_builder(settings, &reader, &tasks);
     let age = ConnectionAge::start(settings.max_connection_age);
     let service = {
-        let (age, slot) = (age.clone(), slot.clone());
-        service_fn(move |request| {
-            let begun = slot.as_deref().map(ConnectionSlot::begin_request);
-            in_flight::track(begun, age.clone().call(service.clone(), request))
+        let (age, slot, tasks) = (age.clone(), slot.clone(), tasks.clone());
+        service_fn(move |request: Request<Incoming>| {
+            let delivery = Delivery::begin(slot.as_deref(), request.version(), tasks.clone());
+            delivery.respond(age.clone().call(service.clone(), request))
         })
     };
     let rejected = async move {

@@ -1,7 +1,7 @@
 //! The HTTP server behind the API and receiver ports. The port for other nodes and the canary do not use it.
 //!
-//! It limits connections, TLS handshakes, request headers and idle time. Each request handler must limit the resources
-//! that a request uses beyond its headers, for example with [`read_body`].
+//! It limits connections, TLS handshakes, request headers, idle time, and the time that a client takes to read a
+//! response. Each request handler must limit the other resources of a request, for example with [`read_body`].
 //!
 //! Start at [`serve`], which the binary and the receivers call. The gateway and the control plane identify clients by
 //! their [`Peer`].
@@ -10,12 +10,14 @@ mod body;
 mod browser;
 mod certificate;
 mod connection;
+mod delivery;
+mod frames;
 mod idle;
-mod in_flight;
 mod keep_alive;
 mod linger;
 mod long_url;
 mod max_age;
+mod pooled;
 mod revocable;
 mod slots;
 mod tls;
@@ -26,6 +28,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Body;
 use hyper::body::Incoming;
@@ -41,6 +44,7 @@ pub use browser::{BrowserPolicy, matches_pattern};
 pub use certificate::{
     CertificateNameRule, CertificateValidity, certificate_names, certificate_subject,
 };
+pub use pooled::produce_on_pool;
 pub use revocable::RevocableBody;
 use slots::{ConnectionSlot, ConnectionSlots};
 pub use tls::{
@@ -135,7 +139,7 @@ where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
     S: Clone + Send + 'static,
     S::Future: Send,
-    B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
 {
     let slots = ConnectionSlots::new(&settings);
     let limit_warnings = Throttle::once_per(WARN_EVERY);
@@ -167,7 +171,7 @@ where
                         tracing::warn!(%client, port, "rejected a connection: {mismatch}; this message is logged at most once a minute");
                     }
                 }
-                () = evicted.notified() => tracing::debug!("closed a connection to free its slot"),
+                () = evicted.notified() => tracing::debug!("closed a connection to free its slot or its response"),
             }
             Ok::<(), Infallible>(())
         });

@@ -68,7 +68,7 @@ pub(crate) struct ConnectionSlot {
     /// too many connections.
     credential: OnceLock<Option<CredentialKey>>,
     rejected: Notify,
-    /// Notified when the connection must close at once, because a new connection has got its slot.
+    /// Notified when the connection must close at once: a new connection has got its slot, or its client has stalled.
     pub(crate) evicted: Arc<Notify>,
 }
 

@@ -1,9 +1,10 @@
 //! Tests of the behaviour that all ports share, whatever service they serve.
 
 use http::StatusCode;
-use http_body_util::Full;
-use hyper::body::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::watch;
 use tower::service_fn;
 
 use super::*;
@@ -184,6 +185,81 @@ async fn the_headers_of_every_request_must_arrive_within_the_read_timeout() {
         }
         assert_is_closed(stream).await;
     }
+}
+
+/// A response that is larger than the buffers of a connection. It counts as a receiver of `_alive`.
+struct LargeResponse {
+    bytes: Vec<u8>,
+    _alive: watch::Receiver<()>,
+}
+
+impl AsRef<[u8]> for LargeResponse {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Starts a port that sends large responses. The sender counts those that are in memory.
+async fn port_with_large_responses(settings: Settings) -> (TcpStream, watch::Sender<()>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let responses = watch::Sender::new(());
+    let counted = responses.clone();
+    let service = service_fn(move |_: Request<Incoming>| {
+        let body = Bytes::from_owner(LargeResponse {
+            bytes: vec![0; 64 << 20],
+            _alive: counted.subscribe(),
+        });
+        std::future::ready(Answered::Ok(Response::new(Full::new(body))))
+    });
+
+    let tasks = Tasks::default();
+    let serving = serve(listener, settings, move |_| service.clone(), tasks.clone());
+    tasks.spawn("http", serving);
+    (TcpStream::connect(address).await.unwrap(), responses)
+}
+
+/// Lets more than the allowed stall pass, in steps after which an HTTP/2 client can answer pings.
+async fn stall() {
+    for _ in 0..3 * delivery::MAX_STALL.as_secs() {
+        skip(Duration::from_secs(1)).await;
+    }
+}
+
+#[tokio::test]
+async fn an_http1_client_that_stops_reading_loses_its_response_and_its_connection() {
+    let settings = Settings::default();
+    let open = settings.open.clone();
+    let (mut stream, responses) = port_with_large_responses(settings).await;
+    let request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+    stream.write_all(request).await.unwrap();
+    stream.read_u8().await.unwrap();
+    assert_eq!(responses.receiver_count(), 1);
+
+    stall().await;
+    assert_eq!((responses.receiver_count(), open.get()), (0, 0));
+}
+
+#[tokio::test]
+async fn an_http2_client_that_stops_reading_loses_only_that_response() {
+    let (stream, responses) = port_with_large_responses(Settings::default()).await;
+    let handshake =
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
+    let (mut client, connection) = handshake.await.unwrap();
+    Tasks::default().spawn("client", connection);
+    let request = || {
+        let empty = Full::<Bytes>::default();
+        Request::get("http://x/").body(empty).unwrap()
+    };
+    let unread = client.send_request(request()).await.unwrap();
+    assert_eq!(responses.receiver_count(), 1);
+
+    stall().await;
+    assert_eq!(responses.receiver_count(), 0);
+    let next = client.send_request(request()).await.unwrap();
+    assert_eq!(next.status(), StatusCode::OK);
+    drop(next);
+    assert!(unread.into_body().collect().await.is_err());
 }
 
 /// Sends `mebibytes` MiB of body to a handler that responds without reading it.
