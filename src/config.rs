@@ -21,7 +21,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 
-pub(crate) use machine::{host_name, resident_bytes};
+pub(crate) use machine::{cpu_count, host_name, resident_bytes};
 pub(crate) use problem::ConfigProblems;
 pub(crate) use sections::*;
 
@@ -55,7 +55,7 @@ pub(crate) fn load(path: Option<&Path>, target: Option<TargetRoles>) -> anyhow::
     let surroundings = ConfigEnvironment {
         variable: &machine::env_var,
         memory_bytes: machine::memory_bytes(),
-        processors: machine::cpu_count(),
+        processors: cpu_count(),
         host: host_name(),
         target,
     };

@@ -26,7 +26,7 @@ pub(super) fn memory_bytes() -> Option<u64> {
 }
 
 /// Returns the number of processors available to this process.
-pub(super) fn cpu_count() -> usize {
+pub(crate) fn cpu_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 

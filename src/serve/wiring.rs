@@ -285,6 +285,7 @@ pub(crate) fn receiver_settings(settings: &Settings) -> takt_receive::Settings {
     takt_receive::Settings {
         multitenancy: settings.multitenancy.enabled,
         max_request_bytes: receivers.max_request_bytes.as_usize(),
+        conversion_threads: crate::config::cpu_count(),
         read_timeout: receivers.read_timeout,
         max_connection_age: limits_age.then_some(receivers.max_connection_age),
         cors: receivers.cors.as_ref().map(cors::otlp_layer),

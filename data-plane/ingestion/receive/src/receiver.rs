@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::OptionFuture;
 use http::HeaderMap;
 use http_body::Body;
 use prometheus_client::registry::Registry;
@@ -21,7 +20,7 @@ use takt_formats::{Format, ZipkinOptions};
 use takt_gateway::{AuthorizedCaller, Gateway};
 use takt_http::{Acceptor, BodyError, Peer, read_body};
 use takt_kit::fair_budget::TenantBudgetHandle;
-use takt_kit::{ApiError, Clock, FairBudget, FairReservation, FairSemaphore};
+use takt_kit::{ApiError, Clock, FairBudget, FairPool, FairReservation, PoolShare};
 use takt_model::TenantId;
 use takt_policy::enforced_attribute::EnforcedAttribute;
 use takt_policy::scope::Scope;
@@ -55,8 +54,6 @@ const MAX_SIZE_RATIO: u64 = 16;
 /// Maximum number of characters in a conversion error, which may quote the request.
 const MAX_REASON_CHARS: usize = 300;
 
-const MAX_CONVERSIONS: usize = 4;
-
 /// Extra bytes to reserve when converting OTLP/JSON. Replacing invalid text makes both the JSON and the resulting
 /// protobuf longer, by at most this much in total.
 const MAX_REPAIR_GROWTH: usize = 64 << 10;
@@ -70,9 +67,8 @@ struct Inner {
     settings: Settings,
     deps: ReceiverDeps,
     in_flight: FairBudget,
-    /// Limits the concurrent conversions of datagrams and Kafka messages. A thousand can arrive at once, and each
-    /// conversion needs a thread.
-    conversions: FairSemaphore,
+    /// The threads that decompress and convert requests. Small requests can take long there.
+    conversions: FairPool,
     metrics: Metrics,
     misdirections: RecentMisdirectedRequests,
     span_estimator: SpanEstimator,
@@ -167,10 +163,10 @@ impl Receiver {
         let in_flight = FairBudget::new(most, reserve);
         Self(Arc::new(Inner {
             metrics: Metrics::register(registry, in_flight.clone()),
+            conversions: FairPool::new(settings.conversion_threads),
             settings,
             deps,
             in_flight,
-            conversions: FairSemaphore::new(MAX_CONVERSIONS),
             misdirections: RecentMisdirectedRequests::default(),
             span_estimator: SpanEstimator::default(),
         }))
@@ -368,14 +364,10 @@ impl Receiver {
             parse_string_tags: self.settings().parse_string_tags,
             keep_bytes: has_rules,
         };
-        let acquire = || {
-            self.0
-                .conversions
-                .acquire(arrived.sender.account.tenant(), None)
-        };
-        let turn = (!arrived.transport.has_connections()).then(acquire);
-        let _turn = OptionFuture::from(turn).await;
-        decode_to_otlp(arrived, limit, options, !has_rules).await
+        let account = &arrived.sender.account;
+        let conversions = &self.0.conversions;
+        let share = conversions.share(account.tenant(), account.credential());
+        decode_to_otlp(&share, arrived, limit, options, !has_rules).await
     }
 
     async fn convert_and_push(
@@ -533,9 +525,10 @@ impl Receiver {
     }
 }
 
-/// Decompresses a request and converts it to OTLP protobuf, on a blocking thread. Uncompressed OTLP protobuf is
+/// Decompresses a request and converts it to OTLP protobuf, on a thread of `share`. Uncompressed OTLP protobuf is
 /// returned unchanged. Each step releases the memory of its input, so that the largest request fits into the budget.
 async fn decode_to_otlp(
+    share: &PoolShare,
     arrived: RawRequest,
     limit: usize,
     options: ZipkinOptions,
@@ -554,7 +547,7 @@ async fn decode_to_otlp(
             reservation,
         });
     }
-    takt_kit::blocking(move || {
+    let convert = move || {
         let plain = encoding.decompress(body, limit, &mut reservation)?;
         shrink_reservation(&mut reservation, plain.len());
         let request = match form {
@@ -569,8 +562,8 @@ async fn decode_to_otlp(
             request,
             reservation,
         })
-    })
-    .await
+    };
+    share.call(convert).await
 }
 
 /// Releases all but `bytes` of a reservation.

@@ -22,6 +22,8 @@ pub struct Settings {
     /// Maximum number of open connections to one receiver. Each may buffer up to 1 MiB of unread data, in addition to
     /// the bytes in flight.
     pub max_connections: usize,
+    /// Number of threads that decompress and convert requests. Tenants share them fairly.
+    pub conversion_threads: usize,
     /// Timeout for receiving one request, and for a TLS handshake.
     pub read_timeout: Duration,
     /// Age at which a client is told to reconnect, or `None` for no limit.
@@ -66,6 +68,7 @@ impl Settings {
             max_decompressed_bytes: bytes,
             max_in_flight_bytes: IN_FLIGHT_FACTOR.saturating_mul(bytes.max(DEFAULT_REQUEST_BYTES)),
             max_connections: 1024,
+            conversion_threads: 4,
             read_timeout: Duration::from_secs(30),
             max_connection_age: Some(Duration::from_secs(60)),
             tls: None,

@@ -39,12 +39,6 @@ impl Transport {
         matches!(self, Self::JaegerCompact | Self::JaegerBinary)
     }
 
-    /// Returns whether the transport serves TCP connections, unlike UDP and Kafka. The limit on connections then also
-    /// limits the concurrent requests.
-    pub(crate) fn has_connections(self) -> bool {
-        !self.is_udp() && self != Self::Kafka
-    }
-
     /// Returns whether to retry a message that was rejected with `error`. Only Kafka messages are retried, and not if
     /// the message itself is invalid, is too large or causes a panic. A message above a rate limit
     /// waits until an operator raises it.
