@@ -12,6 +12,7 @@ mod cors;
 mod edge;
 mod first_view;
 mod generator;
+mod handler_pools;
 mod incidents;
 mod ingestion;
 mod kafka;

@@ -29,6 +29,7 @@ use tonic::service::Routes;
 use tower::ServiceExt as _;
 
 use super::LocalControlPlane;
+use super::handler_pools::HandlerPools;
 use super::query_log::log_rejected_reads;
 use super::receivers::ReceiverSockets;
 use super::shutdown::ShutdownStages;
@@ -288,10 +289,15 @@ pub(super) fn router(
         grpc = grpc.add_service(QuerierService::new(frontend.clone()).into_server());
     }
     let gateway = gateway.clone();
-    let executor = frontend.clone();
+    let (executor, pools) = (frontend.clone(), HandlerPools::new(frontend));
+    let log_pools = pools.clone();
     let auth_layer = (
-        from_fn(move |request, next| log_rejected_reads(executor.clone(), request, next)),
+        from_fn(move |request: Request, next| {
+            let share = log_pools.admin_share(&request);
+            log_rejected_reads(executor.clone(), share, request, next)
+        }),
         from_fn(move |request, next| takt_gateway::auth_middleware(gateway.clone(), request, next)),
+        from_fn(move |request, next| pools.clone().run_api_request(request, next)),
     );
     let (mut grpc, mut http) = (grpc.into_axum_router(), http);
     if let Some(admin) = admin {

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use axum::Router;
+use axum::middleware::from_fn;
 use takt_distributor::{Distributor, IngestService};
 use takt_placement::Placement;
 use takt_query::{Executor, QuerierService, RecentSpansService};
 use tokio::net::TcpListener;
 use tonic::service::Routes;
 
+use super::handler_pools::HandlerPools;
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage, nodes};
 
 impl ServerBuilder<'_> {
@@ -67,6 +69,9 @@ impl ServerBuilder<'_> {
             }
             (Some(admin), _) => admin.services.peer_routes(voters, more),
         };
+        let pools = HandlerPools::new(frontend);
+        let pooled = from_fn(move |request, next| pools.clone().run_node_request(request, next));
+        let routes = Routes::from(routes.into_axum_router().layer(pooled));
         let routes = self.admit_only_members(routes, &control.following);
         nodes::serve(port, routes, self.node_tls.as_ref(), &self.stages.control);
     }

@@ -11,7 +11,9 @@ use axum::middleware::Next;
 use axum::response::Response;
 use futures::FutureExt as _;
 use takt_gateway::RejectedRead;
+use takt_kit::PoolShare;
 use takt_query::{Executor, ReadApi};
+use takt_query_api::log_rejected_read;
 use takt_query_log_store::QueryLogStore;
 
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
@@ -62,8 +64,10 @@ impl ServerBuilder<'_> {
 }
 
 /// Middleware that logs the reads that the gateway rejects. It must run before the gateway.
+/// Masking a query can compile it, so that runs on `share`.
 pub(super) async fn log_rejected_reads(
     executor: Executor,
+    share: PoolShare,
     request: Request,
     next: Next,
 ) -> Response {
@@ -74,13 +78,15 @@ pub(super) async fn log_rejected_reads(
     };
 
     let response = next.run(request).await;
-    if let Some(rejected) = response.extensions().get::<RejectedRead>() {
+    let rejected = response.extensions().get::<RejectedRead>().cloned();
+    if let Some(rejected) = rejected {
         let RejectedRead {
             caller,
             tenants,
             message,
         } = rejected;
-        takt_query_api::log_rejected_read(&executor, caller, api, tenants, &uri, message);
+        let log = move || log_rejected_read(&executor, &caller, api, &tenants, &uri, &message);
+        share.call(log).await;
     }
     response
 }

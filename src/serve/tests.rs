@@ -6,6 +6,7 @@
 mod bucket;
 mod control_plane;
 mod freshness;
+mod handler_pools;
 mod hidden_traces;
 mod model;
 mod partial_results;

@@ -67,7 +67,7 @@ fn register_mutation_handlers(methods: &mut HandlerRegistry) {
     methods.add_unary(|call, request: wire::CreatePolicyRequest| async move {
         let tenant = parse_tenant(&request.tenant)?;
         let spec = parse_spec(request.spec)?;
-        validate_expressions(&call, vec![spec.clone()]).await?;
+        validate_expressions(&call, std::slice::from_ref(&spec))?;
         let which = PolicyRef::Name(spec.name.clone());
         let command = Command::Create {
             tenant: tenant.clone(),
@@ -84,7 +84,7 @@ fn register_mutation_handlers(methods: &mut HandlerRegistry) {
     methods.add_unary(|call, request: wire::UpdatePolicyRequest| async move {
         let tenant = parse_tenant(&request.tenant)?;
         let spec = parse_spec(request.spec)?;
-        validate_expressions(&call, vec![spec.clone()]).await?;
+        validate_expressions(&call, std::slice::from_ref(&spec))?;
         let which = PolicyRef::Name(spec.name.clone());
         let command = Command::Update {
             tenant: tenant.clone(),
@@ -130,11 +130,8 @@ fn register_policy_set_handlers(methods: &mut HandlerRegistry) {
             })
         });
         let desired_policy: Vec<DesiredPolicy> = desired_policy.collect::<Result<_, Status>>()?;
-        validate_expressions(
-            &call,
-            desired_policy.iter().map(|one| one.spec.clone()).collect(),
-        )
-        .await?;
+        let specs = Vec::from_iter(desired_policy.iter().map(|one| one.spec.clone()));
+        validate_expressions(&call, &specs)?;
         let command = Command::Replace {
             tenant: tenant.clone(),
             desired: desired_policy,
@@ -161,7 +158,7 @@ fn register_policy_set_handlers(methods: &mut HandlerRegistry) {
         let drafts: Vec<Spec> = drafts.collect::<Result<_, Status>>()?;
         policies::check_policy_set_limits(&drafts)
             .map_err(|rejection| command_rejection_status(&rejection.into()))?;
-        validate_expressions(&call, drafts.clone()).await?;
+        validate_expressions(&call, &drafts)?;
         let findings = if drafts.is_empty() {
             lint_policy_set(&state, &tenant, call.now())
         } else {
@@ -196,26 +193,20 @@ fn parse_spec(spec: Option<Spec>) -> Result<Spec, Status> {
 
 /// Checks that samplers can compile the queries and conditions in `specs`. Skips policies that are invalid or exceed
 /// the limits, because the command rejects those later.
-pub(crate) async fn validate_expressions(
-    call: &AdminCallContext,
-    specs: Vec<Spec>,
-) -> Result<(), Status> {
+pub(crate) fn validate_expressions(call: &AdminCallContext, specs: &[Spec]) -> Result<(), Status> {
     let check = call.shared.validate_policy;
-    takt_kit::blocking(move || {
-        let is_bounded = policies::check_policy_set_limits(&specs).is_ok();
-        let mut valid = specs
-            .iter()
-            .filter(|spec| is_bounded && policies::check(spec).is_ok());
-        valid.try_for_each(|spec| {
-            check(spec).map_err(|why| {
-                invalid_argument(
-                    "POLICY_EXPRESSION_INVALID",
-                    format!("policy `{}`: {why}", spec.name),
-                )
-            })
+    let is_bounded = policies::check_policy_set_limits(specs).is_ok();
+    let mut valid = specs
+        .iter()
+        .filter(|spec| is_bounded && policies::check(spec).is_ok());
+    valid.try_for_each(|spec| {
+        check(spec).map_err(|why| {
+            invalid_argument(
+                "POLICY_EXPRESSION_INVALID",
+                format!("policy `{}`: {why}", spec.name),
+            )
         })
     })
-    .await
 }
 
 /// Checks that the settings of `tenant` can be read. Those of the default tenant can be read before it is created.

@@ -111,6 +111,15 @@ impl QueryEvaluator for RuleQueryEvaluator {
         self.peer_for(tenant).map(|peer| peer.address)
     }
 
+    async fn compute<T: Send + 'static>(
+        &self,
+        tenant: &TenantId,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let share = self.frontend.executor.handler_pool().share(tenant, None);
+        share.call(work).await
+    }
+
     fn is_sampled(&self, tenant: &TenantId) -> bool {
         let view = self.frontend.executor.view();
         view.sampling.may_have_weighted_spans(tenant)

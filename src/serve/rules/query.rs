@@ -15,7 +15,7 @@ use takt_query::request::MetricsRequest;
 use takt_query::{Executor, ReadRequest, RequestContext, TrackedRead};
 use takt_rules::{IncidentQuery, InstantSample, Labels, RuleQueryError};
 use takt_trace::label::readable_label;
-use takt_traceql::{Hint, MetricsExpr, MetricsFunction, QueryBody, SPAN_TIME_HINT, Static};
+use takt_traceql::{Hint, MetricsExpr, MetricsFunction, Query, QueryBody, SPAN_TIME_HINT, Static};
 use takt_wire::tempopb::PartialStatus;
 
 use super::incidents;
@@ -38,7 +38,7 @@ impl RuleQueryRunner {
 
 /// One evaluation of a rule's query. It includes the ruler's settings, because the process that
 /// runs it may have no ruler.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct RuleQuery {
     pub(super) tenant: TenantId,
     pub(super) expr: String,
@@ -54,8 +54,18 @@ pub(super) struct RuleQuery {
 }
 
 impl RuleQuery {
-    /// Runs the query, and records it in the query log.
+    /// Runs the query on the tenant's share of the handler pool, and records it in the query log.
     pub(super) async fn run(
+        &self,
+        frontend: &RuleQueryRunner,
+    ) -> Result<Vec<InstantSample>, RuleQueryError> {
+        let share = frontend.executor.handler_pool().share(&self.tenant, None);
+        let (query, frontend) = (self.clone(), frontend.clone());
+        let logged = async move { query.run_and_log(&frontend).await };
+        share.run(logged.boxed()).await
+    }
+
+    async fn run_and_log(
         &self,
         frontend: &RuleQueryRunner,
     ) -> Result<Vec<InstantSample>, RuleQueryError> {
@@ -99,7 +109,10 @@ impl RuleQuery {
         }
 
         let tenants = slice::from_ref(&self.tenant);
-        let request = instant_request(&self.expr, window);
+        // The query frontend reports a syntax error.
+        let parsed = takt_traceql::parse(&self.expr).ok();
+        let text = parsed.clone().and_then(with_default_span_time);
+        let request = instant_request(text.unwrap_or_else(|| self.expr.clone()), window);
         let response = takt_query::query_with_text_labels(context, tenants, request).await;
         let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
         if response.status() == PartialStatus::Partial {
@@ -110,7 +123,7 @@ impl RuleQuery {
             value: series.value,
             annotations: BTreeMap::new(),
         });
-        if is_comparison(&self.expr) {
+        if parsed.as_ref().is_some_and(is_comparison) {
             return Ok(sum_by_labels(samples));
         }
         Ok(samples.collect())
@@ -118,13 +131,13 @@ impl RuleQuery {
 }
 
 /// Whether a query calls `compare()`, which cannot be part of a larger expression.
-fn is_comparison(text: &str) -> bool {
-    takt_traceql::parse(text).is_ok_and(|query| match &query.body {
+fn is_comparison(query: &Query) -> bool {
+    match &query.body {
         QueryBody::Metrics(MetricsExpr::Query(query)) => {
             matches!(query.function, MetricsFunction::Compare(_))
         }
         _ => false,
-    })
+    }
 }
 
 /// Adds up the counts of the series that give the same labels. `compare()` has no groups that the
@@ -141,9 +154,9 @@ fn sum_by_labels(samples: impl Iterator<Item = InstantSample>) -> Vec<InstantSam
 
 /// Builds an instant metrics query that evaluates `query` over the whole `window` as a single step. Rates are thus
 /// averages over the window.
-fn instant_request(query: &str, window: TimeRange) -> MetricsRequest {
+fn instant_request(query: String, window: TimeRange) -> MetricsRequest {
     MetricsRequest {
-        query: with_default_span_time(query),
+        query,
         step: window.end.0 - window.start.0 + 1,
         window,
         instant: true,
@@ -152,20 +165,18 @@ fn instant_request(query: &str, window: TimeRange) -> MetricsRequest {
     }
 }
 
-/// Makes a query count spans when they end, unless `text` chooses a time itself. A span arrives
-/// after its end, so a window of start times never sees one that is longer than the window.
-fn with_default_span_time(text: &str) -> String {
-    match takt_traceql::parse(text) {
-        Ok(mut query) if query.hint(SPAN_TIME_HINT).is_none() => {
-            query.hints.push(Hint {
-                name: SPAN_TIME_HINT.to_owned(),
-                value: Static::String("end".to_owned()),
-            });
-            query.to_string()
-        }
-        // The query frontend reports a syntax error.
-        _ => text.to_owned(),
-    }
+/// Returns the text of a query that counts spans when they end, unless `query` chooses a time
+/// itself. A span arrives after its end, so a window of start times never sees one that is longer
+/// than the window.
+fn with_default_span_time(mut query: Query) -> Option<String> {
+    let has_no_choice = query.hint(SPAN_TIME_HINT).is_none();
+    has_no_choice.then(|| {
+        query.hints.push(Hint {
+            name: SPAN_TIME_HINT.to_owned(),
+            value: Static::String("end".to_owned()),
+        });
+        query.to_string()
+    })
 }
 
 fn label_pair(label: KeyValue) -> (String, String) {

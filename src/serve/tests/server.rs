@@ -18,6 +18,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_peers::LossRegistry;
 use takt_placement::Placement;
 use takt_placement::kafka::DataLossReports;
+use takt_query::Executor;
 use takt_query_api::ApiState;
 use takt_receive::{Receiver, Transport};
 use takt_server::VoterAllowlist;
@@ -81,6 +82,7 @@ pub(super) struct SimulatedServer {
     /// `None` if the control plane is remote.
     pub(super) control: Option<LocalControlPlane>,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) executor: Executor,
     distributor: Arc<Distributor>,
     receiver: Receiver,
     api: Router,
@@ -143,7 +145,7 @@ impl SimulatedServer {
         let clock = Arc::clone(&server.clock);
         let distributor = server.start_distributor(&storage);
         let api = build_api(server, &config, &control, &storage, &distributor);
-        let (api, receiver) = Box::pin(api).await;
+        let (api, receiver, executor) = Box::pin(api).await;
         let started = Self {
             settings: config.settings,
             bucket,
@@ -152,6 +154,7 @@ impl SimulatedServer {
             following: control.following,
             control: control.admin,
             clock,
+            executor,
             distributor,
             receiver,
             api,
@@ -295,14 +298,14 @@ fn simulate_environment(server: &mut ServerBuilder<'_>, bucket: &SimulatedBucket
 }
 
 /// Starts the ruler if it is enabled, and joins the cluster if there is one. Returns the API behind
-/// its authentication, and the receiver.
+/// its authentication, the receiver and the query executor.
 async fn build_api(
     mut server: ServerBuilder<'_>,
     config: &Config,
     control: &ControlPlaneHandles,
     storage: &SpanStorage,
     distributor: &Arc<Distributor>,
-) -> (Router, Receiver) {
+) -> (Router, Receiver, Executor) {
     let gateway = server.start_gateway(control).unwrap();
     let cells = server.build_cell_router(&storage.view).unwrap();
     let receiver =
@@ -338,7 +341,7 @@ async fn build_api(
     let api = takt_query_api::router(state, Router::new());
     let api = api.merge(rules).merge(settled);
     let api = edge::router(api, &executor, sampling, None, &gateway, &config.settings);
-    (api.unwrap(), receiver.unwrap())
+    (api.unwrap(), receiver.unwrap(), executor)
 }
 
 /// Keeps a paused clock from advancing until the result is dropped. If the caller needs a timer

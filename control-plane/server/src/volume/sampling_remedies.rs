@@ -212,7 +212,7 @@ pub(super) async fn apply(
         let message = "the tenant's other policies would keep these traces anyway; lower their sample rates, or use the action `DROP`";
         invalid("action", message)
     })?;
-    validate_expressions(&call, policies.clone()).await?;
+    validate_expressions(&call, &policies)?;
 
     let to_desired = |spec| DesiredPolicy { policy: None, spec };
     let version = set.map(|set| set.version).unwrap_or_default();

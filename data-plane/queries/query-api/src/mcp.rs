@@ -138,8 +138,12 @@ impl ServerHandler for McpServer {
         let label = ToolLabel { tool: tool.name() };
         metrics.mcp_calls.get_or_create(&label).inc();
         let arguments = request.arguments.unwrap_or_default();
+
+        // The library calls this method in a task of its own, outside the handler pool.
+        let (server, share) = (self.clone(), self.caller.handler_share(&self.tenants[0]));
+        let call = async move { server.run_tool(tool, &arguments).await };
         tokio::select! {
-            result = self.run_tool(tool, &arguments) => Ok(result.unwrap_or_else(error_result).into()),
+            result = share.run(Box::pin(call)) => Ok(result.unwrap_or_else(error_result).into()),
             // The caller cancelled the call. Dropping the tool's future stops its query.
             () = context.ct.cancelled() => Err(ErrorData::internal_error("the call was cancelled", None)),
         }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use takt_cells::CellRouter;
 use takt_follower::{Role, View, ViewHandle};
-use takt_kit::{Clock, FairBudget};
+use takt_kit::{Clock, FairBudget, FairPool};
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_peers::{LocalOrPeer, LossRegistry, Peers};
 use takt_query_log::QueryRecorder;
@@ -73,6 +73,7 @@ pub struct Executor(Arc<ExecutorState>);
 pub(crate) struct ExecutorState {
     pub(crate) deps: ExecutorDeps,
     pub(crate) workers: WorkerPool,
+    handlers: FairPool,
     /// Limits the concurrent trace lookups of callers with a label policy.
     pub(crate) lookups: WorkerPool,
     pub(crate) admission: AdmissionControl,
@@ -105,6 +106,7 @@ impl Executor {
         metrics.memory.observe(&memory);
         Ok(Self(Arc::new(ExecutorState {
             workers: WorkerPool::new(settings.workers),
+            handlers: FairPool::new(settings.workers),
             lookups: WorkerPool::new(settings.workers * LOOKUPS_PER_WORKER),
             admission: AdmissionControl::new(settings.max_outstanding_per_tenant, metrics.clone()),
             recorder: QueryRecorder::new(deps.view.clone(), Arc::clone(&deps.clock)),
@@ -142,6 +144,13 @@ impl Executor {
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.0.deps.metrics
+    }
+
+    /// Returns the threads on which a read runs apart from its jobs: for example, to parse the query.
+    /// They are separate from the workers, so that a read does not wait for its own queued jobs.
+    #[must_use]
+    pub fn handler_pool(&self) -> &FairPool {
+        &self.0.handlers
     }
 
     /// Returns the other processes of the cluster, or `None` for a single process.

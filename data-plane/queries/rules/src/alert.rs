@@ -78,26 +78,53 @@ pub struct ResendPolicy {
     pub valid_for: Duration,
 }
 
+/// The alert for one series, with the rule's templates expanded.
+#[derive(Debug)]
+pub(crate) struct ExpandedAlert {
+    labels: Labels,
+    alert: Alert,
+}
+
+impl AlertSeries {
+    pub(crate) fn expand(&self, rule: &AlertRule, at: UnixNano) -> ExpandedAlert {
+        ExpandedAlert {
+            labels: alert_labels(rule, &self.labels, self.value),
+            alert: Alert::new(rule, at, self),
+        }
+    }
+}
+
 impl Alerts {
-    /// Updates all alerts with the series that the query returned at `at`.
-    ///
-    /// # Errors
-    /// Fails if two series result in the same alert labels. The alerts are then unchanged.
-    pub fn evaluate(
+    /// Expands the alerts of `series`, and [updates](Self::update) all alerts with them.
+    #[cfg(test)]
+    pub(crate) fn evaluate(
         &mut self,
         rule: &AlertRule,
         at: UnixNano,
         series: &[AlertSeries],
     ) -> Result<(), RuleEvaluationError> {
+        let expanded = series.iter().map(|series| series.expand(rule, at));
+        self.update(rule, at, expanded.collect())
+    }
+
+    /// Updates all alerts with those of the series that the query returned at `at`.
+    ///
+    /// # Errors
+    /// Fails if two series result in the same alert labels. The alerts are then unchanged.
+    pub(crate) fn update(
+        &mut self,
+        rule: &AlertRule,
+        at: UnixNano,
+        expanded: Vec<ExpandedAlert>,
+    ) -> Result<(), RuleEvaluationError> {
         let mut found = BTreeMap::new();
         let mut others = Vec::new();
-        for series in series {
-            let alert = Alert::new(rule, at, series);
+        for ExpandedAlert { labels: own, alert } in expanded {
             match self.labels_of_record(&alert) {
                 Some(labels) if !found.contains_key(labels) => {
                     found.insert(labels.clone(), alert);
                 }
-                _ => others.push((alert_labels(rule, &series.labels, series.value), alert)),
+                _ => others.push((own, alert)),
             }
         }
 
@@ -143,7 +170,10 @@ impl Alerts {
     fn keep_labels_of_incidents(&self, found: &mut BTreeMap<Labels, Alert>) {
         let is_active = |alert: &Alert| !matches!(alert.phase, AlertPhase::Resolved { .. });
         for (labels, alert) in &self.0 {
-            if !is_active(alert) || found.contains_key(labels) {
+            // A rule has few incidents, but can have thousands of other alerts.
+            let has = |name: &str| alert.annotations.contains_key(name);
+            let is_incident = has(INCIDENT_ID) || has(INCIDENT_START);
+            if !is_incident || !is_active(alert) || found.contains_key(labels) {
                 continue;
             }
             let revised = found.iter().find(|(labels, new)| {

@@ -1,5 +1,7 @@
 //! Evaluates one rule group: runs its queries, applies the results to the rules, and queues alerts and samples.
 
+use std::sync::Arc;
+
 use takt_kit::Tasks;
 use takt_model::rules::{Rule, RuleGroup, RuleKind};
 use takt_model::{TenantId, TimeRange, UnixNano};
@@ -9,7 +11,8 @@ use crate::alert::{AlertNotification, ResendPolicy};
 use crate::deliver::{Deliveries, QueueFull};
 use crate::evaluator::{InstantSample, QueryEvaluator};
 use crate::group::{
-    EvaluationTimes, RemovedRuleOutput, RuleEvaluationError, RuleGroupState, RuleHealth, RuleStatus,
+    EvaluationTimes, PreparedResult, RemovedRuleOutput, RuleEvaluationError, RuleGroupState,
+    RuleHealth, RuleStatus,
 };
 use crate::query_permits::{QueryPermit, QueryPermits};
 use crate::record::RecordedSample;
@@ -218,7 +221,17 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
             at,
             window_end: range.end,
         };
-        let apply = |group: &mut RuleGroupState| group.apply_query_result(index, tick, &samples);
+        let Some(spec) = self
+            .deps
+            .board
+            .get(key)
+            .map(|it| Arc::clone(it.group.spec()))
+        else {
+            return Ok(Vec::new());
+        };
+        let prepare = move || PreparedResult::new(&spec, index, tick, &samples);
+        let result = self.deps.evaluator.compute(&key.0, prepare).await?;
+        let apply = |group: &mut RuleGroupState| group.apply_result(result);
         let applied = self.deps.board.update(key, apply);
         applied.unwrap_or_else(|| Ok(Vec::new()))
     }

@@ -16,6 +16,16 @@ pub trait QueryEvaluator: Send + Sync + 'static {
         None
     }
 
+    /// Calls `work`, whose cost depends on the rules of `tenant`. A server calls it on the tenant's
+    /// share of its threads.
+    fn compute<T: Send + 'static>(
+        &self,
+        _tenant: &TenantId,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = T> + Send {
+        std::future::ready(work())
+    }
+
     /// Whether spans of `tenant` may be waiting for a sampling decision.
     fn is_sampled(&self, tenant: &TenantId) -> bool;
 

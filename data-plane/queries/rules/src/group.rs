@@ -7,7 +7,9 @@ use std::time::Duration;
 use takt_model::rules::{Rule, RuleGroup, RuleKind};
 use takt_model::{UnixNano, format_duration};
 
-use crate::alert::{Alert, AlertNotification, AlertPhase, AlertSeries, Alerts, ResendPolicy};
+use crate::alert::{
+    Alert, AlertNotification, AlertPhase, AlertSeries, Alerts, ExpandedAlert, ResendPolicy,
+};
 use crate::evaluator::{InstantSample, RuleQueryError};
 use crate::incidents::{INCIDENT_ID, INCIDENT_START};
 use crate::labels::Labels;
@@ -88,6 +90,66 @@ pub struct RemovedRuleOutput {
     pub points: Vec<RecordedSample>,
 }
 
+/// A query result in the form that its rule needs. Preparing it expands templates, which can take
+/// long, so that happens without the lock on the state of all groups.
+#[derive(Debug)]
+pub(crate) struct PreparedResult {
+    index: usize,
+    tick: EvaluationTimes,
+    series: PreparedSeries,
+}
+
+#[derive(Debug)]
+enum PreparedSeries {
+    Alerts(Vec<ExpandedAlert>),
+    Values(Vec<(Labels, f64)>),
+}
+
+impl PreparedResult {
+    /// Prepares the result of the rule at `index`.
+    ///
+    /// # Errors
+    /// Fails if the result has too many series.
+    pub(crate) fn new(
+        spec: &RuleGroup,
+        index: usize,
+        tick: EvaluationTimes,
+        samples: &[InstantSample],
+    ) -> Result<Self, RuleEvaluationError> {
+        let samples = samples.iter().filter(|sample| !sample.value.is_nan());
+        let (found, limit) = (samples.clone().count(), spec.max_series());
+        if found > limit {
+            return Err(RuleEvaluationError::TooManySeries { found, limit });
+        }
+
+        let series = match &spec.rules[index].kind {
+            RuleKind::Alert(rule) => {
+                let series = samples.map(|sample| AlertSeries {
+                    labels: Labels::from_attributes(&sample.labels),
+                    value: sample.value,
+                    annotations: sample.annotations.clone(),
+                });
+                PreparedSeries::Alerts(series.map(|it| it.expand(rule, tick.at)).collect())
+            }
+            RuleKind::Record(_) => {
+                // Of several incidents with the same labels, the first is the most severe.
+                let mut incidents = BTreeSet::new();
+                let values = samples
+                    .filter(|it| {
+                        !it.annotations.contains_key(INCIDENT_ID) || incidents.insert(&it.labels)
+                    })
+                    .map(|sample| (Labels::from_attributes(&sample.labels), sample.value));
+                PreparedSeries::Values(values.collect())
+            }
+        };
+        Ok(Self {
+            index,
+            tick,
+            series,
+        })
+    }
+}
+
 impl RuleGroupState {
     #[must_use]
     pub fn new(spec: Arc<RuleGroup>) -> Self {
@@ -109,51 +171,44 @@ impl RuleGroupState {
         &mut self.statuses[index]
     }
 
-    /// Applies a query result to the rule at `index`. Returns the samples to write, which are empty for an alerting
-    /// rule.
-    ///
-    /// # Errors
-    /// Fails if the result has too many series, or two with the same labels. The rule's state is then unchanged.
-    pub fn apply_query_result(
+    /// [Prepares](PreparedResult::new) a query result and applies it.
+    #[cfg(test)]
+    pub(crate) fn apply_query_result(
         &mut self,
         index: usize,
         tick: EvaluationTimes,
         samples: &[InstantSample],
     ) -> Result<Vec<RecordedSample>, RuleEvaluationError> {
-        let samples = samples.iter().filter(|sample| !sample.value.is_nan());
-        let (found, limit) = (samples.clone().count(), self.spec.max_series());
-        if found > limit {
-            return Err(RuleEvaluationError::TooManySeries { found, limit });
-        }
+        let result = PreparedResult::new(&self.spec, index, tick, samples)?;
+        self.apply_result(result)
+    }
+
+    /// Applies a query result to its rule. Returns the samples to write, which are empty for an alerting rule.
+    ///
+    /// # Errors
+    /// Fails if the result has two series with the same labels. The rule's state is then unchanged.
+    pub(crate) fn apply_result(
+        &mut self,
+        result: PreparedResult,
+    ) -> Result<Vec<RecordedSample>, RuleEvaluationError> {
+        let PreparedResult {
+            index,
+            tick,
+            series,
+        } = result;
         let rule = &self.spec.rules[index];
         let standing = &mut self.statuses[index];
-        let points = match (&rule.kind, &mut standing.state) {
-            (RuleKind::Alert(rule), RuleState::Alerts(alerts)) => {
-                let series: Vec<_> = samples
-                    .map(|sample| AlertSeries {
-                        labels: Labels::from_attributes(&sample.labels),
-                        value: sample.value,
-                        annotations: sample.annotations.clone(),
-                    })
-                    .collect();
-                alerts.evaluate(rule, tick.at, &series)?;
+        let points = match (&rule.kind, &mut standing.state, series) {
+            (RuleKind::Alert(rule), RuleState::Alerts(alerts), PreparedSeries::Alerts(series)) => {
+                alerts.update(rule, tick.at, series)?;
                 Vec::new()
             }
-            (RuleKind::Record(rule), RuleState::Recorded(recorded)) => {
-                // Of several incidents with the same labels, the first is the most severe.
-                let mut incidents = BTreeSet::new();
-                let series: Vec<_> = samples
-                    .filter(|it| {
-                        !it.annotations.contains_key(INCIDENT_ID) || incidents.insert(&it.labels)
-                    })
-                    .map(|sample| (Labels::from_attributes(&sample.labels), sample.value))
-                    .collect();
-                recorded.evaluate(rule, tick.window_end, &series)?
-            }
-            (RuleKind::Alert(_), RuleState::Recorded(_))
-            | (RuleKind::Record(_), RuleState::Alerts(_)) => {
-                unreachable!("a state is made for the purpose of its rule")
-            }
+            (
+                RuleKind::Record(rule),
+                RuleState::Recorded(recorded),
+                PreparedSeries::Values(series),
+            ) => recorded.evaluate(rule, tick.window_end, &series)?,
+            _ => unreachable!("a state and a result are made for the purpose of their rule"),
         };
         standing.applied_until = Some(tick.at);
         standing.is_outdated = false;

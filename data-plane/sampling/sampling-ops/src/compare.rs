@@ -52,7 +52,7 @@ async fn measure_kept_bytes(
             .map_err(|unsupported| InvalidRequest::message(unsupported.to_string()))
     };
     let compile_all = move || sets.iter().map(compile).collect::<Result<Vec<_>, _>>();
-    let sets = takt_kit::blocking(compile_all).await?;
+    let sets = context.handler_share(tenant).call(compile_all).await?;
 
     let report = move |backtest: &BacktestResult| summarize(backtest, count);
     let kept = run_backtest(context, tenant, (range, MAX_SPANS), sets, attribute, report).await?;

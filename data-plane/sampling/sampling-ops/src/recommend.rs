@@ -58,10 +58,8 @@ async fn compute_recommendations(
 ) -> Result<wire::ListRecommendationsResponse, QueryError> {
     let candidates = Arc::new(CandidatePolicies::new(set));
     let backtest = Arc::clone(&candidates);
-    let backtest = takt_kit::blocking(move || {
-        TailPolicySet::for_backtest((1..).map(PolicyId).zip(&backtest.specs))
-    })
-    .await;
+    let compile = move || TailPolicySet::for_backtest((1..).map(PolicyId).zip(&backtest.specs));
+    let backtest = context.handler_share(tenant).call(compile).await;
     let backtest = backtest.map_err(|hindered| InvalidRequest::message(hindered.to_string()))?;
     let retention = context.executor().view().limits(tenant).dropped_retention;
     let (end, since) = (

@@ -108,7 +108,8 @@ pub async fn simulate(
     set: Bytes,
 ) -> Result<BacktestReport, QueryError> {
     let tenant = single_tenant(context, tenants)?;
-    let (backtest, policies) = takt_kit::blocking(move || decode_policy_set(&set)).await?;
+    let share = context.handler_share(tenant);
+    let (backtest, policies) = share.call(move || decode_policy_set(&set)).await?;
     let view = context.executor().view();
     let now = view
         .sampling

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_kit::{CredentialKey, ReadCaller};
+use takt_kit::{CredentialKey, PoolShare, ReadCaller};
 use takt_model::TenantId;
 use takt_model::journal::Topic;
 use takt_policy::access_filter::AccessFilter;
@@ -223,6 +223,12 @@ impl RequestContext {
     #[must_use]
     pub fn workers(&self) -> &WorkerPool {
         &self.executor.state().workers
+    }
+
+    /// Returns the caller's share of the [handler pool](Executor::handler_pool).
+    #[must_use]
+    pub fn handler_share(&self, tenant: &TenantId) -> PoolShare {
+        self.executor.handler_pool().share(tenant, self.credential)
     }
 
     /// Returns the catalogue of the traces that this context reads.

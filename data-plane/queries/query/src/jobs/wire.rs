@@ -11,13 +11,14 @@ use takt_engine::{
     PartialMetrics, SamplingStats, SearchOptions, SpanHit, SpansetHit, SteppedTimeRange, TagLimits,
     TagScope, TagValue, TagValueType, TraceHit, Value, WeightedSum,
 };
-use takt_model::{SpanId, TimeRange, UnixNano};
+use takt_model::{SpanId, TenantId, TimeRange, UnixNano};
 use takt_wire::takt::query::v1::{self as proto, list_question, run_request, run_response, value};
 
 use super::job::{BlockJob, JobOutput, QueryCost};
 use crate::base::TraceFingerprint;
 use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::work::{QueryHandle, WorkerPool};
+use crate::executor::context::RequestContext;
 use crate::plan::partial_result::PartialResult;
 use crate::plan::tag_list::{TagListQuery, TagListTarget};
 use crate::plan::{self, QueryPlan};
@@ -90,7 +91,10 @@ pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto:
 }
 
 /// Decodes a job from a request.
-pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryError> {
+pub(crate) async fn decode_job(
+    context: &RequestContext,
+    request: proto::RunRequest,
+) -> Result<BlockJob, QueryError> {
     let part = request
         .part
         .as_ref()
@@ -109,7 +113,7 @@ pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryEr
     let mut marks = Vec::from_iter(marks);
     marks.sort_unstable();
 
-    let (plan, skip) = decode_plan(request)?;
+    let (plan, skip) = decode_plan(context, &meta.tenant, request).await?;
     Ok(BlockJob {
         plan,
         meta: Arc::new(meta),
@@ -120,8 +124,18 @@ pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryEr
     })
 }
 
-/// Decodes the query plan, and the traces to skip, from a request.
-pub(crate) fn decode_plan(
+/// Decodes the query plan, and the traces to skip, from a request. That compiles the query, so it
+/// runs on the tenant's share of the handler pool.
+pub(crate) async fn decode_plan(
+    context: &RequestContext,
+    tenant: &TenantId,
+    request: proto::RunRequest,
+) -> Result<(Arc<QueryPlan>, Arc<Vec<TraceFingerprint>>), QueryError> {
+    let share = context.handler_share(tenant);
+    share.call(move || compile_plan(request)).await
+}
+
+fn compile_plan(
     request: proto::RunRequest,
 ) -> Result<(Arc<QueryPlan>, Arc<Vec<TraceFingerprint>>), QueryError> {
     let plan = match request

@@ -32,8 +32,8 @@ impl QuerierService {
     }
 
     async fn run_job(&self, request: proto::RunRequest) -> Result<proto::RunResponse, QueryError> {
-        let job = wire::decode_job(request)?;
         let context = RequestContext::new(&self.0);
+        let job = wire::decode_job(&context, request).await?;
         let running = context.begin_subquery(&job.meta.tenant);
         let handle = running.handle();
         let plan = Arc::clone(&job.plan);

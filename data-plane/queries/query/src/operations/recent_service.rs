@@ -200,15 +200,17 @@ impl RecentSpansService {
         let (workers, handle) = (context.workers(), running.handle());
         match ask {
             Ask::Run(request) => {
-                let (plan, skip) = jobs::wire::decode_plan(request)?;
+                let (plan, skip) = jobs::wire::decode_plan(context, tenant, request).await?;
                 let output =
                     query_local_segment(context, segment, Arc::clone(&plan), skip, handle).await?;
                 let reply = jobs::wire::encode_reply(workers, output, plan, handle).await?;
                 Ok(Answer::Run(reply))
             }
             Ask::MaskedRun(request) => {
-                let mask = Arc::new(wire::decode_mask(&request.rules)?);
-                let (plan, skip) = jobs::wire::decode_plan(request.run.unwrap_or_default())?;
+                let (rules, run) = (request.rules, request.run.unwrap_or_default());
+                let share = context.handler_share(tenant);
+                let mask = Arc::new(share.call(move || wire::decode_mask(&rules)).await?);
+                let (plan, skip) = jobs::wire::decode_plan(context, tenant, run).await?;
                 // Exceeding the query's own memory limit would reveal the size of hidden spans.
                 let handle = &handle.without_query_memory_limit();
 
