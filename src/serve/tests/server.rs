@@ -18,7 +18,6 @@ use takt_model::{TenantId, UnixNano};
 use takt_peers::LossRegistry;
 use takt_placement::Placement;
 use takt_placement::kafka::DataLossReports;
-use takt_query::Executor;
 use takt_query_api::ApiState;
 use takt_receive::{Receiver, Transport};
 use takt_server::VoterAllowlist;
@@ -82,7 +81,7 @@ pub(super) struct SimulatedServer {
     /// `None` if the control plane is remote.
     pub(super) control: Option<LocalControlPlane>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) executor: Executor,
+    pub(super) executor: takt_query::Executor,
     distributor: Arc<Distributor>,
     receiver: Receiver,
     api: Router,
@@ -305,7 +304,7 @@ async fn build_api(
     control: &ControlPlaneHandles,
     storage: &SpanStorage,
     distributor: &Arc<Distributor>,
-) -> (Router, Receiver, Executor) {
+) -> (Router, Receiver, takt_query::Executor) {
     let gateway = server.start_gateway(control).unwrap();
     let cells = server.build_cell_router(&storage.view).unwrap();
     let receiver =
