@@ -11,8 +11,10 @@ use axum::middleware::Next;
 use axum::response::Response;
 use futures::FutureExt as _;
 use takt_gateway::RejectedRead;
+use takt_kit::PoolShare;
 use takt_lifecycle::inventory;
 use takt_query::{Executor, ReadApi};
+use takt_query_api::log_rejected_read;
 use takt_query_log_store::{QueryLogStore, UnstoredQueries};
 
 use super::{ControlPlaneHandles, ServerBuilder, SpanStorage};
@@ -67,8 +69,10 @@ impl ServerBuilder<'_> {
 }
 
 /// Middleware that logs the reads that the gateway rejects. It must run before the gateway.
+/// Masking a query can compile it, so that runs on `share`.
 pub(super) async fn log_rejected_reads(
     executor: Executor,
+    share: PoolShare,
     request: Request,
     next: Next,
 ) -> Response {
@@ -79,13 +83,15 @@ pub(super) async fn log_rejected_reads(
     };
 
     let response = next.run(request).await;
-    if let Some(rejected) = response.extensions().get::<RejectedRead>() {
+    let rejected = response.extensions().get::<RejectedRead>().cloned();
+    if let Some(rejected) = rejected {
         let RejectedRead {
             caller,
             tenants,
             message,
         } = rejected;
-        takt_query_api::log_rejected_read(&executor, caller, api, tenants, &uri, message);
+        let log = move || log_rejected_read(&executor, &caller, api, &tenants, &uri, &message);
+        share.call(log).await;
     }
     response
 }
