@@ -17,6 +17,9 @@ const FILE_EXTENSIONS: &str = "avif bmp bundle cjs class css csv dart dll exe gi
     html ico jar java jpeg jpg js jsbundle json jsx kt lock log map mjs patch pdf php png rb scope \
     service slice socket svg swift tar tgz timer toml ts tsx txt vue wasm webp xml yaml yml";
 const COMMON_TOP_LEVEL_DOMAINS: &str = "com edu gov info net org";
+/// Users of servers that stand for no person.
+const SERVICE_ACCOUNTS: &str = "ansible azureuser backup centos debian deploy deployer ec2-user git \
+    gitea gitlab hg jenkins postgres root rsync svn ubuntu vagrant www-data";
 
 const MAX_USER_INFO_BYTES: usize = 256;
 const MAX_QUOTED_BYTES: usize = 64;
@@ -286,9 +289,10 @@ fn is_technical_name(local_part: &[u8], domain: &[u8]) -> bool {
     is_odata_annotation || is_ssh_extension || is_kotlin_label || is_package_scope
 }
 
-/// Whether the candidate is the login of a remote path, as in `git@host:team/app.git`.
+/// Whether the candidate is the login of a remote path, as in `git@host:team/app.git`. A
+/// person's address can precede a path too, as in `limit:ada@example.com:/login`, so the user decides.
 fn is_remote_path(user: &[u8], after: &[u8]) -> bool {
-    match after {
+    let has_path = match after {
         [b':' | b'/', ..] if is_one_of(user, "git hg") => true,
         [b':', b'/' | b'~', ..] => true,
         [b':', path @ ..] => {
@@ -296,7 +300,8 @@ fn is_remote_path(user: &[u8], after: &[u8]) -> bool {
             prefix_while(path, is_path).ends_with(b".git")
         }
         _ => false,
-    }
+    };
+    has_path && is_one_of(user, SERVICE_ACCOUNTS)
 }
 
 /// Whether `character` is a letter, a digit or a combining mark.
