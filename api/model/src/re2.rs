@@ -4,8 +4,19 @@
 //! Most expressions stay unchanged. The translation differs for text that RE2 reads literally (`/{id}`, `[^[]`, `\<`),
 //! for classes and word boundaries, which are ASCII-only in RE2, and for `\Q…\E` and octal escapes. The additional
 //! Unicode classes of the `regex` crate are allowed.
+//!
+//! A [`Matcher`] runs an expression within a limit on its work.
+
+mod matcher;
+mod nfa;
+mod shared;
 
 use regex::{Regex, RegexBuilder};
+
+pub use self::matcher::{CheckedExpression, Matcher, OverBudget, WorkBudget};
+pub use self::shared::SharedMatcher;
+
+const TOO_LARGE: &str = "the expression is too large";
 
 /// An RE2 expression that has been translated but not yet compiled.
 #[derive(Debug)]
@@ -268,14 +279,16 @@ impl Re2Expression {
 fn compile_regex(translation: &str, max_bytes: usize) -> Result<Regex, String> {
     let regex = RegexBuilder::new(translation).size_limit(max_bytes).build();
     regex.map_err(|error| match error {
-        regex::Error::CompiledTooBig(_) => "the expression is too large".to_owned(),
-        // Keep only the last line. The others quote the translation, which the user did not write.
-        error => {
-            let text = error.to_string();
-            let last = text.lines().last().unwrap_or_default();
-            last.trim_start_matches("error: ").to_owned()
-        }
+        regex::Error::CompiledTooBig(_) => TOO_LARGE.to_owned(),
+        error => syntax_error_reason(&error),
     })
+}
+
+/// Returns the last line of a syntax error. The others quote the translation, which the user did not write.
+fn syntax_error_reason(error: &impl ToString) -> String {
+    let text = error.to_string();
+    let last = text.lines().last().unwrap_or_default();
+    last.trim_start_matches("error: ").to_owned()
 }
 
 /// Maximum count in a repetition such as `{2,3}`.

@@ -1,30 +1,28 @@
 //! Tempo's `filter_policies`, which select the spans that a processor counts.
 //!
 //! Tenants write these policies themselves, and all tenants of a lane share one generator. Regular expressions
-//! therefore have a CPU time budget that grows with the received bytes. While the budget is exhausted, spans that need
+//! therefore have a budget of work that grows with the received bytes. While the budget is exhausted, spans that need
 //! a match are not counted.
 //!
 //! The filters see the original span names, before any words are replaced.
 
 use std::cell::Cell;
+use std::sync::Arc;
 
-use regex::Regex;
 use serde_json::Value as Json;
-use takt_kit::clock::thread_cpu_time;
-use takt_model::re2::Re2Expression;
+use takt_model::re2::{SharedMatcher, WorkBudget};
 use takt_model::{FilterPolicy, FilterPolicyCondition, MatchType, format_float};
 
 use super::attributes::{AttributeKeyIndex, AttributeKeys, SpanWithAttributes, ValueType};
 
 /// Size limit of a compiled regular expression, the same as in the validation of overrides.
 const REGEX_BYTES: usize = 1 << 20;
-/// The maximum CPU time budget for regular expressions, in nanoseconds. Each received byte refills the budget by
-/// `EARNED_BY_BYTE` nanoseconds.
-const BURST: i64 = 500_000_000;
-const EARNED_BY_BYTE: i64 = 20;
-/// Nanoseconds that are subtracted from the measured CPU time of each regular expression match, because the
-/// measurement itself takes time.
-const FREE: i64 = 5000;
+/// The maximum budget for regular expressions, in the steps of a [`WorkBudget`]. Each received byte refills it by
+/// `STEPS_PER_BYTE`.
+const MAX_STEPS: usize = 25_000_000;
+const STEPS_PER_BYTE: usize = 16;
+/// The steps that each match may take without using the budget. They suffice for a name or a URL.
+const FREE_STEPS: usize = 2500;
 
 /// The tenant's policies that select the spans for span metrics or for service graphs. A policy matches a span if all
 /// of its conditions do.
@@ -33,8 +31,8 @@ pub(super) struct Filter {
     exclude: Vec<Vec<Condition>>,
     include_any: Vec<Vec<Condition>>,
     include: Vec<Vec<Condition>>,
-    /// CPU nanoseconds spent on regular expressions, minus refills. Above [`BURST`], the budget is exhausted.
-    spent: Cell<i64>,
+    /// The steps spent on regular expressions, minus refills. At [`MAX_STEPS`], the budget is exhausted.
+    spent: Cell<usize>,
     /// The number of spans skipped for lack of budget since the last `take_skipped_span_count`.
     unevaluated: Cell<u64>,
 }
@@ -60,7 +58,7 @@ enum ConditionField {
 enum ValueMatcher {
     Equals(ValueType, String),
     /// The regular expression matches anywhere in a string value.
-    Matches(Regex),
+    Matches(Arc<SharedMatcher>),
 }
 
 impl Filter {
@@ -83,10 +81,10 @@ impl Filter {
     }
 
     /// Prepares the filter for the spans of the next resource. Clears the cached results of the conditions, and refills
-    /// the CPU budget for regular expressions in proportion to `bytes`, the size of those spans.
+    /// the budget for regular expressions in proportion to `bytes`, the size of those spans.
     pub(super) fn reset_for_next_resource(&self, bytes: usize) {
-        let earned = i64::try_from(bytes).unwrap_or_default() * EARNED_BY_BYTE;
-        self.spent.update(|spent| (spent - earned).max(0));
+        let earned = bytes.saturating_mul(STEPS_PER_BYTE);
+        self.spent.update(|spent| spent.saturating_sub(earned));
         let all = self
             .exclude
             .iter()
@@ -116,7 +114,7 @@ impl Filter {
         keeps && is_evaluated.get()
     }
 
-    /// Returns the number of spans that were skipped for lack of CPU budget since the last call.
+    /// Returns the number of spans that were skipped for lack of budget since the last call.
     pub(super) fn take_skipped_span_count(&self) -> u64 {
         self.unevaluated.take()
     }
@@ -136,7 +134,7 @@ fn compile_conditions(
         };
         let test = match (&attribute.value, policy.match_type) {
             (Json::String(text), MatchType::Regex) => {
-                ValueMatcher::Matches(Re2Expression::new(text)?.compile_unanchored(REGEX_BYTES)?)
+                ValueMatcher::Matches(SharedMatcher::compile(text, REGEX_BYTES)?)
             }
             (Json::String(text), MatchType::Strict) => {
                 ValueMatcher::Equals(ValueType::String, text.clone())
@@ -158,9 +156,9 @@ fn compile_conditions(
 }
 
 impl Condition {
-    /// Returns whether the span satisfies the condition. Adds the CPU time of a regular expression match to `spent`.
-    /// Returns `None` if such a match is needed but `spent` already exceeds the budget.
-    fn evaluate(&self, span: &SpanWithAttributes<'_, '_>, spent: &Cell<i64>) -> Option<bool> {
+    /// Returns whether the span satisfies the condition. Adds the steps of a regular expression to `spent`. Returns
+    /// `None` if they exceed the budget.
+    fn evaluate(&self, span: &SpanWithAttributes<'_, '_>, spent: &Cell<usize>) -> Option<bool> {
         if let Some(known) = self.cached.get() {
             return Some(known);
         }
@@ -175,14 +173,12 @@ impl Condition {
             (Some((kind, text)), ValueMatcher::Equals(wanted, value)) => {
                 kind == *wanted && text == value
             }
-            (Some((ValueType::String, _)), ValueMatcher::Matches(_)) if spent.get() > BURST => {
-                return None;
-            }
-            (Some((ValueType::String, text)), ValueMatcher::Matches(regex)) => {
-                let (began, holds) = (thread_cpu_time(), regex.is_match(text));
-                let taken = i64::try_from((thread_cpu_time() - began).as_nanos()).unwrap_or(BURST);
-                spent.update(|spent| spent + (taken - FREE).max(0));
-                holds
+            (Some((ValueType::String, text)), ValueMatcher::Matches(matcher)) => {
+                let available = MAX_STEPS - spent.get();
+                let mut budget = WorkBudget::new(available + FREE_STEPS);
+                let holds = matcher.is_match(text, &mut budget);
+                spent.set(MAX_STEPS - budget.remaining_steps().min(available));
+                holds.ok()?
             }
             _ => false,
         };

@@ -127,8 +127,19 @@ fn series_and_halves_have_their_own_room_within_half_of_all() {
 }
 
 #[test]
-fn slow_expressions_run_out_of_time_and_a_resource_is_matched_once() {
-    // Use a different text each time. Otherwise the regex engine would reuse its cached states.
+fn one_slow_match_is_interrupted() {
+    let slow = json!([{ "exclude": { "match_type": "regex", "attributes": [{ "key": "span.x", "value": "[01]*1[01]{900}[^01]" }] } }]);
+    let mut world = World::new(&[
+        "processors=span-metrics-count",
+        &format!("spans.filter_policies={slow}"),
+    ]);
+    let spans = [20_000, 10].map(|length| recent_span("", json!({ "x": "1".repeat(length) })));
+    world.send(json!({}), spans);
+    assert_eq!(world.sum("calls_total"), 1.0);
+}
+
+#[test]
+fn slow_expressions_run_out_of_budget_and_a_resource_is_matched_once() {
     let text = |number: u64| {
         let hash = |at: u64| FixedState::default().hash_one((number, at));
         let bits: String = (0..31).map(|at| format!("{:064b}", hash(at))).collect();
