@@ -4,13 +4,12 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::named;
-use crate::re2::Re2Expression;
+use crate::re2::{CheckedExpression, Matcher, Re2Expression, SharedMatcher};
 
 /// Name of the override that contains the rules.
 pub const RULES_FIELD: &str = "ingestion.attribute_rules";
@@ -122,6 +121,12 @@ impl AttributeRule {
             ));
         }
 
+        if self.pattern.as_ref().map_or(0, String::len) > MAX_PATTERN_BYTES {
+            return Err(format!(
+                "`pattern` is longer than {MAX_PATTERN_BYTES} bytes"
+            ));
+        }
+
         let truncates = self.action == AttributeAction::Truncate;
         let mut keys = self.keys.iter().chain(&self.except_keys);
         let problem = if self.applies_to_whole_values() && self.keys.is_empty() {
@@ -142,25 +147,27 @@ impl AttributeRule {
         Err(problem.to_owned())
     }
 
-    fn compile_pattern(&self, pattern: &str) -> Result<Regex, String> {
-        if pattern.len() > MAX_PATTERN_BYTES {
-            return Err(format!(
-                "`pattern` is longer than {MAX_PATTERN_BYTES} bytes"
-            ));
-        }
-        let regex = Re2Expression::new(pattern)
-            .and_then(|expression| expression.compile_unanchored(MAX_COMPILED_PATTERN_BYTES))
+    fn check_pattern(&self) -> Result<(), String> {
+        let Some(pattern) = &self.pattern else {
+            return Ok(());
+        };
+        let checked = Re2Expression::new(pattern)
+            .and_then(|expression| CheckedExpression::new(&expression, MAX_COMPILED_PATTERN_BYTES))
             .map_err(|error| format!("`pattern` is invalid: {error}"))?;
 
-        if regex.is_match("") {
+        if checked.matches_empty_text() {
             return Err("`pattern` matches empty text; use `+` instead of `*`".to_owned());
         }
         match self.group {
-            Some(group) if group >= regex.captures_len() => {
+            Some(group) if group >= checked.group_count() => {
                 Err(format!("`pattern` has no capture group {group}"))
             }
-            _ => Ok(regex),
+            _ => Ok(()),
         }
+    }
+
+    fn prefix_error(&self, error: &str) -> String {
+        format!("rule `{:.64}`: {error}", self.name)
     }
 }
 
@@ -189,28 +196,23 @@ pub fn matches_key(pattern: &[u8], key: &[u8]) -> bool {
     rest.ends_with(last)
 }
 
-/// A valid rule with its compiled pattern.
+/// A rule of a list, with its pattern once that is compiled.
 #[derive(Debug, Clone, derive_more::Deref)]
 pub struct CompiledAttributeRule {
     #[deref]
     rule: AttributeRule,
-    regex: Option<Regex>,
+    matcher: OnceLock<Option<Arc<SharedMatcher>>>,
 }
 
 impl CompiledAttributeRule {
-    fn new(rule: &AttributeRule) -> Result<Self, String> {
-        rule.check_fields()?;
-        let pattern = rule.pattern.as_deref();
-        let regex = pattern.map(|pattern| rule.compile_pattern(pattern));
-        Ok(Self {
-            rule: rule.clone(),
-            regex: regex.transpose()?,
-        })
-    }
-
+    /// Returns the compiled pattern, or `None` if the rule has none or it does not compile. It is
+    /// compiled on first use, which must not be on an async thread.
     #[must_use]
-    pub fn regex(&self) -> Option<&Regex> {
-        self.regex.as_ref()
+    pub fn matcher(&self) -> Option<&Matcher> {
+        let pattern = self.pattern.as_deref()?;
+        let compile = || SharedMatcher::compile(pattern, MAX_COMPILED_PATTERN_BYTES).ok();
+        let shared: &SharedMatcher = self.matcher.get_or_init(compile).as_ref()?;
+        Some(shared)
     }
 }
 
@@ -228,11 +230,41 @@ pub struct AttributeRules {
 }
 
 impl AttributeRules {
-    /// Validates `rules` and compiles their patterns.
+    /// Validates `rules`. Checking a pattern can take tens of milliseconds.
     ///
     /// # Errors
     /// Fails if a rule is invalid, two rules have the same name, or the list is too long.
     pub fn new(rules: &[AttributeRule]) -> Result<Self, String> {
+        let rules = Self::with_unchecked_patterns(rules)?;
+        rules.check_patterns()?;
+        Ok(rules)
+    }
+
+    /// Parses a JSON array of rules, and validates all but their patterns. This is fast enough for
+    /// an async thread.
+    ///
+    /// # Errors
+    /// Fails like [`new`](Self::new), or if `text` is not such an array.
+    pub fn parse_with_unchecked_patterns(text: &str) -> Result<Self, String> {
+        if text.trim().is_empty() {
+            return Ok(Self::default());
+        }
+        let rules: Vec<AttributeRule> = serde_json::from_str(text)
+            .map_err(|error| format!("expected a JSON array of rules: {error}"))?;
+        Self::with_unchecked_patterns(&rules)
+    }
+
+    /// Parses rules that have been validated before, and compiles their patterns.
+    pub(crate) fn parse_and_compile(text: &str) -> Result<Self, String> {
+        let rules = Self::parse_with_unchecked_patterns(text)?;
+        if !rules.compile() {
+            // Only the check says which pattern is invalid, and why.
+            rules.check_patterns()?;
+        }
+        Ok(rules)
+    }
+
+    fn with_unchecked_patterns(rules: &[AttributeRule]) -> Result<Self, String> {
         if rules.len() > MAX_RULES {
             return Err(format!(
                 "{} rules are too many, at most {MAX_RULES} are allowed; one rule can have several keys",
@@ -246,8 +278,11 @@ impl AttributeRules {
             if compiled.iter().any(|earlier| earlier.name == *name) {
                 return Err(format!("two rules have the name `{name}`; rename one"));
             }
-            let rule = CompiledAttributeRule::new(rule);
-            compiled.push(rule.map_err(|error| format!("rule `{name:.64}`: {error}"))?);
+            rule.check_fields().map_err(|why| rule.prefix_error(&why))?;
+            compiled.push(CompiledAttributeRule {
+                rule: rule.clone(),
+                matcher: OnceLock::new(),
+            });
         }
 
         let rules = Self {
@@ -260,6 +295,31 @@ impl AttributeRules {
             ));
         }
         Ok(rules)
+    }
+
+    /// Validates the patterns, which can take tens of milliseconds for each.
+    fn check_patterns(&self) -> Result<(), String> {
+        let mut rules = self.rules.iter();
+        rules.try_for_each(|rule| rule.check_pattern().map_err(|why| rule.prefix_error(&why)))
+    }
+
+    /// Compiles the patterns for this list and its clones, unless that has been done. Returns
+    /// whether this version of Takt can apply the rules.
+    #[must_use]
+    pub fn compile(&self) -> bool {
+        let mut with_pattern = self.rules.iter().filter(|rule| rule.pattern.is_some());
+        !self.is_unsupported && with_pattern.all(|rule| rule.matcher().is_some())
+    }
+
+    /// Returns the text form, but with `<secret>` for each pattern. A pattern can contain the very
+    /// data that it removes.
+    #[must_use]
+    pub fn to_string_without_patterns(&self) -> String {
+        let mut rules = self.to_vec();
+        for pattern in rules.iter_mut().filter_map(|rule| rule.pattern.as_mut()) {
+            "<secret>".clone_into(pattern);
+        }
+        serde_json::to_string(&rules).expect("a rule has only strings and numbers")
     }
 
     /// Checks that each key with the prefix of a field, such as `span:`, names a field.
@@ -329,12 +389,9 @@ impl FromStr for AttributeRules {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if text.trim().is_empty() {
-            return Ok(Self::default());
-        }
-        let rules: Vec<AttributeRule> = serde_json::from_str(text)
-            .map_err(|error| format!("expected a JSON array of rules: {error}"))?;
-        Self::new(&rules)
+        let rules = Self::parse_with_unchecked_patterns(text)?;
+        rules.check_patterns()?;
+        Ok(rules)
     }
 }
 
@@ -382,6 +439,31 @@ mod tests {
             let error = text.parse::<AttributeRules>().unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn a_pattern_is_compiled_only_for_use_and_once_for_all_lists() {
+        let text = r#"[{"name":"one","action":"mask","pattern":"pin=[0-9]+"}]"#;
+        let [first, second] = [text; 2].map(|text| text.parse::<AttributeRules>().unwrap());
+        assert!(first.rules[0].matcher.get().is_none());
+
+        let [first, second] = [&first, &second].map(|list| list.rules[0].matcher().unwrap());
+        assert!(std::ptr::eq(first, second));
+    }
+
+    #[test]
+    fn an_unchecked_pattern_that_is_invalid_makes_the_rules_unusable() {
+        let text = r#"[{"name":"one","action":"mask","pattern":"(a"}]"#;
+        let rules = AttributeRules::parse_with_unchecked_patterns(text).unwrap();
+        assert!(!rules.compile());
+    }
+
+    #[test]
+    fn patterns_can_be_left_out_of_the_text() {
+        let text = r#"[{"name":"one","action":"mask","pattern":"Ada Byron"}]"#;
+        let rules: AttributeRules = text.parse().unwrap();
+        let expected = text.replace("Ada Byron", "<secret>");
+        assert_eq!(rules.to_string_without_patterns(), expected);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::attribute_rules::{self, AttributeRules};
+use crate::attribute_rules::{AttributeRules, HASH_SECRET_FIELD, RULES_FIELD};
 use crate::{ByteSize, RuleGroups, Secret, format_duration, parse_duration};
 
 pub use cost::{CostAttributeScope, CostAttributionLabel, CostAttributionLabels};
@@ -182,20 +182,58 @@ macro_rules! limits {
 
 impl OverridesPatch {
     /// Like [`set`](Self::set), for a value that the control plane has stored. It also accepts the
-    /// secret for hashes.
+    /// secret for hashes. It compiles the patterns of attribute rules, so it must not run on an
+    /// async thread.
     ///
     /// # Errors
     /// Fails if the name is unknown or the value is invalid. Invalid attribute rules are also marked
     /// as unsupported, because the inherited rules may not remove the same values.
     pub fn set_stored(&mut self, name: &str, value: &str) -> Result<(), LimitError> {
-        if name == attribute_rules::HASH_SECRET_FIELD {
-            self.hash_secret = Some(value.into());
-            return Ok(());
+        match name {
+            HASH_SECRET_FIELD => {
+                self.hash_secret = Some(value.into());
+                Ok(())
+            }
+            RULES_FIELD => self.set_stored_rules(AttributeRules::parse_and_compile(value)),
+            _ => self.set(name, value),
         }
-        let result = self.set(name, value);
-        if result.is_err() && name == attribute_rules::RULES_FIELD {
-            self.attribute_rules = Some(AttributeRules::unsupported());
+    }
+
+    /// Like [`set_stored`](Self::set_stored), but trusts the patterns of attribute rules and filter
+    /// policies. It is for callers that read settings without applying them to spans.
+    ///
+    /// # Errors
+    /// Fails like `set_stored`, except for an invalid pattern.
+    pub fn set_stored_without_compiling(
+        &mut self,
+        name: &str,
+        value: &str,
+    ) -> Result<(), LimitError> {
+        if name == RULES_FIELD {
+            return self.set_stored_rules(AttributeRules::parse_with_unchecked_patterns(value));
         }
+        match text_overrides::find(name) {
+            Some(field) if name.ends_with(".filter_policies") => {
+                self.recorded.insert(field.name, value.to_owned());
+                Ok(())
+            }
+            _ => self.set_stored(name, value),
+        }
+    }
+
+    fn set_stored_rules(
+        &mut self,
+        parsed: Result<AttributeRules, String>,
+    ) -> Result<(), LimitError> {
+        let name = RULES_FIELD;
+        let (rules, result) = match parsed {
+            Ok(rules) => (rules, Ok(())),
+            Err(reason) => (
+                AttributeRules::unsupported(),
+                Err(LimitError::Value { name, reason }),
+            ),
+        };
+        self.attribute_rules = Some(rules);
         result
     }
 }
@@ -432,6 +470,25 @@ impl Limits {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stored_patterns_are_compiled_only_for_callers_that_apply_them() {
+        let rules = r#"[{"name":"a","action":"mask","pattern":"a{1000}{1000}"}]"#;
+        let filters =
+            r#"[{"include":{"match_type":"regex","attributes":[{"key":"name","value":"("}]}}]"#;
+        let filters_name = "metrics_generator.processor.span_metrics.filter_policies";
+        let mut patch = OverridesPatch::default();
+        for (name, value) in [(RULES_FIELD, rules), (filters_name, filters)] {
+            assert!(patch.set_stored_without_compiling(name, value).is_ok());
+        }
+
+        let error = patch.set_stored(RULES_FIELD, rules).unwrap_err();
+        assert!(
+            error.to_string().contains("`pattern` is invalid"),
+            "{error}"
+        );
+        assert!(patch.attribute_rules.unwrap().is_unsupported());
+    }
 
     #[test]
     fn a_patch_changes_what_it_names_and_inherits_the_rest() {

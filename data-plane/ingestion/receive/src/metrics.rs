@@ -36,6 +36,11 @@ struct TransportLabel {
     transport: &'static str,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct TenantLabel {
+    tenant: String,
+}
+
 takt_kit::metrics! {
     #[derive(Debug, Default)]
     pub(crate) struct Metrics {
@@ -49,6 +54,9 @@ takt_kit::metrics! {
         connections: Family<TransportLabel, Gauge>,
         #[metric("takt_receive_refused_connections", "Connections closed immediately because the connection limit was reached")]
         refused_connections: Family<TransportLabel, Counter>,
+        #[metric("takt_receive_values_over_budget", "Values that were masked as a whole, because attribute rules needed too much work or memory to search them")]
+        values_over_budget: Family<TenantLabel, Counter>,
+        values_over_budget_by_tenant: PerTenantMetrics<Counter>,
         tenants: [PerTenantMetrics<SpanCounters>; Transport::ALL.len()],
     }
 }
@@ -80,6 +88,21 @@ impl Metrics {
                 rejected: self.refused_spans.get_or_create_owned(&source),
             }
         })
+    }
+
+    pub(crate) fn count_values_over_budget(&self, tenant: &TenantId, values: u64) {
+        if values == 0 {
+            return;
+        }
+        let create = |name: &str| {
+            let tenant = name.to_owned();
+            self.values_over_budget
+                .get_or_create_owned(&TenantLabel { tenant })
+        };
+        let counters = &self.values_over_budget_by_tenant;
+        counters
+            .get_or_create_for_tenant(tenant, create)
+            .inc_by(values);
     }
 
     pub(crate) fn count_rejected_request(&self, transport: Transport, reason: &'static str) {

@@ -15,6 +15,7 @@ use futures::future::OptionFuture;
 use http::HeaderMap;
 use http_body::Body;
 use prometheus_client::registry::Registry;
+use takt_attribute_rules::Rewriter;
 use takt_cells::{CELL_REFUSED, CellRouter, FROM_CELL};
 use takt_distributor::{Distributor, PushError, PushResponse, RejectedSpanCount};
 use takt_formats::{Format, ZipkinOptions};
@@ -28,7 +29,7 @@ use takt_policy::scope::Scope;
 use takt_trace::encode::{from_otlp_json, repair_json};
 use tokio::time::Instant;
 
-use crate::attribute_rules::{apply_rules, rewriter_for, without_quotes};
+use crate::attribute_rules::{RuleThreads, apply_rules, rewriter_for, without_quotes};
 use crate::encoding::Encoding;
 use crate::error::ReceiveError;
 use crate::forward::{FORWARDED, Forwarders};
@@ -76,6 +77,7 @@ struct Inner {
     metrics: Metrics,
     misdirections: RecentMisdirectedRequests,
     span_estimator: SpanEstimator,
+    rule_threads: RuleThreads,
 }
 
 /// The dependencies of a receiver.
@@ -166,6 +168,7 @@ impl Receiver {
         let reserve = if settings.multitenancy { most / 4 } else { 0 };
         let in_flight = FairBudget::new(most, reserve);
         Self(Arc::new(Inner {
+            rule_threads: RuleThreads::new(settings.multitenancy),
             metrics: Metrics::register(registry, in_flight.clone()),
             settings,
             deps,
@@ -378,6 +381,24 @@ impl Receiver {
         decode_to_otlp(arrived, limit, options, !has_rules).await
     }
 
+    /// Applies attribute rules when one of the sender's threads is free. Returns the new request and its memory.
+    async fn rewrite(
+        &self,
+        sender: &TenantBudgetHandle,
+        rewriter: Rewriter,
+        protected: Vec<EnforcedAttribute>,
+        request: Bytes,
+        held: FairReservation,
+    ) -> Result<(Bytes, FairReservation), ReceiveError> {
+        let (tenant, limit) = (sender.tenant(), self.settings().max_decompressed_bytes);
+        let permit = self.0.rule_threads.acquire(sender).await;
+        let after = apply_rules(rewriter, protected, request, held, limit, permit).await?;
+
+        self.metrics()
+            .count_values_over_budget(tenant, after.values_over_budget);
+        Ok((after.request, after.reservation))
+    }
+
     async fn convert_and_push(
         &self,
         mut arrived: RawRequest,
@@ -392,6 +413,7 @@ impl Receiver {
         let mut admitted = std::mem::take(&mut arrived.sender.admitted);
         let stamps = std::mem::take(&mut admitted.stamps);
         let rewriter = rewriter_for(&self.0.deps.distributor, &tenant)?;
+        let account = Arc::clone(&arrived.sender.account);
         let protected = match rewriter {
             Some(_) => stamps[..arrived.sender.token_stamps].to_vec(),
             None => Vec::new(),
@@ -403,7 +425,10 @@ impl Receiver {
             enforce_resource_attributes(unpacked, stamps, max_bytes).await?;
         // The rules run last, because the sender's headers can become attributes too.
         let (request, _held) = match rewriter {
-            Some(rewriter) => apply_rules(rewriter, protected, request, held, max_bytes).await?,
+            Some(rewriter) => {
+                self.rewrite(&account, rewriter, protected, request, held)
+                    .await?
+            }
             None => (request, held),
         };
         let bytes = request.len() as u64;

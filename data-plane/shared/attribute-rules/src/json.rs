@@ -151,7 +151,7 @@ fn enclosing_number(text: &[u8], range: Range<usize>) -> Option<Range<usize>> {
 
     let bytes = text[start..].iter().take(MAX_NUMBER_BYTES);
     let end = start + bytes.take_while(is_part).count();
-    (end >= range.end).then_some(start..end)
+    (end > start && end >= range.end).then_some(start..end)
 }
 
 /// Removes the backslashes before a quote that belong to the string's content. A quote has 0, 1, 3

@@ -5,6 +5,9 @@
 
 use std::ops::Range;
 
+use crate::budget::Budget;
+use crate::json::BareNumber;
+
 /// A quote in the most deeply nested JSON text that is recognised. Outer levels use its suffixes.
 const QUOTE: &[u8] = br#"\\\\\\\""#;
 
@@ -16,18 +19,30 @@ pub(crate) struct Token {
     pub(crate) quote: Option<&'static [u8]>,
 }
 
-/// Returns the tokens of `text` in order, or `None` if it is not a JSON object or array.
-pub(crate) fn tokens(text: &[u8]) -> Option<Vec<Token>> {
-    tokens_at_level(text, 0)
+impl Token {
+    /// Returns the token with its quote, unless it is the content of a string.
+    pub(crate) fn bare_literal(&self) -> Option<BareNumber<'static>> {
+        Some(BareNumber {
+            range: self.range.clone(),
+            quote: self.quote?,
+        })
+    }
 }
 
-fn tokens_at_level(text: &[u8], level: u32) -> Option<Vec<Token>> {
+/// Returns the tokens of `text` in order, or `None` if it is not a JSON object or array, or if
+/// `budget` runs out.
+pub(crate) fn tokens(text: &[u8], budget: &Budget<'_>) -> Option<Vec<Token>> {
+    tokens_at_level(text, 0, budget)
+}
+
+fn tokens_at_level(text: &[u8], level: u32, budget: &Budget<'_>) -> Option<Vec<Token>> {
     let quote = &QUOTE[QUOTE.len().checked_sub(1 << level)?..];
     if !matches!(text.trim_ascii(), [b'{' | b'[', .., b'}' | b']']) {
         return None;
     }
 
     let mut tokens = Vec::new();
+    let mut add = |token| budget.push(&mut tokens, token).then_some(());
     let mut at = 0;
     while let Some(byte) = text.get(at) {
         if is_separator(*byte) {
@@ -35,12 +50,12 @@ fn tokens_at_level(text: &[u8], level: u32) -> Option<Vec<Token>> {
         } else if *byte == b'"' {
             let content = at + 1..closing_quote(text, at + 1)?;
             at = content.end + 1;
-            match nested_tokens(text, content.clone(), level + 1) {
-                Some(nested) => tokens.extend(nested),
-                None => tokens.push(Token {
+            match nested_tokens(text, content.clone(), level + 1, budget) {
+                Some(nested) => nested.into_iter().try_for_each(&mut add)?,
+                None => add(Token {
                     range: content,
                     quote: None,
-                }),
+                })?,
             }
         } else {
             let length = text[at..].iter().position(|byte| is_separator(*byte))?;
@@ -49,10 +64,10 @@ fn tokens_at_level(text: &[u8], level: u32) -> Option<Vec<Token>> {
                 return None;
             }
             at = range.end;
-            tokens.push(Token {
+            add(Token {
                 range,
                 quote: Some(quote),
-            });
+            })?;
         }
     }
     Some(tokens)
@@ -83,13 +98,22 @@ fn closing_quote(text: &[u8], mut at: usize) -> Option<usize> {
 }
 
 /// Returns the tokens of the JSON text in the string `content`, if that is what the string has.
-fn nested_tokens(text: &[u8], content: Range<usize>, level: u32) -> Option<Vec<Token>> {
+fn nested_tokens(
+    text: &[u8],
+    content: Range<usize>,
+    level: u32,
+    budget: &Budget<'_>,
+) -> Option<Vec<Token>> {
     if !matches!(text[content.clone()].trim_ascii(), [b'{' | b'[', ..]) {
         return None;
     }
 
-    let mut unescaped = Vec::new();
-    let mut offsets = Vec::new();
+    if !budget.allocate(content.len() * (1 + size_of::<usize>())) {
+        return None;
+    }
+
+    let mut unescaped = Vec::with_capacity(content.len());
+    let mut offsets = Vec::with_capacity(content.len() + 1);
     let mut at = content.start;
     while at < content.end {
         let (length, byte) = first_byte(&text[at..content.end])?;
@@ -99,7 +123,7 @@ fn nested_tokens(text: &[u8], content: Range<usize>, level: u32) -> Option<Vec<T
     }
     offsets.push(content.end);
 
-    let mut tokens = tokens_at_level(&unescaped, level)?;
+    let mut tokens = tokens_at_level(&unescaped, level, budget)?;
     for token in &mut tokens {
         token.range = offsets[token.range.start]..offsets[token.range.end];
     }

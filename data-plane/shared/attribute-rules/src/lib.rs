@@ -3,8 +3,11 @@
 //! [`Rewriter::rewrite_request`] walks the protobuf fields of a request (`request`), and decides by
 //! key which rules apply to each value (`selection`). `text` then finds and replaces the matches in
 //! one value. Most values stop at the `prefilter`. The others are unescaped (`unescape`) and
-//! searched (`detect`, `pattern`). [`Rewriter::rewrite_stored`] sends stored spans the same way.
+//! searched (`detect`, `pattern`) within their `budget`. [`Rewriter::rewrite_stored`] sends stored
+//! spans the same way.
 
+mod base64;
+mod budget;
 mod detect;
 mod hash;
 mod json;
@@ -22,6 +25,7 @@ mod unescape;
 use takt_model::attribute_rules::AttributeRules;
 use takt_model::{Secret, TenantId};
 
+pub use crate::budget::ReserveMemory;
 use crate::hash::TenantHasher;
 pub use crate::query::{MASKED_VALUE, ValueSubject, unescape_query_value};
 use crate::request::RequestWriter;
@@ -40,10 +44,19 @@ pub enum UnusableRules {
     NoHashSecret,
 }
 
-/// The replacements would make the result longer than the caller allows.
+/// The result would be longer, or would need more memory, than the caller allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the replacements of attribute rules exceed the size limit")]
 pub struct ResultTooLarge;
+
+/// A request after the rules.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RewrittenRequest {
+    /// `None` if nothing changes.
+    pub request: Option<Vec<u8>>,
+    /// The number of values that were masked as a whole, because they exceeded their budget.
+    pub values_over_budget: u64,
+}
 
 /// A value that the rules change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +79,9 @@ pub struct Rewriter {
 impl Rewriter {
     /// Creates a rewriter. The key for hashes is derived from `hash_secret` and `tenant`.
     ///
+    /// It compiles the patterns if necessary, which is too slow for an async thread. Those of a
+    /// tenant's stored overrides are already compiled.
+    ///
     /// # Errors
     /// Fails if the rules come from a newer version, or need a secret and there is none.
     pub fn new(
@@ -73,7 +89,7 @@ impl Rewriter {
         hash_secret: Option<&Secret>,
         tenant: &TenantId,
     ) -> Result<Self, UnusableRules> {
-        if rules.is_unsupported() {
+        if !rules.compile() {
             return Err(UnusableRules::Unsupported);
         }
         let hasher = match (rules.needs_hash_secret(), hash_secret) {
@@ -100,7 +116,22 @@ impl Rewriter {
         request: &[u8],
         max_bytes: usize,
     ) -> Result<Option<Vec<u8>>, ResultTooLarge> {
-        RequestWriter::new(self, max_bytes, None).rewrite(request)
+        let rewritten = self.rewrite_request_within(request, max_bytes, &|_| true)?;
+        Ok(rewritten.request)
+    }
+
+    /// Like [`rewrite_request`](Self::rewrite_request), but calls `reserve` with the memory that it
+    /// needs besides `request`.
+    ///
+    /// # Errors
+    /// Also fails if `reserve` returns false. The result never depends on the available memory.
+    pub fn rewrite_request_within(
+        &self,
+        request: &[u8],
+        max_bytes: usize,
+        reserve: ReserveMemory<'_>,
+    ) -> Result<RewrittenRequest, ResultTooLarge> {
+        RequestWriter::new(self, max_bytes, reserve, None).rewrite(request)
     }
 
     /// Returns the values that [`rewrite_request`](Self::rewrite_request) would change.
@@ -113,7 +144,7 @@ impl Rewriter {
         max_bytes: usize,
     ) -> Result<Vec<Change>, ResultTooLarge> {
         let mut changes = Vec::new();
-        RequestWriter::new(self, max_bytes, Some(&mut changes)).rewrite(request)?;
+        RequestWriter::new(self, max_bytes, &|_| true, Some(&mut changes)).rewrite(request)?;
         Ok(changes)
     }
 }

@@ -10,6 +10,7 @@ use takt_model::attribute_rules::SensitiveValue;
 type Pattern = &'static [&'static [u8]];
 
 const DIGIT: &[u8] = b"0123456789";
+const ALPHANUMERIC: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 const HEX: &[u8] = b"0123456789abcdef";
 /// Digits, and the bytes of every separator in a card number.
 const CARD: &[u8] = b"0123456789 \t-+._\xc2\xa0\xe2\x80\x87\x89\x90\x91\x92\x93\x94\xaf";
@@ -30,12 +31,15 @@ const ESCAPE_PATTERNS: &[Pattern] = &[
     &[b"&", b"n", b"b", b"s"],
     &[b"\xef", b"\xbc\xbd"],
 ];
+/// Base64 of ASCII text rarely has other digits than these.
+const BASE64_PATTERNS: &[Pattern] = &[&[ALPHANUMERIC; 12]];
 
 const AUTOMATON: Automaton = Automaton::new([
     EMAIL_PATTERNS,
     BEARER_PATTERNS,
     CARD_PATTERNS,
     ESCAPE_PATTERNS,
+    BASE64_PATTERNS,
 ]);
 static ACCEPTING_POSITIONS: [u64; 256] = AUTOMATON.accepting_positions;
 
@@ -44,16 +48,16 @@ struct Automaton {
     accepting_positions: [u64; 256],
     first_positions: u64,
     /// For each group of patterns, their last positions.
-    last_positions: [u64; 4],
+    last_positions: [u64; 5],
     next_position: u32,
 }
 
 impl Automaton {
-    const fn new(groups: [&[Pattern]; 4]) -> Self {
+    const fn new(groups: [&[Pattern]; 5]) -> Self {
         let mut automaton = Self {
             accepting_positions: [0; 256],
             first_positions: 0,
-            last_positions: [0; 4],
+            last_positions: [0; 5],
             next_position: 0,
         };
         let mut group = 0;
@@ -104,17 +108,23 @@ impl Hints {
             state = advanced & ACCEPTING_POSITIONS[usize::from(*byte)];
             reached |= state;
         }
-        let [email, bearer, card, escape] = AUTOMATON.last_positions;
-        Self(reached & (email | bearer | card | escape))
+        Self(reached)
     }
 
-    pub(crate) fn is_empty(self) -> bool {
-        self.0 == 0
+    /// Whether the text can contain a sensitive value, with or without escapes.
+    pub(crate) fn suggests_any(self) -> bool {
+        let [email, bearer, card, escape, _] = AUTOMATON.last_positions;
+        self.0 & (email | bearer | card | escape) != 0
+    }
+
+    pub(crate) fn suggests_base64(self) -> bool {
+        let [.., base64] = AUTOMATON.last_positions;
+        self.0 & base64 != 0
     }
 
     /// Whether the text can contain a value of this kind without unescaping.
     pub(crate) fn suggests(self, kind: SensitiveValue) -> bool {
-        let [email, bearer, card, _] = AUTOMATON.last_positions;
+        let [email, bearer, card, ..] = AUTOMATON.last_positions;
         let positions = match kind {
             SensitiveValue::Email => email,
             SensitiveValue::Bearer => bearer,

@@ -9,7 +9,9 @@ use crate::unescape::Unescaped;
 /// The replacement for a whole value in a query.
 pub const MASKED_VALUE: &str = "[masked]";
 
-const MAX_RESULT_BYTES: usize = 1 << 20;
+/// The work for each byte of a value, for all patterns together. It is less than for a span, because
+/// a read that is dropped masks its entry on an async thread.
+const STEPS_PER_BYTE: usize = 128;
 
 /// The part of a span with which a query compares a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +29,7 @@ pub enum ValueSubject<'a> {
 /// Returns `value` as rules search it, without percent-encoding and other escapes.
 #[must_use]
 pub fn unescape_query_value(value: &str) -> String {
-    String::from_utf8_lossy(&Unescaped::new(value.as_bytes()).text).into_owned()
+    String::from_utf8_lossy(&Unescaped::new(value.as_bytes(), |_| true).text).into_owned()
 }
 
 impl Rewriter {
@@ -46,7 +48,8 @@ impl Rewriter {
             ValueSubject::Attribute(key) => key,
             ValueSubject::Field(_) | ValueSubject::AnyAttribute | ValueSubject::Text => "",
         };
-        match self.rewrite_text(active, key.as_bytes(), value.as_bytes(), MAX_RESULT_BYTES) {
+        let (key, value) = (key.as_bytes(), value.as_bytes());
+        match self.rewrite_text(active, key, value, STEPS_PER_BYTE, &|_| true) {
             Ok(None) => None,
             Ok(Some(rewritten)) if !rewritten.is_dropped => {
                 Some(String::from_utf8_lossy(&rewritten.text).into_owned())

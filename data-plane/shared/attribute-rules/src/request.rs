@@ -16,8 +16,13 @@ use takt_trace::wire::{
 
 use self::keys::SiblingKeys;
 use self::layout::{FieldKind, Layout};
-use crate::selection::Selection;
-use crate::{Change, ResultTooLarge, Rewriter};
+use crate::budget::{ReserveMemory, STEPS_PER_BYTE};
+use crate::selection::{RuleSet, Selection};
+use crate::text::RewrittenText;
+use crate::{Change, ResultTooLarge, Rewriter, RewrittenRequest};
+
+/// Maximum length of a key in a preview, which repeats it for each element of an array.
+const MAX_PREVIEW_KEY_BYTES: usize = 1024;
 
 /// The effect of the rules on the content of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +47,13 @@ pub(crate) struct RequestWriter<'a> {
     rewriter: &'a Rewriter,
     out: Vec<u8>,
     max_bytes: usize,
+    reserve: ReserveMemory<'a>,
+    /// The length of the request. Unchanged parts of it are copied before the output is measured,
+    /// so at least this much is reserved for the output.
+    request_bytes: usize,
+    /// The memory for the keys of the messages that are being rewritten.
+    key_bytes: usize,
+    values_over_budget: u64,
     /// Set for a preview.
     changes: Option<&'a mut Vec<Change>>,
 }
@@ -50,17 +62,25 @@ impl<'a> RequestWriter<'a> {
     pub(crate) fn new(
         rewriter: &'a Rewriter,
         max_bytes: usize,
+        reserve: ReserveMemory<'a>,
         changes: Option<&'a mut Vec<Change>>,
     ) -> Self {
         Self {
             rewriter,
             out: Vec::new(),
             max_bytes,
+            reserve,
+            request_bytes: 0,
+            key_bytes: 0,
+            values_over_budget: 0,
             changes,
         }
     }
 
-    pub(crate) fn rewrite(mut self, request: &[u8]) -> Result<Option<Vec<u8>>, ResultTooLarge> {
+    pub(crate) fn rewrite(mut self, request: &[u8]) -> Result<RewrittenRequest, ResultTooLarge> {
+        self.request_bytes = request.len();
+        self.check_size()?;
+
         let root = Enclosing {
             selection: self.rewriter.rules.root(),
             key: &[],
@@ -68,10 +88,26 @@ impl<'a> RequestWriter<'a> {
         };
         let outcome = self.message(request, &layout::REQUEST, &root)?;
         self.check_size()?;
-        Ok((outcome == Outcome::Rewritten).then_some(self.out))
+        Ok(RewrittenRequest {
+            request: (outcome == Outcome::Rewritten).then_some(self.out),
+            values_over_budget: self.values_over_budget,
+        })
     }
 
+    #[inline]
     fn message(
+        &mut self,
+        message: &[u8],
+        layout: &Layout,
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let outer_key_bytes = self.key_bytes;
+        let outcome = self.fields(message, layout, enclosing);
+        self.key_bytes = outer_key_bytes;
+        outcome
+    }
+
+    fn fields(
         &mut self,
         message: &[u8],
         layout: &Layout,
@@ -167,7 +203,7 @@ impl<'a> RequestWriter<'a> {
 
         let new_text = match rewriter.rules.whole_value_action(active) {
             Some(action) => rewriter.whole_value_replacement(action, text).into(),
-            None => match rewriter.rewrite_text(active, &[], text, self.max_bytes)? {
+            None => match self.rewrite_text(active, &[], text)? {
                 Some(rewritten) => rewritten.text,
                 None => return Ok(Outcome::Unchanged),
             },
@@ -175,6 +211,25 @@ impl<'a> RequestWriter<'a> {
         self.record(name.as_bytes(), text, Some(&new_text));
         self.out.extend_from_slice(&new_text);
         Ok(Outcome::Rewritten)
+    }
+
+    /// Applies the `active` rules to a text of the attribute `key`, within the text's budget.
+    #[inline]
+    fn rewrite_text<'t>(
+        &mut self,
+        active: RuleSet,
+        key: &[u8],
+        text: &'t [u8],
+    ) -> Result<Option<RewrittenText<'t>>, ResultTooLarge> {
+        let patterns = (active & self.rewriter.rules.with_pattern).count_ones() as usize;
+        let reserve = |bytes| (self.reserve)(self.used_bytes() + bytes);
+        let rewriter = self.rewriter;
+        let rewritten =
+            rewriter.rewrite_text(active, key, text, patterns * STEPS_PER_BYTE, &reserve)?;
+        if rewritten.as_ref().is_some_and(|it| it.is_over_budget) {
+            self.values_over_budget += 1;
+        }
+        Ok(rewritten)
     }
 
     /// Turns the output from `content_start` on into the field `number`, and inserts the encoded
@@ -215,15 +270,19 @@ impl<'a> RequestWriter<'a> {
         {
             let to_string = |text| String::from_utf8_lossy(text).into_owned();
             changes.push(Change {
-                key: to_string(key),
+                key: to_string(&key[..key.len().min(MAX_PREVIEW_KEY_BYTES)]),
                 before: to_string(before),
                 after: after.map(to_string),
             });
         }
     }
 
+    fn used_bytes(&self) -> usize {
+        self.out.len().max(self.request_bytes) + self.key_bytes
+    }
+
     fn check_size(&self) -> Result<(), ResultTooLarge> {
-        match self.out.len() > self.max_bytes {
+        match self.out.len() > self.max_bytes || !(self.reserve)(self.used_bytes()) {
             true => Err(ResultTooLarge),
             false => Ok(()),
         }

@@ -4,32 +4,39 @@
 //! matches are replaced together, and leave nothing between them.
 
 use std::borrow::Cow;
-use std::cell::LazyCell;
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::ops::Range;
 
 use takt_model::attribute_rules::{AttributeAction, CompiledAttributeRule, SensitiveValue};
 
-use crate::detect::{bearer, card, email};
-use crate::json::{BareNumber, JsonCursor};
+use crate::budget::{Budget, ReserveMemory, Stop};
+use crate::detect::{can_have_sensitive_value, find_sensitive_values};
+use crate::json::JsonCursor;
 use crate::json_tokens::{self, Token};
 use crate::prefilter::Hints;
 use crate::selection::RuleSet;
 use crate::unescape::Unescaped;
 use crate::{ResultTooLarge, Rewriter, pattern, placeholder};
 
-/// A text has at most one match for this many bytes of the size limit. This limits the memory of the
-/// list of matches.
-const LIMIT_BYTES_PER_MATCH: usize = 8;
-
 /// A text that the rules have changed.
 pub(crate) struct RewrittenText<'a> {
     pub(crate) text: Cow<'a, [u8]>,
     /// Whether a rule asks to drop the attribute that contains the text.
     pub(crate) is_dropped: bool,
+    /// Whether the text is masked as a whole, because the search exceeded its budget.
+    pub(crate) is_over_budget: bool,
 }
 
-impl RewrittenText<'_> {
+impl<'a> RewrittenText<'a> {
+    fn new(text: impl Into<Cow<'a, [u8]>>) -> Self {
+        Self {
+            text: text.into(),
+            is_dropped: false,
+            is_over_budget: false,
+        }
+    }
+
     pub(crate) fn unless_dropped(&self) -> Option<&[u8]> {
         (!self.is_dropped).then_some(&self.text)
     }
@@ -40,26 +47,41 @@ struct Match<'a> {
     range: Range<usize>,
     rule: &'a CompiledAttributeRule,
     /// Set if a pattern has matched in a number, `true`, `false` or `null` of JSON text.
-    literal: Option<BareNumber<'static>>,
+    literal: Option<&'a Token>,
 }
+
+/// The tokens of a text if it is JSON, which are needed only if a pattern matches.
+type JsonTokens = OnceCell<Option<Vec<Token>>>;
 
 impl Rewriter {
     /// Applies the `active` rules to the matches in `text`, and then truncates it. `key` is the key
     /// of the attribute that contains `text`. Returns `None` if `text` is unchanged.
+    ///
+    /// The patterns may take `steps_per_byte` together. Fails only if `reserve` denies memory.
     #[inline]
     pub(crate) fn rewrite_text<'a>(
         &self,
         active: RuleSet,
         key: &[u8],
         text: &'a [u8],
-        max_bytes: usize,
+        steps_per_byte: usize,
+        reserve: ReserveMemory<'_>,
     ) -> Result<Option<RewrittenText<'a>>, ResultTooLarge> {
         let searching = active & !self.rules.whole_value;
         let can_match = searching & self.rules.with_pattern != 0
-            || (searching != 0 && (!Hints::find(text).is_empty() || bearer::is_token_key(key)));
-        let replaced = match can_match {
-            true => self.replace_matches(searching, key, text, max_bytes)?,
-            false => None,
+            || (searching != 0 && can_have_sensitive_value(key, text));
+        let replaced = can_match.then(|| {
+            let budget = Budget::new(text, steps_per_byte, reserve);
+            self.replace_matches(searching, key, text, &budget)
+        });
+        let replaced = match replaced {
+            None => None,
+            Some(Ok(replaced)) => replaced,
+            Some(Err(Stop::OverBudget)) => Some(RewrittenText {
+                is_over_budget: true,
+                ..RewrittenText::new(placeholder::mask(None))
+            }),
+            Some(Err(Stop::NoMemory)) => return Err(ResultTooLarge),
         };
 
         let Some(max_value_bytes) = self.rules.max_value_bytes(active) else {
@@ -71,10 +93,8 @@ impl Rewriter {
                 replaced.text.to_mut().truncate(length);
                 Some(replaced)
             }
-            None => (text.len() > max_value_bytes).then(|| RewrittenText {
-                text: Cow::Borrowed(&text[..truncated_len(text, max_value_bytes)]),
-                is_dropped: false,
-            }),
+            None => (text.len() > max_value_bytes)
+                .then(|| RewrittenText::new(&text[..truncated_len(text, max_value_bytes)])),
         })
     }
 
@@ -105,14 +125,17 @@ impl Rewriter {
         searching: RuleSet,
         key: &[u8],
         text: &[u8],
-        max_bytes: usize,
-    ) -> Result<Option<RewrittenText<'static>>, ResultTooLarge> {
-        let source = Unescaped::new(text);
-        let matches = self.find_matches(searching, key, &source, max_bytes)?;
+        budget: &Budget<'_>,
+    ) -> Result<Option<RewrittenText<'static>>, Stop> {
+        let source = Unescaped::new(text, |bytes| budget.allocate(bytes));
+        let json_tokens = JsonTokens::new();
+        let matches = self.find_matches(searching, key, &source, &json_tokens, budget)?;
         if matches.is_empty() {
             return Ok(None);
         }
 
+        budget.allocate(text.len());
+        budget.check()?;
         let mut out = Vec::with_capacity(text.len());
         let mut json = JsonCursor::new(&source);
         let mut copied = 0;
@@ -132,7 +155,7 @@ impl Rewriter {
                 AttributeAction::Drop | AttributeAction::Truncate
             );
             let number = literal
-                .clone()
+                .and_then(Token::bare_literal)
                 .or_else(|| json.bare_number_at(range.clone()));
             let (replaced, quote) = match number.filter(|it| it.range.start >= copied) {
                 Some(number) if !is_removal => (number.range, number.quote),
@@ -145,45 +168,48 @@ impl Rewriter {
             };
             let value = &source.text[source.covering_range(range.clone())];
             out.extend_from_slice(&text[copied..replaced.start]);
+            let replacement_start = out.len();
             out.extend_from_slice(quote);
             self.write_replacement(rule.action, rule.detect, value, &mut out);
             out.extend_from_slice(quote);
             copied = replaced.end;
 
-            if out.len() > max_bytes {
-                return Err(ResultTooLarge);
-            }
+            budget.allocate(out.len() - replacement_start);
+            budget.check()?;
         }
         out.extend_from_slice(&text[copied..]);
 
         let mut actions = matches.iter().map(|found| found.rule.action);
         Ok(Some(RewrittenText {
-            text: Cow::Owned(out),
             is_dropped: actions.any(|action| action == AttributeAction::Drop),
+            ..RewrittenText::new(out)
         }))
     }
 
     /// Returns the matches of all `searching` rules, by start and then longest first.
-    fn find_matches(
-        &self,
+    fn find_matches<'a>(
+        &'a self,
         searching: RuleSet,
         key: &[u8],
         source: &Unescaped<'_>,
-        max_bytes: usize,
-    ) -> Result<Vec<Match<'_>>, ResultTooLarge> {
+        json_tokens: &'a JsonTokens,
+        budget: &Budget<'_>,
+    ) -> Result<Vec<Match<'a>>, Stop> {
+        if searching & self.rules.with_pattern != 0 {
+            budget.allocate(pattern::working_bytes(source));
+        }
+
         let hints = Hints::find(&source.text);
-        let max_matches = max_bytes / LIMIT_BYTES_PER_MATCH;
         let mut matches = Vec::new();
-        let json_tokens = LazyCell::new(|| json_tokens::tokens(source.original));
         for rule in self.rules.iter(searching) {
+            budget.check()?;
             let mut add = |range, literal| {
-                if matches.len() <= max_matches {
-                    matches.push(Match {
-                        range,
-                        rule,
-                        literal,
-                    });
-                }
+                let found = Match {
+                    range,
+                    rule,
+                    literal,
+                };
+                budget.push(&mut matches, found);
             };
             let mut found = |range| {
                 let range = affected_range(rule, source, range);
@@ -193,18 +219,17 @@ impl Rewriter {
                 if rule.detect.is_some() {
                     add(range, None);
                 } else if !placeholder::is_part_of_one(source.original, &range) {
-                    let tokens = json_tokens.as_deref();
+                    let tokenize = || json_tokens::tokens(source.original, budget);
+                    let tokens = json_tokens.get_or_init(tokenize).as_deref();
                     split_pattern_match(rule.action, source.original, tokens, range, &mut add);
                 }
             };
             match rule.detect {
-                Some(kind) => find_sensitive_values(kind, key, source, hints, &mut found),
-                None => pattern::find(rule, source, &mut found),
+                Some(kind) => find_sensitive_values(kind, key, source, hints, budget, &mut found),
+                None => pattern::find(rule, source, budget, &mut found),
             }
         }
-        if matches.len() > max_matches {
-            return Err(ResultTooLarge);
-        }
+        budget.check()?;
 
         // Of two equal matches, the mask wins, because it reveals less than a hash.
         matches.sort_by_key(|Match { range, rule, .. }| {
@@ -217,18 +242,23 @@ impl Rewriter {
 
 /// Calls `add` with the parts of a pattern's match that can be replaced. They leave out the syntax of
 /// JSON text, which has `json_tokens`, and the placeholders that would be hashed again.
-fn split_pattern_match(
+fn split_pattern_match<'a>(
     action: AttributeAction,
     text: &[u8],
-    json_tokens: Option<&[Token]>,
+    json_tokens: Option<&'a [Token]>,
     range: Range<usize>,
-    add: &mut impl FnMut(Range<usize>, Option<BareNumber<'static>>),
+    add: &mut impl FnMut(Range<usize>, Option<&'a Token>),
 ) {
-    let whole_text = [Token {
-        range: 0..text.len(),
-        quote: None,
-    }];
-    let tokens = json_tokens.unwrap_or(&whole_text);
+    let mut add_part = |part, literal| match action {
+        AttributeAction::Hash => {
+            placeholder::for_each_part_outside(text, part, |part| add(part, literal));
+        }
+        _ => add(part, literal),
+    };
+    let Some(tokens) = json_tokens else {
+        return add_part(range, None);
+    };
+
     let first = tokens.partition_point(|token| token.range.end <= range.start);
     let tokens = tokens[first..]
         .iter()
@@ -237,49 +267,13 @@ fn split_pattern_match(
     let mut has_parts = false;
     for token in tokens.filter(|token| !token.range.is_empty()) {
         let part = range.start.max(token.range.start)..range.end.min(token.range.end);
-        let literal = token.quote.map(|quote| BareNumber {
-            range: token.range.clone(),
-            quote,
-        });
-        match action {
-            AttributeAction::Hash => {
-                placeholder::for_each_part_outside(text, part, |part| add(part, literal.clone()));
-            }
-            _ => add(part, literal),
-        }
+        add_part(part, token.quote.map(|_| token));
         has_parts = true;
     }
 
     // A match in the syntax alone still drops its attribute.
     if !has_parts && action == AttributeAction::Drop {
         add(range.start..range.start, None);
-    }
-}
-
-/// Calls `found` with the range in the original text of each value of this `kind`.
-fn find_sensitive_values(
-    kind: SensitiveValue,
-    key: &[u8],
-    source: &Unescaped<'_>,
-    hints: Hints,
-    found: &mut impl FnMut(Range<usize>),
-) {
-    // In SQL's `LIKE '%4111…'`, the first two digits only look like an escape.
-    if kind == SensitiveValue::Card && source.has_escapes() {
-        let follows_percent = |range: &Range<usize>| source.original[..range.start].ends_with(b"%");
-        card::find(source.original)
-            .filter(follows_percent)
-            .for_each(&mut *found);
-    }
-
-    let found = |range| found(source.original_range(range));
-    match kind {
-        SensitiveValue::Email if hints.suggests(kind) => email::find(source).for_each(found),
-        SensitiveValue::Card if hints.suggests(kind) => card::find(&source.text).for_each(found),
-        SensitiveValue::Bearer if hints.suggests(kind) || bearer::is_token_key(key) => {
-            bearer::find(source, key).for_each(found);
-        }
-        _ => {}
     }
 }
 

@@ -9,6 +9,9 @@ use std::ops::Range;
 /// Maximum number of nested encodings, such as a URL in a URL in JSON.
 const MAX_ROUNDS: usize = 4;
 
+/// The memory for each byte of the original: its offset, and the texts of two rounds.
+const MEMORY_PER_BYTE: usize = size_of::<u32>() + 2;
+
 const HTML_ENTITIES: [(&[u8], char); 4] = [
     (b"&nbsp;", '\u{a0}'),
     (b"&quot;", '"'),
@@ -26,12 +29,19 @@ pub(crate) struct Unescaped<'a> {
 }
 
 impl<'a> Unescaped<'a> {
-    pub(crate) fn new(original: &'a [u8]) -> Self {
+    /// Removes the escapes of `original`, unless `may_allocate` denies the memory for that.
+    pub(crate) fn new(original: &'a [u8], may_allocate: impl FnOnce(usize) -> bool) -> Self {
         let mut unescaped = Self {
             original,
             text: Cow::Borrowed(original),
             offsets: Vec::new(),
         };
+        if next_escape(original, 0).is_none() || !may_allocate(MEMORY_PER_BYTE * original.len()) {
+            return unescaped;
+        }
+
+        let end = u32::try_from(original.len()).expect("a request is smaller than 4 GiB");
+        unescaped.offsets = (0..=end).collect();
         for _ in 0..MAX_ROUNDS {
             if !unescaped.remove_one_layer() {
                 break;
@@ -72,11 +82,6 @@ impl<'a> Unescaped<'a> {
         let mut escape = next_escape(&self.text, 0);
         if escape.is_none() {
             return false;
-        }
-
-        if !self.has_escapes() {
-            let end = u32::try_from(self.text.len()).expect("a request is smaller than 4 GiB");
-            self.offsets = (0..=end).collect();
         }
 
         // No character is longer than its escape, so the offsets can move down in place.

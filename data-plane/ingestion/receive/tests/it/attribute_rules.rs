@@ -51,6 +51,38 @@ async fn a_request_can_grow_up_to_the_size_limit() {
 }
 
 #[tokio::test]
+async fn a_value_over_its_budget_is_masked_as_a_whole_and_counted() {
+    let world = World::start().await;
+    let rules = r#"[{"name":"a","action":"mask","pattern":"[01]*1[01]{900}[^01]"}]"#;
+    set_stored_rules(&world, rules);
+
+    let request = world.post(request_named(&"1".repeat(2000)));
+    assert_eq!(request.send().await.unwrap().status(), 200);
+    let (tenant, stored) = world.stored().remove(0);
+    let name = &stored.resource_spans[0].scope_spans[0].spans[0].name;
+    assert_eq!(name, "[masked]");
+
+    let counter = format!("takt_receive_values_over_budget_total{{tenant=\"{tenant}\"}} 1");
+    assert!(world.metrics().contains(&counter), "{}", world.metrics());
+}
+
+#[tokio::test]
+async fn the_memory_for_searching_a_value_counts_against_the_sender() {
+    let world = World::with(|settings| settings.max_in_flight_bytes = 1 << 20).await;
+    set_stored_rules(&world, r#"[{"name":"a","action":"mask","pattern":"x"}]"#);
+
+    for (unit, is_accepted) in [("abc", true), ("%20", false)] {
+        let request = world.post(request_named(&unit.repeat(60_000)));
+        let status = request.send().await.unwrap().status().as_u16();
+        match is_accepted {
+            true => assert_eq!(status, 200),
+            false => assert!(matches!(status, 429 | 503), "{status}"),
+        }
+    }
+    assert_eq!(world.stored().len(), 1);
+}
+
+#[tokio::test]
 async fn rules_see_a_binary_zipkin_tag_instead_of_its_base64() {
     let thrift: [&[u8]; 7] = [
         b"\x0c\0\0\0\x01",                      // A list of one span

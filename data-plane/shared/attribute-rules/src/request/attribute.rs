@@ -129,10 +129,11 @@ impl RequestWriter<'_> {
             selected: parent.selection.selected & !rules.whole_value,
             exempt: selection.exempt,
         };
-        let mut new_key =
-            rewriter.rewrite_text(key_selection.active(), &[], key, self.max_bytes)?;
+        let mut new_key = self.rewrite_text(key_selection.active(), &[], key)?;
         if let Some(new_key) = &mut new_key {
             if !new_key.is_dropped && *new_key.text != *key {
+                self.key_bytes += siblings.bytes_to_add(&new_key.text);
+                self.check_size()?;
                 new_key.text = siblings.make_unique(&new_key.text).into();
             }
             self.record(key, key, new_key.unless_dropped());
@@ -244,10 +245,7 @@ impl RequestWriter<'_> {
         enclosing: &Enclosing<'_>,
     ) -> Result<Outcome, ResultTooLarge> {
         let active = enclosing.selection.active();
-        let rewritten = self
-            .rewriter
-            .rewrite_text(active, enclosing.key, text, self.max_bytes)?;
-        let Some(rewritten) = rewritten else {
+        let Some(rewritten) = self.rewrite_text(active, enclosing.key, text)? else {
             return Ok(Outcome::Unchanged);
         };
 

@@ -9,6 +9,9 @@ use takt_trace::wire::{Field, ProtobufReader};
 use super::attribute::KEY;
 use super::layout::{FieldKind, Layout};
 
+/// The memory for a key in the map, besides its text.
+const ENTRY_BYTES: usize = 80;
+
 /// The keys of the attributes of one message.
 pub(super) struct SiblingKeys<'a> {
     message: &'a [u8],
@@ -26,11 +29,24 @@ impl<'a> SiblingKeys<'a> {
         }
     }
 
+    /// Returns the memory that [`make_unique`](Self::make_unique) allocates for `key`.
+    pub(super) fn bytes_to_add(&self, key: &[u8]) -> usize {
+        let entry_bytes = |key: &[u8]| ENTRY_BYTES + key.len();
+        let original_bytes = match self.used {
+            Some(_) => 0,
+            None => original_keys(self.message, self.layout)
+                .map(entry_bytes)
+                .sum(),
+        };
+        original_bytes + 2 * entry_bytes(key)
+    }
+
     /// Reserves and returns `key`, with a number appended if another attribute has that key.
     pub(super) fn make_unique(&mut self, key: &[u8]) -> Vec<u8> {
-        let used = self
-            .used
-            .get_or_insert_with(|| original_keys(self.message, self.layout));
+        let used = self.used.get_or_insert_with(|| {
+            let keys = original_keys(self.message, self.layout);
+            keys.map(|key| (key.to_vec(), 1)).collect()
+        });
 
         let mut number = used.get(key).copied().unwrap_or(1);
         let mut unique = key.to_vec();
@@ -44,14 +60,13 @@ impl<'a> SiblingKeys<'a> {
     }
 }
 
-fn original_keys(message: &[u8], layout: &Layout) -> BTreeMap<Vec<u8>, usize> {
+fn original_keys<'a>(message: &'a [u8], layout: &'a Layout) -> impl Iterator<Item = &'a [u8]> {
     let is_attribute = |number| matches!(layout.fields.get(number), Some(FieldKind::Attribute));
     length_delimited_fields(message)
-        .filter(|(number, _)| is_attribute(*number as usize))
+        .filter(move |(number, _)| is_attribute(*number as usize))
         .flat_map(|(_, attribute)| length_delimited_fields(attribute))
         .filter(|(number, _)| *number == KEY)
-        .map(|(_, key)| (key.to_vec(), 1))
-        .collect()
+        .map(|(_, key)| key)
 }
 
 /// Returns the number and content of each length-delimited field, up to the first malformed one.

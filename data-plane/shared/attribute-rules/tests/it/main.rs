@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod actions;
+mod budget;
 mod json_text;
 mod ready_made;
 mod stored;
