@@ -85,13 +85,10 @@ impl LayerOverrides {
     /// each value that cannot be parsed, which another version of Takt may have written.
     #[must_use]
     pub fn to_patch(&self) -> (OverridesPatch, Vec<(String, LimitError)>) {
-        let mut patch = OverridesPatch::default();
         let mut unreadable = Vec::new();
-        for (name, value) in self.fields.iter() {
-            if let Err(error) = patch.set_stored(name, value) {
-                unreadable.push((name.to_owned(), error));
-            }
-        }
+        let patch = self
+            .fields
+            .parse(|name, error| unreadable.push((name.to_owned(), error)));
         (patch, unreadable)
     }
 }
@@ -108,9 +105,15 @@ pub fn tenant_overrides(state: &State, tenant: &TenantId) -> BTreeMap<String, St
 /// Returns a tenant's effective limits: `base` with all of the tenant's layers applied.
 #[must_use]
 pub fn effective_limits(state: &State, base: &Limits, tenant: &TenantId) -> Limits {
-    let layers = OverrideLayer::for_tenant(tenant);
-    let set = layers.iter().filter_map(|layer| state.overrides.get(layer));
-    set.fold(base.clone(), |below, values| {
+    // Callers go through all tenants, and the defaults can be long.
+    let [defaults, own @ ..] = OverrideLayer::for_tenant(tenant);
+    let inherited = match state.overrides.get(&defaults) {
+        Some(defaults) => defaults.fields.parse_once().apply_to(base),
+        None => base.clone(),
+    };
+
+    let set = own.iter().filter_map(|layer| state.overrides.get(layer));
+    set.fold(inherited, |below, values| {
         values.to_patch().0.apply_to(&below)
     })
 }

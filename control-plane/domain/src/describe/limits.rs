@@ -87,7 +87,7 @@ fn format_exactly(quantity: u128, units: &[(&str, u128)]) -> Option<String> {
 
 /// Describes each attribute rule in a sentence. Returns rules of a newer version as they are stored.
 pub(super) fn describe_attribute_rules(stored: &str) -> String {
-    match stored.parse::<AttributeRules>() {
+    match AttributeRules::parse_with_unchecked_patterns(stored) {
         Err(_) => stored.to_owned(),
         Ok(rules) if rules.is_empty() => "none".to_owned(),
         Ok(rules) => {

@@ -38,7 +38,9 @@ pub(super) fn with_current_hash_secret(
 
 fn new_rules(events: &[Event]) -> Option<AttributeRules> {
     events.iter().find_map(|event| match event {
-        Event::Set { name, value, .. } if name == RULES_FIELD => value.parse().ok(),
+        Event::Set { name, value, .. } if name == RULES_FIELD => {
+            AttributeRules::parse_with_unchecked_patterns(value).ok()
+        }
         _ => None,
     })
 }

@@ -1,18 +1,43 @@
 //! A compact map for the few overrides of a layer.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use takt_model::{LimitError, OverridesPatch};
 
 /// A map from the names of overrides to their values as text, stored as a sorted slice.
 ///
 /// A `BTreeMap` would waste memory, because there can be a million tenants and most set only a few overrides.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct OverrideFields(Box<[(Box<str>, Box<str>)]>);
+pub struct OverrideFields {
+    pairs: Box<[(Box<str>, Box<str>)]>,
+    parsed: CachedPatch,
+}
+
+/// The parsed values, once they have been requested. They follow from the text, so they affect no comparison.
+#[derive(Clone, Default)]
+struct CachedPatch(OnceLock<Arc<OverridesPatch>>);
+
+impl PartialEq for CachedPatch {
+    fn eq(&self, _other: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for CachedPatch {}
+
+impl fmt::Debug for CachedPatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}
 
 impl OverrideFields {
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         let at = self.find(name).ok()?;
-        Some(&self.0[at].1)
+        Some(&self.pairs[at].1)
     }
 
     #[must_use]
@@ -21,7 +46,7 @@ impl OverrideFields {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| (&**name, &**value))
+        self.pairs.iter().map(|(name, value)| (&**name, &**value))
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &str> {
@@ -30,12 +55,12 @@ impl OverrideFields {
 
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.pairs.len()
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.pairs.is_empty()
     }
 
     /// Copies the fields into a `BTreeMap`.
@@ -47,39 +72,61 @@ impl OverrideFields {
             .collect()
     }
 
+    /// Parses the values, and calls `unreadable` for each one that another version of Takt must have written.
+    pub(super) fn parse(&self, mut unreadable: impl FnMut(&str, LimitError)) -> OverridesPatch {
+        let mut patch = OverridesPatch::default();
+        for (name, value) in self.iter() {
+            if let Err(error) = patch.set_stored_without_compiling(name, value) {
+                unreadable(name, error);
+            }
+        }
+        patch
+    }
+
+    /// Returns the readable values, and keeps them until the fields change. They take too much memory to keep for
+    /// every tenant.
+    pub(super) fn parse_once(&self) -> &OverridesPatch {
+        let parse = || Arc::new(self.parse(|_, _| {}));
+        self.parsed.0.get_or_init(parse)
+    }
+
     pub(super) fn insert(&mut self, name: &str, value: &str) {
+        self.parsed = CachedPatch::default();
         match self.find(name) {
-            Ok(at) => self.0[at].1 = value.into(),
+            Ok(at) => self.pairs[at].1 = value.into(),
             Err(at) => self.modify(|fields| fields.insert(at, (name.into(), value.into()))),
         }
     }
 
     pub(super) fn remove(&mut self, name: &str) {
+        self.parsed = CachedPatch::default();
         if let Ok(at) = self.find(name) {
             self.modify(|fields| drop(fields.remove(at)));
         }
     }
 
     fn find(&self, name: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|(known, _)| (**known).cmp(name))
+        self.pairs
+            .binary_search_by(|(known, _)| (**known).cmp(name))
     }
 
     fn modify(&mut self, change: impl FnOnce(&mut Vec<(Box<str>, Box<str>)>)) {
-        let mut fields = std::mem::take(&mut self.0).into_vec();
+        let mut fields = std::mem::take(&mut self.pairs).into_vec();
         fields.reserve_exact(1);
         change(&mut fields);
-        self.0 = fields.into_boxed_slice();
+        self.pairs = fields.into_boxed_slice();
     }
 }
 
 impl From<BTreeMap<String, String>> for OverrideFields {
     fn from(map: BTreeMap<String, String>) -> Self {
         let pairs = map.into_iter();
-        Self(
-            pairs
+        Self {
+            pairs: pairs
                 .map(|(name, value)| (name.into(), value.into()))
                 .collect(),
-        )
+            parsed: CachedPatch::default(),
+        }
     }
 }
 
@@ -88,6 +135,18 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn the_parsed_values_follow_each_change() {
+        const NAME: &str = "ingestion.tenant_shard_size";
+        let mut fields = OverrideFields::default();
+        for size in [1, 2] {
+            fields.insert(NAME, &size.to_string());
+            assert_eq!(fields.parse_once().shard_size, Some(size));
+        }
+        fields.remove(NAME);
+        assert_eq!(fields.parse_once().shard_size, None);
+    }
 
     proptest! {
         #[test]

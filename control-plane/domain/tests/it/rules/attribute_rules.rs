@@ -1,11 +1,11 @@
-//! Tests the secret with which attribute rules hash values.
+//! Tests the secret with which attribute rules hash values, and how stored rules are read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_domain::overrides::{self, OverridesCommand};
-use takt_domain::{CommandError, Event, OverrideLayer};
+use takt_domain::overrides::{self, LayerOverrides, OverridesCommand};
+use takt_domain::{CommandError, Event, OverrideLayer, State};
 use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
-use takt_model::{Revision, TenantId};
+use takt_model::{Limits, Revision, TenantId};
 
 use crate::rules::given::given;
 use crate::rules::tenants::created;
@@ -87,4 +87,24 @@ fn no_command_changes_the_secret() {
         let error = with_secret().when(command).refusal();
         assert!(matches!(error, CommandError::OverrideUnknown(_)), "{error}");
     }
+}
+
+#[test]
+fn default_rules_are_parsed_once_for_all_tenants() {
+    let mut state = State::default();
+    let rules = r#"[{"name":"a","action":"mask","pattern":"pin=[0-9]+"}]"#;
+    let defaults = LayerOverrides {
+        fields: BTreeMap::from([(RULES_FIELD.to_owned(), rules.to_owned())]).into(),
+        version: Revision(1),
+    };
+    state
+        .overrides
+        .insert(OverrideLayer::Defaults, defaults.into());
+
+    let [shop, bank] = ["shop", "bank"].map(|name| {
+        let tenant = TenantId::new(name).unwrap();
+        overrides::effective_limits(&state, &Limits::default(), &tenant).attribute_rules
+    });
+    assert_eq!(shop.to_string(), rules);
+    assert!(std::ptr::eq(shop.as_slice(), bank.as_slice()));
 }
