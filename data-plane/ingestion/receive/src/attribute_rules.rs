@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 
 use crate::error::ReceiveError;
 
-/// The number of threads that apply rules at which only a tenant without a thread gets another.
+/// The limit on the threads that apply rules. A tenant that has no thread may borrow one beyond it.
 const MAX_THREADS: usize = 64;
 
 /// Memory is reserved in multiples of this, because each reservation locks the shared budget.
