@@ -7,7 +7,7 @@ INSTALL_CLICKHOUSE := $(TOOLS)/bench-python/bin/python -m pip install --quiet --
 	--disable-pip-version-check --requirement tests/bench/growth/requirements-clickhouse.txt
 
 .PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-maintenance bench-growth bench-company bench-quantiles bench-volume bench-rules \
-	bench-availability bench-isolation bench-sampling bench-generator bench-incidents bench-incident-cost bench-root-cause compare-imports
+	bench-availability bench-isolation bench-sampling bench-generator bench-incidents bench-incident-cost bench-root-cause bench-rules-worst-case compare-imports
 
 bench: ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
 	$(BUILD_RELEASE) $(if $(BINARY),,--bin takt) --bin takt-bench
@@ -70,6 +70,10 @@ bench-rules: $(BENCH_PYTHON) ## Measure the CPU time that attribute rules add to
 bench-isolation: $(BENCH_PYTHON) ## Measure how long one tenant's costliest reads delay another's writes and /ready (BINARY)
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
 	$(TOOLS)/bench-python/bin/python tests/bench/growth/isolation.py --takt $(BENCH_BINARY) $(BENCH_ARGS)
+
+bench-rules-worst-case: $(BENCH_PYTHON) ## Measure the worst values for attribute rules, and their effect on other tenants (BINARY)
+	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
+	$(TOOLS)/bench-python/bin/python tests/bench/growth/rules_worst_case.py --takt $(BENCH_BINARY) $(BENCH_ARGS)
 
 bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## Measure sampling decisions, and which faults of the Nezha data set are kept (NEZHA=DIR)
 	$(BUILD_RELEASE) --bin takt --example sampling

@@ -22,6 +22,7 @@ pub struct FairSemaphore(Arc<Mutex<SemaphoreState>>);
 #[derive(Debug)]
 struct SemaphoreState {
     permits: usize,
+    max_per_tenant: usize,
     /// Number of permits in use, including those that are borrowed beyond the limit.
     granted: usize,
     /// Number of permits that each tenant holds. Tenants without any have no entry.
@@ -62,8 +63,15 @@ pub struct FairPermit {
 impl FairSemaphore {
     #[must_use]
     pub fn new(permits: usize) -> Self {
+        Self::with_tenant_limit(permits, usize::MAX)
+    }
+
+    /// Creates a semaphore of whose permits one tenant holds at most `max_per_tenant`, even if others are free.
+    #[must_use]
+    pub fn with_tenant_limit(permits: usize, max_per_tenant: usize) -> Self {
         Self(Arc::new(Mutex::new(SemaphoreState {
             permits,
+            max_per_tenant,
             granted: 0,
             in_use: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -128,10 +136,12 @@ impl FairSemaphore {
 }
 
 impl SemaphoreState {
-    /// Whether a permit is free, or `tenant` holds none and can borrow one.
+    /// Whether a permit is free and `tenant` is below its limit, or it holds none and can borrow one.
     fn may_acquire(&self, tenant: &TenantId) -> bool {
-        self.granted < self.permits
-            || (self.granted < 2 * self.permits && !self.in_use.contains_key(tenant))
+        match self.in_use.get(tenant) {
+            Some(held) => self.granted < self.permits && *held < self.max_per_tenant,
+            None => self.granted < 2 * self.permits,
+        }
     }
 
     fn record_grant(&mut self, tenant: &TenantId) {

@@ -12,6 +12,7 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use serde::Serialize;
 use takt_follower::View;
+use takt_model::attribute_rules::RULES_FIELD;
 use takt_model::{Limits, TenantId, UnixNano};
 
 use super::ApiState;
@@ -275,13 +276,14 @@ fn append_limits_yaml(out: &mut String, tenant: &str, limits: &Limits, except: O
     }
 }
 
-/// Returns the limits as name-value pairs. Masks the `*_headers` settings, which may contain credentials.
+/// Returns the limits as name-value pairs. Masks the `*_headers` settings, which may contain credentials, and the
+/// patterns of attribute rules, which may contain personal data.
 fn redacted_limits(limits: &Limits) -> Vec<(&'static str, String)> {
-    let hide =
-        |(name, value): (&'static str, String)| match name.ends_with("_headers") && value != "{}" {
-            true => (name, "<secret>".to_owned()),
-            false => (name, value),
-        };
+    let hide = |(name, value): (&'static str, String)| match name {
+        RULES_FIELD => (name, limits.attribute_rules.to_string_without_patterns()),
+        _ if name.ends_with("_headers") && value != "{}" => (name, "<secret>".to_owned()),
+        _ => (name, value),
+    };
     limits.entries().into_iter().map(hide).collect()
 }
 
@@ -373,6 +375,17 @@ fn escape_html(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn readers_see_attribute_rules_without_their_patterns() {
+        let rules = r#"[{"name":"erase","action":"mask","pattern":"Ada Byron"}]"#;
+        let limits = Limits {
+            attribute_rules: rules.parse().unwrap(),
+            ..Limits::default()
+        };
+        let shown = (RULES_FIELD, rules.replace("Ada Byron", "<secret>"));
+        assert!(redacted_limits(&limits).contains(&shown));
+    }
 
     #[test]
     fn routes_have_tempos_names_under_any_prefix() {
