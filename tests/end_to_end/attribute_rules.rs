@@ -6,7 +6,6 @@ mod access;
 mod receivers;
 mod redaction;
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -17,6 +16,7 @@ use takt_test_spans::{SpanExt as _, WithAttributes as _, encode, event, link, se
 use takt_testkit::{Bucket, Server, Work};
 
 use super::access::{CLOSED, create_token, grant};
+use super::search::{Decoded, read_files};
 use super::{FREQUENT_REPORTS, binary, ctl, directory, start};
 
 const TENANT: &str = "single-tenant";
@@ -31,7 +31,6 @@ const HARMLESS: &str = "keptmarker";
 const DEBUG_LOG: &str = "telemetry: { log: { level: 'info,takt=debug' } }\n";
 
 const MAX_ATTRIBUTE_BYTES: usize = 256 << 10;
-const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 
 /// Returns a request that has the address in each kind of field, and across the size limit.
 fn marked_request(trace: u64) -> Vec<u8> {
@@ -59,40 +58,23 @@ fn positions<'a>(bytes: &'a [u8], part: &'a [u8]) -> impl Iterator<Item = usize>
     windows.filter_map(move |(at, window)| (window == part).then_some(at))
 }
 
-/// Returns `bytes`, followed by the content of every Zstandard frame in them.
-fn with_decompressed_frames(bytes: &[u8]) -> Vec<u8> {
-    let mut all = bytes.to_vec();
-    for start in positions(bytes, ZSTD_MAGIC) {
-        let decoder = zstd::Decoder::new(&bytes[start..]).unwrap();
-        let _not_always_a_frame = decoder.single_frame().read_to_end(&mut all);
-    }
-    all
-}
-
 /// Asserts that `bytes` contain no address. Returns whether they contain the harmless marker.
 fn assert_no_address(source: &str, bytes: &[u8]) -> bool {
-    let bytes = with_decompressed_frames(bytes);
-    let text = String::from_utf8_lossy(&bytes);
+    check_content(source, &Decoded::new(bytes.to_vec()))
+}
+
+fn check_content(source: &str, content: &Decoded) -> bool {
     for marker in MARKERS {
-        assert!(!text.contains(marker), "`{marker}` is in {source}");
+        assert!(!content.contains(marker), "`{marker}` is in {source}");
     }
-    text.contains(HARMLESS)
+    content.contains(HARMLESS)
 }
 
 /// Checks every file below `dir`, and returns those that contain the harmless marker.
 fn check_files(dir: &Path) -> Vec<PathBuf> {
-    let mut readable = Vec::new();
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            readable.extend(check_files(&path));
-        } else if let Ok(bytes) = std::fs::read(&path)
-            && assert_no_address(&path.to_string_lossy(), &bytes)
-        {
-            readable.push(path);
-        }
-    }
-    readable
+    let files = read_files(dir).into_iter();
+    let readable = files.filter(|(path, content)| check_content(&path.to_string_lossy(), content));
+    readable.map(|(path, _)| path).collect()
 }
 
 async fn check_objects(bucket: &Bucket) {

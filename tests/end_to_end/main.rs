@@ -36,6 +36,7 @@ mod routing;
 mod rules;
 mod sampling;
 mod sdk;
+mod search;
 mod secrets;
 mod self_tracing;
 mod settle;

@@ -18,6 +18,7 @@ use tempfile::TempDir;
 use tonic::Code;
 
 use super::cluster::{complete_count, finds};
+use super::search::read_files;
 use super::{AT_ONCE, FREQUENT_JOBS, LIVE, directory, start};
 
 pub(super) const TENANT: &str = "single-tenant";
@@ -76,33 +77,11 @@ fn block_totals(server: &Server) -> BlockTotals {
     BlockTotals::from_dir(&server.data_path("blocks")).expect("the store is readable")
 }
 
-/// Returns the files under `dir` that contain `text`, either directly or inside a zstd frame.
+/// Returns the files under `dir` that contain `text` in any encoding.
 pub(super) fn files_with(dir: &Path, text: &[u8]) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            found.extend(files_with(&path, text));
-        } else if file_contains(&fs::read(&path).unwrap_or_default(), text) {
-            found.push(path);
-        }
-    }
-    found
-}
-
-fn file_contains(file: &[u8], text: &[u8]) -> bool {
-    const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-    let contains = |bytes: &[u8]| bytes.windows(text.len()).any(|window| window == text);
-    let decompress = |start: usize| {
-        let mut decoder = zstd::Decoder::new(&file[start..]).ok()?.single_frame();
-        let mut frame = Vec::new();
-        std::io::copy(&mut decoder, &mut frame).ok()?;
-        Some(frame)
-    };
-
-    let frame_starts = (0..file.len()).filter(|start| file[*start..].starts_with(&ZSTD_MAGIC));
-    let mut frames = frame_starts.filter_map(decompress);
-    contains(file) || frames.any(|frame| contains(&frame))
+    let files = read_files(dir).into_iter();
+    let found = files.filter(|(_, content)| content.contains(text));
+    found.map(|(path, _)| path).collect()
 }
 
 /// Writes a quarantine file, as release 0.3.0 does for a block that it cannot encode, and returns its

@@ -123,13 +123,6 @@ async fn a_redaction_masks_a_value_in_every_file_and_keeps_the_spans() {
     assert_eq!(complete_count(&server, "").await, spans);
     assert_eq!(trace_text(&server, "7").await, clean);
     assert_eq!(redact(&server, count).await, 0);
-
-    // Blocks in Tempo's formats use Snappy, so the search above cannot read them. None is left.
-    let old_formats = files_with(&server.data_path("blocks"), b"vParquet");
-    assert!(
-        !old_formats.iter().any(|path| path.ends_with("meta.json")),
-        "{old_formats:?}"
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
