@@ -14,6 +14,7 @@ mod cluster;
 mod collector;
 mod control;
 mod demo;
+mod erasure;
 mod focus;
 mod generator;
 mod golden;

@@ -191,6 +191,15 @@ impl Bucket {
         self.state.objects.lock().await.keys().cloned().collect()
     }
 
+    /// Returns all objects with their names.
+    pub async fn objects(&self) -> Vec<(String, Bytes)> {
+        let objects = self.state.objects.lock().await;
+        let named = objects.iter();
+        named
+            .map(|(key, (object, _))| (key.clone(), object.clone()))
+            .collect()
+    }
+
     /// Returns the objects whose names end with `name`.
     pub async fn objects_with_suffix(&self, name: &str) -> Vec<Bytes> {
         let objects = self.state.objects.lock().await;
