@@ -261,7 +261,7 @@ async fn wait_until_erased(installation: &Installation, markers: &[&str]) {
 /// A restart makes each process save what it had in memory, and load what it has saved. Also
 /// asserts that the neighbour has kept its data.
 async fn assert_erased_after_restart(installation: &mut Installation, markers: &[&str]) {
-    installation.restart(EXPIRING).await;
+    installation.restart(installation.timers).await;
     assert_erased(installation, &NODES, markers).await;
 
     let storage = Snapshot::of_storage(installation, &NODES).await;

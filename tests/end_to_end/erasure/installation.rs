@@ -86,7 +86,7 @@ pub(super) struct Installation {
     pub(super) servers: [Server; 3],
     pub(super) token: String,
     analyst_token: String,
-    timers: &'static str,
+    pub(super) timers: &'static str,
     _dir: TempDir,
 }
 
