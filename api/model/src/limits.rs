@@ -401,7 +401,7 @@ limits! {
     rollup_attributes = "compaction.rollup_attributes": ATTRIBUTES as RollupAttributes, default RollupAttributes::default(), zero Allowed;
     /// How long traces dropped by sampling can still be read and restored. 0 discards them immediately.
     dropped_retention = "sampling.dropped_retention": TIME as Duration, default Duration::from_secs(24 * 3600), zero Allowed;
-    /// Attributes by which `/usage_metrics` breaks down the tenant's received bytes. A JSON object that maps attributes to labels, such as `{"resource.team": "team"}`.
+    /// Attributes by which `/usage_metrics` breaks down the tenant's received bytes. A JSON object that maps attributes to labels, such as `{"resource.team": "team"}`. Invoices keep the values for good, so choose no attribute with personal data.
     cost_labels = "cost_attribution.dimensions": COSTS as CostAttributionLabels, default CostAttributionLabels::default(), zero Allowed;
     /// Maximum number of label combinations tracked for cost attribution. 0 means 10000.
     cost_cardinality = "cost_attribution.max_cardinality": COUNT as u64, default 0, zero Allowed;

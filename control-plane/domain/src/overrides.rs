@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use takt_model::attribute_rules::{AttributeRules, HASH_SECRET_FIELD};
-use takt_model::{LimitError, Limits, OverridesPatch, Revision, Secret, TenantId, UnixNano};
+use takt_model::{
+    CostAttributionLabels, LimitError, Limits, OverridesPatch, Revision, Secret, TenantId, UnixNano,
+};
 
 use crate::{CommandError, DecideResult, ResourceKey, ResourceKind, State, precondition};
 
@@ -112,6 +114,18 @@ pub fn effective_limits(state: &State, base: &Limits, tenant: &TenantId) -> Limi
     let set = layers.iter().filter_map(|layer| state.overrides.get(layer));
     set.fold(base.clone(), |below, values| {
         values.to_patch().0.apply_to(&below)
+    })
+}
+
+/// Returns what a user who sets the override `name` to `value` must know about its effect.
+#[must_use]
+pub fn override_warning(name: &str, value: &str) -> Option<String> {
+    if name != "cost_attribution.dimensions" {
+        return retention_unit_warning(name, value);
+    }
+    let dimensions: CostAttributionLabels = value.parse().ok()?;
+    (!dimensions.labels().is_empty()).then(|| {
+        format!("`{name}`: invoices keep the values of these attributes, even after retention, a redaction or the tenant's deletion; choose no attribute with personal data")
     })
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use takt_domain::overrides::{
-    Command, LayerOverrides, OverridesCommand, RULES_FIELD, retention_unit_warning,
+    Command, LayerOverrides, OverridesCommand, RULES_FIELD, override_warning,
 };
 use takt_domain::{OverrideLayer, State};
 use takt_model::{Limits, OverridesPatch, RetentionRules, Revision, TenantId};
@@ -146,10 +146,10 @@ async fn change_override_layer(
     layer: OverrideLayer,
     wish: OverridesCommand,
 ) -> Result<(Option<wire::Outcome>, Option<wire::Overrides>), Status> {
-    let unit_warnings: Vec<String> = wish
+    let warnings: Vec<String> = wish
         .values()
         .iter()
-        .filter_map(|(name, value)| retention_unit_warning(name, value))
+        .filter_map(|(name, value)| override_warning(name, value))
         .collect();
     let secret = generate_secret().map_err(|error| error.to_status())?;
     let command = Command {
@@ -166,7 +166,7 @@ async fn change_override_layer(
     } = call.execute(command).await?;
     if !call.dry_run {
         let tenant = layer.tenant().map(TenantId::as_str);
-        for warning in unit_warnings {
+        for warning in warnings {
             tracing::warn!(tenant, "{warning}");
         }
     }
