@@ -11,7 +11,7 @@ mod traffic;
 
 use anyhow::ensure;
 use serde_json::json;
-use takt_lifecycle::inventory::{Content, OWNERS};
+use takt_lifecycle::inventory::{self, Content, Owner};
 use takt_testkit::spans::prelude::*;
 use takt_testkit::{TIMEOUT, Work, eventually, v1};
 
@@ -67,27 +67,24 @@ const RETURNED: &[&str] = &[
 ];
 const RETURNED_WITH_LASTING_MARKER: &[&str] = &["c: GET /metrics", "c: QueryService/ListQueries"];
 
-/// The owners in the inventory in whose data the tests cannot find a marker beforehand.
-const OWNERS_WITHOUT_MARKER: &[&str] = &[
-    // These store only trace IDs, hashes and counts.
-    "counts of sampling decisions",
-    "records of rejected spans",
-    "statistics of sampling policies",
-    // These objects exist only while a redaction runs.
-    "queries and rules of redactions",
-    // Only a bug makes Takt quarantine spans. The tests in `maintenance` write such data themselves.
-    "quarantined spans",
+/// The owners in the inventory in whose objects the tests cannot find a marker beforehand.
+const OWNERS_WITHOUT_MARKER: &[Owner] = &[
+    // These objects have only numbers.
+    inventory::DECISION_COUNTS,
+    // These exist only while a redaction runs.
+    inventory::REDACTION_CRITERIA,
+    // Only a bug makes Takt quarantine spans, so the tests in `maintenance` write them directly.
+    inventory::QUARANTINE,
 ];
 
 #[test]
-fn the_marker_reaches_every_owner_of_text_from_spans() {
+fn the_marker_reaches_every_owner_that_stores_text_from_spans() {
     let patterns = [SAVED, SAVED_WITH_LASTING_MARKER, BUFFERED].concat();
     let marked = Vec::from_iter(patterns.into_iter().filter_map(owner_by_name));
-    for owner in OWNERS {
-        let is_exempt =
-            owner.content == Content::Bookkeeping || OWNERS_WITHOUT_MARKER.contains(&owner.name);
+    for owner in inventory::OWNERS {
+        let stores_text = owner.content != Content::Bookkeeping && !owner.paths.is_empty();
         assert!(
-            is_exempt || marked.contains(&owner),
+            !stores_text || marked.contains(&owner) || OWNERS_WITHOUT_MARKER.contains(owner),
             "make the marker reach the owner `{}`, and list where",
             owner.name
         );

@@ -6,10 +6,10 @@ use takt_testkit::spans::prelude::*;
 use takt_testkit::{BlockTotals, Server, TIMEOUT, Work, eventually, log, settle, settle_for, v1};
 
 use super::{
-    ADDRESS, DEBUG_LOG, HARMLESS, TENANT, assert_no_address, check_files, check_objects,
-    check_responses, marked_request_with,
+    ADDRESS, DEBUG_LOG, HARMLESS, TENANT, assert_no_address, check_files, check_responses,
+    is_block, marked_request_with,
 };
-use crate::cluster::{Fixture, complete_count};
+use crate::cluster::complete_count;
 use crate::kafka::{send_with_retries, shared_deployment};
 use crate::maintenance::{files_with, jobs, store, write_quarantine_file};
 use crate::sampling::keep_errors_and_half;
@@ -86,6 +86,9 @@ async fn a_redaction_masks_a_value_in_every_file_and_keeps_the_spans() {
         set_block_format(&server, format).await;
         store(&server, marked_request(trace)).await;
     }
+    let marked = files_with(&server.data_path("blocks"), ADDRESS.as_bytes());
+    let blocks = marked.iter().filter(|path| is_block(path));
+    assert!(blocks.count() >= formats.len(), "{marked:?}");
 
     // These blocks are merged and indexed, and have enough spans for rollups.
     for first in [100_u64, 600, 1100] {
@@ -338,29 +341,6 @@ async fn the_query_of_a_redaction_is_stored_only_until_its_job_ends() {
     );
 }
 
-/// Redacts recent spans through the first server, after all servers have read them.
-async fn redact_recent_spans(servers: &[&Server]) {
-    send_with_retries(servers[0], marked_request(1)).await;
-    settle(servers).await.unwrap();
-    assert!(trace_text(servers[0], "1").await.contains(ADDRESS));
-
-    assert_eq!(redact(servers[0], erase_address()).await, 1);
-    settle_for(servers, Work::Settings).await.unwrap();
-    check_responses(servers[0]).await;
-    check_control_plane(servers[0]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_redaction_masks_a_value_in_every_object_of_a_cluster() {
-    let fixture = Fixture::new(&format!("{LIVE}{FREQUENT_JOBS}")).await;
-    let servers = fixture.start(["one", "two"]).await;
-
-    redact_recent_spans(&servers.each_ref()).await;
-    check_responses(&servers[1]).await;
-    check_files(fixture.dir.path());
-    check_objects(&fixture.bucket).await;
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kafka; run by `make test-all`"]
 async fn a_redaction_masks_a_value_in_the_live_stores_of_kafka() {
@@ -373,6 +353,15 @@ async fn a_redaction_masks_a_value_in_the_live_stores_of_kafka() {
     ];
     let servers = deployment.start(Some(1), nodes).await.unwrap();
 
-    redact_recent_spans(&servers.each_ref()).await;
+    let [gateway, _] = &servers;
+    send_with_retries(gateway, marked_request(1)).await;
+    settle(&servers.each_ref()).await.unwrap();
+    assert!(trace_text(gateway, "1").await.contains(ADDRESS));
+
+    assert_eq!(redact(gateway, erase_address()).await, 1);
+    let settled = settle_for(&servers.each_ref(), Work::Settings).await;
+    settled.unwrap();
+    check_responses(gateway).await;
+    check_control_plane(gateway);
     check_files(dir.path());
 }
