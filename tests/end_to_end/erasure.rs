@@ -53,7 +53,7 @@ const RETURNED: &[&str] = &[
     "c: GET /api/metrics/query_range?*",
     "c: GET /api/search?*select*",
     "c: GET /api/search?*dropped*",
-    "c: GET /api/services?*",
+    "c: GET /api/services?service=*",
     "c: GET /api/statements",
     "c: GET /api/v2/find?*",
     "c: GET /api/v2/search/tag/span.user.id/values",

@@ -16,7 +16,7 @@ use crate::search::{Decoded, read_files};
 /// Requests for the routes that return span data only with parameters. They contain no marker,
 /// because the query log would then have it again.
 const REQUESTS: &[&str] = &[
-    r#"/api/attribute-rules/preview?rules=[{"name":"a","action":"drop","keys":["user.id"]}]"#,
+    r#"/api/attribute-rules/preview?limit=3&rules=[{"name":"a","action":"drop","keys":["user.id"]}]"#,
     "/api/differences?selection={ status = error }",
     "/api/latency/compare?since=10m",
     "/api/metrics/query?q={ } | count_over_time() by (name, resource.owner)",
@@ -25,6 +25,7 @@ const REQUESTS: &[&str] = &[
     "/api/search?q={ } | select(span.user.id)",
     "/api/search?q={ } with (dropped=true)",
     "/api/services?service=checkout",
+    "/api/services?since=1h",
     "/api/traces/KEPT",
     "/api/v2/find?value=payments",
     "/api/v2/search/tag/span.user.id/values",
@@ -159,11 +160,17 @@ fn matches(pattern: &str, name: &str) -> bool {
     })
 }
 
-/// Returns the [`REQUESTS`], and every route of the API's port that has the method GET.
+/// Returns the [`REQUESTS`], and every other route of the API's port that has the method GET.
 fn urls() -> Vec<&'static str> {
     let lines = include_str!("../../compat/routes.txt").lines();
     let routes = lines.filter_map(|line| line.strip_prefix("api GET")?.split(' ').nth(1));
-    routes.chain(REQUESTS.iter().copied()).collect()
+    let has_request = |route: &str| {
+        REQUESTS
+            .iter()
+            .any(|it| it.split('?').next() == Some(route))
+    };
+    let others = routes.filter(|route| !has_request(route));
+    others.chain(REQUESTS.iter().copied()).collect()
 }
 
 fn with_trace_ids(url: &str) -> String {
@@ -188,11 +195,12 @@ fn reading_methods() -> Vec<MethodDescriptor> {
 async fn call(server: &Server, token: &str, method: &MethodDescriptor) -> Result<Decoded> {
     let mut request = DynamicMessage::new(method.input());
     for (field, value) in [
-        ("tenant", TENANT.to_owned()),
-        ("trace_id", hex_id(DROPPED_TRACE)),
-        ("caller", format!("token:{ANALYST}")),
+        ("tenant", Value::String(TENANT.to_owned())),
+        ("trace_id", Value::String(hex_id(DROPPED_TRACE))),
+        ("caller", Value::String(format!("token:{ANALYST}"))),
+        ("limit", Value::U32(3)),
     ] {
-        let _not_in_every_request = request.try_set_field_by_name(field, Value::String(value));
+        let _not_in_every_request = request.try_set_field_by_name(field, value);
     }
     let message = request.encode_to_vec();
     let length = u32::try_from(message.len())?.to_be_bytes();
