@@ -20,6 +20,7 @@ impl ServerBuilder<'_> {
             dial: Arc::clone(&self.dial),
             archive: nodes::open_audit_archive(settings.control.audit_archive.as_deref())?,
             problems: self.problems.clone(),
+            configured_rules: settings.overrides.attribute_rules.to_vec(),
             ..takt_log::LogDependencies::new(Arc::clone(&self.clock))
         };
         Ok(takt_log::open(log, parts, &self.stages.control, &mut self.registry).await?)

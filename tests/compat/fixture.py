@@ -5,6 +5,7 @@ import re
 import tarfile
 import time
 from collections import defaultdict
+from functools import cached_property
 from pathlib import Path
 
 from harness import Api, Json, Sandbox
@@ -13,6 +14,12 @@ from receiver import Received
 RELEASES = Path(__file__).parent / "releases"
 ADMIN = "takt.admin.v1."
 DAY_SECONDS = 86_400
+# From this feature level on, rules are resources. Before it, they are these two overrides.
+RULE_RESOURCES_LEVEL = 9
+RULE_FIELDS = {
+    "rules.groups": ("RuleGroupService/ListRuleGroups", "groups"),
+    "ingestion.attribute_rules": ("AttributeRuleService/ListAttributeRules", "rules"),
+}
 
 
 class Fixture:
@@ -50,3 +57,23 @@ class Fixture:
 
     def admin(self, method: str, **fields: object) -> Json:
         return self.api.call(ADMIN + method, fields, self.box.admin_token())
+
+    @cached_property
+    def current_api(self) -> Api:
+        return Api(None)
+
+    def current_admin(self, method: str, **fields: object) -> Json:
+        """Calls a method that the release may lack."""
+        return self.current_api.call(ADMIN + method, fields, self.box.admin_token())
+
+    def overrides_with_rules(self, tenant: str) -> Json:
+        """Returns a tenant's overrides, with its rules among them as release 0.3.0 shows them."""
+        scope = {"tenant": tenant}
+        overrides: Json = self.admin("OverridesService/GetOverrides", scope=scope)["overrides"]
+        if self.current_admin("ClusterService/GetCluster")["cluster"].get("level", 0) < RULE_RESOURCES_LEVEL:
+            return overrides
+
+        for name, (method, field) in RULE_FIELDS.items():
+            if rules := self.current_admin(method, scope=scope).get(field):
+                overrides.setdefault("fields", {})[name] = f"[{','.join(rule['definition'] for rule in rules)}]"
+        return overrides

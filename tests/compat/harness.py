@@ -60,8 +60,10 @@ def is_open(port: int) -> bool:
 class Api:
     """The gRPC API as the descriptors of a release define it. Fields that were added later are invisible."""
 
-    def __init__(self, release: str) -> None:
-        descriptors = (ROOT / f"api/proto/released/{release}.binpb").read_bytes()
+    def __init__(self, release: str | None) -> None:
+        """Without a release, the API is today's."""
+        file_name = f"api/proto/released/{release}.binpb" if release else "api/wire/src/gen/descriptors.bin"
+        descriptors = (ROOT / file_name).read_bytes()
         self.pool = descriptor_pool.DescriptorPool()
         self.methods: list[str] = []
         for file in descriptor_pb2.FileDescriptorSet.FromString(descriptors).file:

@@ -53,7 +53,8 @@ def write_masked_block(writer: Writer) -> None:
     """Stores a span, and then makes a redaction apply the rules to its block."""
     box = writer.box
     writer.store(TENANT, [personal_span("masked-in-block")])
-    writer.override(TENANT, f"ingestion.attribute_rules={json.dumps(RULES)}")
+    for rule in RULES:
+        writer.set_attribute_rule(TENANT, rule)
     box.ctl("job", "redact-attributes", "--tenant", TENANT, *(f"--rule-names={rule['name']}" for rule in RULES))
     wait_for("the end of the redaction", lambda: "JOB_STATE_DONE" in box.ctl("job", "list", "--kinds", "redaction"))
 
@@ -106,7 +107,7 @@ def read(fixture: Fixture) -> Json:
     remaining = [trace for trace in TRACES if queries.search(f'{{ span.batch = "{trace}" }}')]
     new_span = mask_new_span(fixture)
     return {
-        "attribute rules": fixture.admin("OverridesService/GetOverrides", scope={"tenant": TENANT})["overrides"],
+        "attribute rules": fixture.overrides_with_rules(TENANT),
         "redactions": [only(job, "state", "payload") | only(job.get("result", {}), "traces") for job in jobs],
         # These are lists, because an object may gain keys.
         "stored spans": [sorted(map(list, attributes_of(it, fixture.written_at).items())) for it in remaining],

@@ -24,6 +24,7 @@ import query_log
 import resources
 import rollback
 import rollups
+import rule_layers
 import rules
 import scan_index
 import spooled
@@ -49,6 +50,7 @@ READERS = {
     "incidents": incidents.read,
     "rules": rules.read,
     "masking": masking.read,
+    "rule-layers": rule_layers.read,
     "administration": administration.read,
     "scan-index": scan_index.read,
 }
@@ -63,7 +65,7 @@ def control_plane(fixture: Fixture) -> Json:
     list_tenants = f"{ADMIN}TenantService/ListTenants"
     return {
         "tenants": fixture.admin("TenantService/ListTenants"),
-        "overrides": fixture.admin("OverridesService/GetOverrides", scope={"tenant": "shop"})["overrides"],
+        "overrides": fixture.overrides_with_rules("shop"),
         "access policies": fixture.admin("AccessPolicyService/ListAccessPolicies"),
         "tokens": [without(token, "lastUsedAt") for token in tokens],
         "authentication": {name: status_of(list_tenants, it, harness.GRPC).name for name, it in secrets.items()},

@@ -11,7 +11,7 @@ import interface
 from fixture import RELEASES
 from harness import Api, Json, sandbox
 from observe import READERS, open_fixture, restore_backup, restore_expired_blocks, serve_saved_view
-from scenarios import SCENARIOS
+from scenarios import OUTDATED_SCENARIOS, SCENARIOS
 
 # Results count as final when they have not changed for this long.
 STABLE_SECONDS = 15
@@ -107,7 +107,7 @@ def main() -> None:
         sys.exit(f"release {release} is already recorded, and a record is never replaced")
     directory.mkdir(parents=True)
     try:
-        record(release, binary, Path(checkout), scenarios or list(SCENARIOS))
+        record(release, binary, Path(checkout), scenarios or [it for it in SCENARIOS if it not in OUTDATED_SCENARIOS])
     except BaseException:
         shutil.rmtree(directory)
         raise

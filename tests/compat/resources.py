@@ -58,7 +58,7 @@ def write_firing_alert(writer: Writer) -> None:
     writer.box.ctl("tenant", "create", ALERTING_TENANT)
     send(ALERTING_TENANT, batch_of("alerting", range(10)))
     groups = [{"name": "errors", "query_window": "5m", "rules": [RULE]}]
-    writer.override(ALERTING_TENANT, f"rules.groups={json.dumps(groups)}")
+    writer.set_rule_groups(ALERTING_TENANT, groups)
     wait_for("a firing alert", alerts)
     writer.override(ALERTING_TENANT, "read.max_metrics_duration=1m")
 

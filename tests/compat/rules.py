@@ -79,7 +79,7 @@ def write(box: Sandbox) -> Json:
 
     received: Received = defaultdict(list)
     with receiver(received):
-        writer.override(TENANT, f"rules.groups={json.dumps([*KEPT_GROUPS, REMOVED_GROUP])}")
+        writer.set_rule_groups(TENANT, [*KEPT_GROUPS, REMOVED_GROUP])
         wait_for("two notifications", lambda: len(received["/known"]) == 2)
 
         # From now on the alerting rules fail, so only the saved state has their alerts.
@@ -87,7 +87,7 @@ def write(box: Sandbox) -> Json:
         wait_for("a failed rule", lambda: all(rule["health"] == "err" for rule in rule_groups()[0]["rules"]))
 
     # The webhook is down, so the resolution of the removed alert waits.
-    writer.override(TENANT, f"rules.groups={json.dumps(KEPT_GROUPS)}")
+    writer.set_rule_groups(TENANT, KEPT_GROUPS)
     wait_for("the removal of a group", lambda: len(rule_groups()) == len(KEPT_GROUPS))
 
     # These spans leave the rule's window before a test runs. The saved series then get their staleness markers.
@@ -113,7 +113,7 @@ def read(fixture: Fixture) -> Json:
     groups = [only(it, "name", "file") | {"rules": list(map(describe, it["rules"]))} for it in rule_groups()]
     return {
         "rule groups": groups,
-        "rule file": fixture.admin("OverridesService/GetOverrides", scope={"tenant": TENANT})["overrides"],
+        "rule file": fixture.overrides_with_rules(TENANT),
         "notifications": {name: notifications(fixture.received[f"/{name}"]) for name in ("known", "added")},
         "ended the recorded series": any(RECORDED_METRIC.encode() in body for body in fixture.received["/records"]),
     }

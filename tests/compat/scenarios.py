@@ -16,6 +16,7 @@ import query_log
 import resources
 import rollback
 import rollups
+import rule_layers
 import rules
 import scan_index
 import spooled
@@ -191,6 +192,9 @@ SCENARIOS: dict[str, Callable[[Sandbox], Json]] = {
     "incidents": incidents.write,
     "rules": rules.write,
     "masking": masking.write,
+    "rule-layers": rule_layers.write,
     "administration": administration.write,
     "scan-index": scan_index.write,
 }
+# Today's binary cannot write these formats, so a new release does not record them.
+OUTDATED_SCENARIOS = {"rule-layers"}

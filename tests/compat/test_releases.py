@@ -7,7 +7,7 @@ import unittest
 from typing import Any
 
 import interface
-from fixture import RELEASES, Fixture
+from fixture import RELEASES, RULE_FIELDS, Fixture
 from harness import ROOT, Json, sandbox
 from observe import open_fixture, restore_backup, restore_expired_blocks, serve_saved_view
 from removals import is_removed, removed
@@ -29,6 +29,9 @@ def differences(expected: Any, actual: Any, path: str = "") -> list[str]:
     if path.endswith("/spec/scopes") and isinstance(actual, list):
         # Scopes are a set. Release 06596fee listed two of them last.
         expected, actual = sorted(expected), sorted(actual)
+    if path.rpartition("/fields/")[2] in RULE_FIELDS and isinstance(actual, str):
+        # Rules are a set too. Release 06596fee listed them as they were written.
+        expected, actual = (sorted(map(json.dumps, json.loads(rules))) for rules in (expected, actual))
 
     if isinstance(expected, dict) and isinstance(actual, dict):
         pairs = [(key, value, actual.get(key)) for key, value in expected.items()]
@@ -142,6 +145,9 @@ class Releases(FixtureCase):
 
     def test_attribute_rules_hashes_and_unfinished_redactions(self) -> None:
         self.check_scenario("masking")
+
+    def test_rules_in_every_layer_of_the_overrides(self) -> None:
+        self.check_scenario("rule-layers")
 
     def test_invoice_details_newer_scopes_and_a_grace_period(self) -> None:
         self.check_scenario("administration")

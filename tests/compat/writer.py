@@ -123,6 +123,15 @@ class Writer:
     def override(self, tenant: str, setting: str) -> None:
         self.box.ctl("overrides", "change", "--tenant", tenant, "--set", setting)
 
+    def set_rule_groups(self, tenant: str, groups: list[Json]) -> None:
+        (self.box.directory / "rules.json").write_text(json.dumps({"groups": groups}))
+        self.box.ctl("rules", "set", tenant, "--file", "rules.json")
+
+    def set_attribute_rule(self, tenant: str, rule: Json) -> None:
+        values = {name: ",".join(it) if isinstance(it, list) else it for name, it in rule.items()}
+        flags = [f"--{name.replace('_', '-')}={value}" for name, value in values.items()]
+        self.box.ctl("attribute-rules", "set", tenant, *flags)
+
     def blocks(self, tenant: str) -> list[Path]:
         return list(self.box.directory.glob(f"**/{tenant}/*/meta.json"))
 

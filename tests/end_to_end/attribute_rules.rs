@@ -5,10 +5,12 @@
 mod access;
 mod receivers;
 mod redaction;
+mod scopes;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use takt_admin::v1;
 use takt_follower::load_saved_view;
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::Limits;
@@ -127,9 +129,13 @@ async fn dropped_bytes_are_not_billed() {
 async fn the_secret_for_hashes_is_in_no_response_and_no_log() {
     let dir = directory();
     let server = start(&dir, "").await;
-    let rules = r#"ingestion.attribute_rules=[{"name":"id","action":"hash","keys":["id"]}]"#;
-    let change = ["overrides", "change", "--tenant", TENANT, "--set", rules];
-    let mut output = ctl(&server, &[&change[..], &["-o", "json"]].concat());
+    let scope = Some(v1::scope::Scope::Tenant(TENANT.to_owned()));
+    let request = v1::CreateAttributeRuleRequest {
+        scope: Some(v1::Scope { scope }),
+        definition: r#"{"name":"id","action":"hash","keys":["id"]}"#.to_owned(),
+        ..Default::default()
+    };
+    let mut output = format!("{:?}", server.admin().call(request).await.unwrap());
     server.settle().await.unwrap();
 
     for command in [

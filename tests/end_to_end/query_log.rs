@@ -581,8 +581,7 @@ async fn rules_redactions_and_the_deletion_of_a_tenant_cover_the_stored_log() {
     let admin = server.admin();
     admin.create_tenant("shop").await.unwrap();
     let rules = r#"[{"name": "mail", "action": "hash", "keys": ["user.email"]}]"#;
-    let rules = [("ingestion.attribute_rules", rules)];
-    admin.set_overrides("shop", &rules).await.unwrap();
+    admin.set_attribute_rules("shop", rules).await.unwrap();
     let auditor = Auditor::new(&server, "shop").await;
 
     let client = server.client().with_tenant("shop");

@@ -215,8 +215,7 @@ async fn the_rule_queries_of_tenants_are_spread_and_survive_a_frozen_frontend() 
         let mut sender = ruler.sender().await.unwrap().with_tenant(tenant);
         let request = encode([service("shop", spans)]);
         sender.send(request.into()).await.unwrap();
-        let rules = [("rules.groups", RULE)];
-        ruler.admin().set_overrides(tenant, &rules).await.unwrap();
+        ruler.admin().set_rule_groups(tenant, RULE).await.unwrap();
     }
     ruler.settle().await.unwrap();
     wait_for_evaluations(ruler, &tenants).await;

@@ -11,15 +11,18 @@ use serde::{Deserialize, Serialize};
 use crate::named;
 use crate::re2::{CheckedExpression, Matcher, Re2Expression, SharedMatcher};
 
-/// Name of the override that contains the rules.
+/// Name of the rules in the configuration file, and among the overrides of release 0.3.0.
 pub const RULES_FIELD: &str = "ingestion.attribute_rules";
 
 /// Name under which a layer of overrides stores the secret for hashes. The control plane generates
 /// the value, and the admin API can neither read nor change it.
 pub const HASH_SECRET_FIELD: &str = "ingestion.attribute_hash_secret";
 
-/// Maximum number of rules in a list.
+/// Maximum number of rules in a list, such as the defaults or a tenant's own rules.
 pub const MAX_RULES: usize = 64;
+
+/// Maximum number of rules that apply to a tenant: the defaults and its own.
+pub const MAX_COMBINED_RULES: usize = 2 * MAX_RULES;
 
 /// The keys by which rules select the fields outside attributes.
 const FIELD_KEYS: [&str; 11] = [
@@ -104,6 +107,20 @@ impl AttributeRule {
             group: None,
             max_bytes: None,
         }
+    }
+
+    /// Parses one rule, without validating it. [`AttributeRules::new`] does that.
+    ///
+    /// # Errors
+    /// Fails if `text` is no JSON object with the fields of a rule.
+    pub fn from_json(text: &str) -> Result<Self, String> {
+        serde_json::from_str(text).map_err(|error| format!("not an attribute rule: {error}"))
+    }
+
+    /// Returns the rule as a JSON object, in its canonical form.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("a rule has only strings and numbers")
     }
 
     /// Whether the rule applies to whole values, and not to matches inside them.
@@ -201,10 +218,30 @@ pub fn matches_key(pattern: &[u8], key: &[u8]) -> bool {
 pub struct CompiledAttributeRule {
     #[deref]
     rule: AttributeRule,
+    is_set_by_lead: bool,
     matcher: OnceLock<Option<Arc<SharedMatcher>>>,
 }
 
 impl CompiledAttributeRule {
+    /// Validates all of `rule` except its pattern, which is compiled on first use.
+    ///
+    /// # Errors
+    /// Fails if a field is invalid.
+    pub fn new(rule: AttributeRule, is_set_by_lead: bool) -> Result<Self, String> {
+        rule.check_fields().map_err(|why| rule.prefix_error(&why))?;
+        Ok(Self {
+            rule,
+            is_set_by_lead,
+            matcher: OnceLock::new(),
+        })
+    }
+
+    /// Whether a team lead has set the rule. It must then not reveal what another rule removes.
+    #[must_use]
+    pub fn is_set_by_lead(&self) -> bool {
+        self.is_set_by_lead
+    }
+
     /// Returns the compiled pattern, or `None` if the rule has none or it does not compile. It is
     /// compiled on first use, which must not be on an async thread.
     #[must_use]
@@ -218,7 +255,7 @@ impl CompiledAttributeRule {
 
 impl PartialEq for CompiledAttributeRule {
     fn eq(&self, other: &Self) -> bool {
-        self.rule == other.rule
+        self.rule == other.rule && self.is_set_by_lead == other.is_set_by_lead
     }
 }
 
@@ -254,6 +291,25 @@ impl AttributeRules {
         Self::with_unchecked_patterns(&rules)
     }
 
+    /// Joins the rules of several scopes, starting with the inherited ones. Names may repeat, and a
+    /// copy of an earlier rule is left out. More than [`MAX_COMBINED_RULES`] rules are unsupported.
+    #[must_use]
+    pub fn combined(rules: Vec<CompiledAttributeRule>) -> Self {
+        let mut distinct: Vec<CompiledAttributeRule> = Vec::new();
+        for rule in rules {
+            if !distinct.iter().any(|earlier| earlier.rule == rule.rule) {
+                distinct.push(rule);
+            }
+        }
+        if distinct.len() > MAX_COMBINED_RULES {
+            return Self::unsupported();
+        }
+        Self {
+            rules: distinct.into(),
+            is_unsupported: false,
+        }
+    }
+
     /// Parses rules that have been validated before, and compiles their patterns.
     pub(crate) fn parse_and_compile(text: &str) -> Result<Self, String> {
         let rules = Self::parse_with_unchecked_patterns(text)?;
@@ -278,11 +334,7 @@ impl AttributeRules {
             if compiled.iter().any(|earlier| earlier.name == *name) {
                 return Err(format!("two rules have the name `{name}`; rename one"));
             }
-            rule.check_fields().map_err(|why| rule.prefix_error(&why))?;
-            compiled.push(CompiledAttributeRule {
-                rule: rule.clone(),
-                matcher: OnceLock::new(),
-            });
+            compiled.push(CompiledAttributeRule::new(rule.clone(), false)?);
         }
 
         let rules = Self {

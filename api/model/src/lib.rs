@@ -12,6 +12,7 @@ mod limits;
 mod named;
 pub mod re2;
 mod redaction;
+mod rule_scopes;
 pub mod rules;
 mod secret;
 pub mod semconv;
@@ -25,10 +26,12 @@ pub use limits::{
     AttributeCondition, CostAttributeScope, CostAttributionLabel, CostAttributionLabels,
     DimensionMapping, FilterPolicy, FilterPolicyCondition, GeneratorLimits, LimitError, LimitField,
     Limits, MAX_CELL_BYTES, MatchType, OverrideInfo, OverridesPatch, RequestCategories,
-    RequestCategory, RetentionRule, RetentionRules, RollupAttributes, all_overrides,
-    is_user_configurable, is_valid_cell_name, sanitise_label_name, suggest_similar_names,
+    RequestCategory, RetentionRule, RetentionRules, RollupAttributes, all_default_settings,
+    all_overrides, is_user_configurable, is_valid_cell_name, sanitise_label_name,
+    suggest_similar_names,
 };
 pub use redaction::CriteriaReference;
+pub use rule_scopes::{combine_attribute_rules, combine_groups, is_rule_field};
 pub use rules::RuleGroups;
 pub use secret::{MASK, Secret, SecretUrl, mask_credentials, mask_secrets, public_address};
 pub use spans::{KINDS, STATUSES};

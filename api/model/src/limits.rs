@@ -16,7 +16,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::attribute_rules::{AttributeRules, HASH_SECRET_FIELD, RULES_FIELD};
-use crate::{ByteSize, RuleGroups, Secret, format_duration, parse_duration};
+use crate::{ByteSize, RuleGroups, Secret, format_duration, is_rule_field, parse_duration};
 
 pub use cost::{CostAttributeScope, CostAttributionLabel, CostAttributionLabels};
 pub use retention::{RetentionRule, RetentionRules};
@@ -43,8 +43,7 @@ pub enum LimitError {
 const MAX_SUGGESTIONS: usize = 3;
 
 fn override_names() -> impl Iterator<Item = &'static str> {
-    let limits = FIELDS.iter().map(|field| field.name);
-    limits.chain(text_overrides::all().map(|field| field.name))
+    all_overrides().map(|known| known.field.name)
 }
 
 /// Lists the `known` names that are most similar to `name`, for an error message. Substring matches rank first.
@@ -199,8 +198,8 @@ impl OverridesPatch {
         }
     }
 
-    /// Like [`set_stored`](Self::set_stored), but trusts the patterns of attribute rules and filter
-    /// policies. It is for callers that read settings without applying them to spans.
+    /// Like [`set_stored`](Self::set_stored), but trusts the patterns of filter policies. It is for
+    /// callers that read settings without applying them to spans.
     ///
     /// # Errors
     /// Fails like `set_stored`, except for an invalid pattern.
@@ -209,9 +208,6 @@ impl OverridesPatch {
         name: &str,
         value: &str,
     ) -> Result<(), LimitError> {
-        if name == RULES_FIELD {
-            return self.set_stored_rules(AttributeRules::parse_with_unchecked_patterns(value));
-        }
         match text_overrides::find(name) {
             Some(field) if name.ends_with(".filter_policies") => {
                 self.recorded.insert(field.name, value.to_owned());
@@ -239,7 +235,7 @@ impl OverridesPatch {
 }
 
 /// Typed overrides that a tenant may set for itself, because they are preferences and not limits.
-const USER_CONFIGURABLE: &[&str] = &["rules.groups", "cost_attribution.dimensions"];
+const USER_CONFIGURABLE: &[&str] = &["cost_attribution.dimensions"];
 
 /// Whether a tenant may set an override for itself.
 #[must_use]
@@ -250,6 +246,12 @@ pub fn is_user_configurable(name: &str) -> bool {
 
 /// Lists all overrides: first the typed limits, then those that are stored as text.
 pub fn all_overrides() -> impl Iterator<Item = OverrideInfo> {
+    all_default_settings().filter(|known| !is_rule_field(known.field.name))
+}
+
+/// Lists the settings that the configuration file can give all tenants: the overrides, the rule groups
+/// and the attribute rules.
+pub fn all_default_settings() -> impl Iterator<Item = OverrideInfo> {
     let limits = FIELDS.iter().map(|field| OverrideInfo {
         field: *field,
         is_implemented: true,
@@ -407,7 +409,7 @@ limits! {
     credential_rate_limit = "ingestion.credential_rate_limit_bytes": BYTES as ByteSize, per "second", default ByteSize(0), zero Unbounded;
     /// Maximum length of an attribute key or string value. Longer ones are truncated at a character boundary, and listed in the attribute `takt.truncated_attributes`. 0 means unlimited.
     max_attribute_bytes = "ingestion.max_attribute_bytes": BYTES as ByteSize, default ByteSize(256 << 10), zero Unbounded;
-    /// Rules that drop, truncate, mask or hash values before spans are stored or forwarded. Set them with `takt ctl attribute-rules`. See docs/attribute-rules.md.
+    /// Rules that drop, truncate, mask or hash values before spans are stored or forwarded. They apply in addition to those that you set with `takt ctl attribute-rules`. See docs/attribute-rules.md.
     attribute_rules = "ingestion.attribute_rules": ATTRIBUTE_RULES as AttributeRules, default AttributeRules::default(), zero Allowed;
     /// Whether rate-limit errors include `RetryInfo`, which OpenTelemetry exporters need in order to retry.
     retry_info_enabled = "ingestion.retry_info_enabled": FLAG as bool, default true, zero Allowed;
@@ -443,7 +445,7 @@ limits! {
     cost_labels = "cost_attribution.dimensions": COSTS as CostAttributionLabels, default CostAttributionLabels::default(), zero Allowed;
     /// Maximum number of label combinations tracked for cost attribution. 0 means 10000.
     cost_cardinality = "cost_attribution.max_cardinality": COUNT as u64, default 0, zero Allowed;
-    /// Alerting and recording rules, in the format of the `groups` list of a Prometheus rule file. Validate and set them with `takt ctl rules`. They are evaluated by processes with `ruler.enabled`.
+    /// Alerting and recording rules, in the format of the `groups` list of a Prometheus rule file. Every tenant inherits them, unless `takt ctl rules set` replaces them. They are evaluated by processes with `ruler.enabled`.
     rules = "rules.groups": GROUPS as RuleGroups, default RuleGroups::default(), zero Allowed;
     /// A second cell to query, because it stores older spans of the tenant. `here` means this cell. See docs/tenants.md.
     read_also = "routing.read_also": CELL as String, default String::new(), zero Allowed;
@@ -478,9 +480,8 @@ mod tests {
             r#"[{"include":{"match_type":"regex","attributes":[{"key":"name","value":"("}]}}]"#;
         let filters_name = "metrics_generator.processor.span_metrics.filter_policies";
         let mut patch = OverridesPatch::default();
-        for (name, value) in [(RULES_FIELD, rules), (filters_name, filters)] {
-            assert!(patch.set_stored_without_compiling(name, value).is_ok());
-        }
+        let trusted = patch.set_stored_without_compiling(filters_name, filters);
+        assert!(trusted.is_ok());
 
         let error = patch.set_stored(RULES_FIELD, rules).unwrap_err();
         assert!(

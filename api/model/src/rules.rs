@@ -20,7 +20,10 @@ use serde::{Deserialize, Serialize};
 pub use printf::PrintfError;
 pub use template::{InvalidAction, RegexpError, Template, TemplateError, attribute_to_label_name};
 
-/// Maximum size of a tenant's rules as JSON.
+/// Name of the rule groups in the configuration file, and among the overrides of release 0.3.0.
+pub const RULES_FIELD: &str = "rules.groups";
+
+/// Maximum size of the rule groups of one scope as JSON. The next two limits also apply to a scope.
 pub const MAX_BYTES: usize = 256 << 10;
 pub const MAX_GROUPS: usize = 100;
 /// Maximum number of rules in all groups together.
@@ -101,6 +104,8 @@ pub struct RecordRule {
 pub enum RuleError {
     #[error("not a list of rule groups: {0}")]
     Shape(String),
+    #[error("not a rule group: {0}")]
+    GroupShape(String),
     #[error("the rules are {0} bytes long, at most {MAX_BYTES} are allowed")]
     TooLong(usize),
     #[error(
@@ -186,9 +191,37 @@ impl RuleGroups {
             _ => Ok(groups),
         }
     }
+
+    /// Joins the groups of several scopes, which may together exceed the limits of one. Their names
+    /// must be unique.
+    #[must_use]
+    pub fn combined(groups: Vec<Arc<RuleGroup>>) -> Self {
+        Self(groups.into())
+    }
 }
 
 impl RuleGroup {
+    /// Parses and validates one group of a rule file.
+    ///
+    /// # Errors
+    /// Fails if `text` is no such JSON object, or the group is invalid.
+    pub fn from_json(text: &str) -> Result<Self, RuleError> {
+        if text.len() > MAX_BYTES {
+            return Err(RuleError::TooLong(text.len()));
+        }
+        let group: raw::Group =
+            serde_json::from_str(text).map_err(|error| RuleError::GroupShape(error.to_string()))?;
+        let groups = RuleGroups::try_from(vec![group])?;
+        Ok(Self::clone(&groups[0]))
+    }
+
+    /// Returns the group as a JSON object, in its canonical form.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(&raw::Group::from_group(self))
+            .expect("a group has only strings and numbers")
+    }
+
     /// Returns `namespace/name`, or the name of a group without a namespace. It is unique within
     /// the tenant.
     #[must_use]

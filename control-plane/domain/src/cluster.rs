@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use derive_more::Display;
+use takt_model::attribute_rules::AttributeRule;
 use takt_model::{Revision, UnixNano};
 use uuid::Uuid;
 
 use crate::RejectionKind::Conflict;
 use crate::details::rejections;
 use crate::nodes::{Node, NodeName};
-use crate::{CommandContext, DecideResult, ResourceKey, ResourceKind, State, tenants};
+use crate::{CommandContext, DecideResult, ResourceKey, ResourceKind, State, rules, tenants};
 
 /// The feature level with which a cluster starts. Every Takt release that supports several
 /// voters can read it. Events of a higher level may be written only after a `RaiseLevel` command.
@@ -53,7 +54,11 @@ pub enum Command {
     Bootstrap { id: ClusterId },
     /// Records that every member can read this feature level, so the leader may start
     /// to write it.
-    RaiseLevel { level: u32 },
+    RaiseLevel {
+        level: u32,
+        /// The attribute rules of the leader's configuration, from which the upgrade may exempt tenants.
+        configured_rules: Vec<AttributeRule>,
+    },
     /// Writes the leader's current time to the log, so that the state's time advances even without other commands.
     RecordTime,
 }
@@ -122,22 +127,29 @@ pub(crate) fn decide(
             Some(known) if known == id => return Ok(Vec::new()),
             Some(known) => return Err(ClusterError::Founded(known).into()),
         },
-        Command::RaiseLevel { level } if level < cluster.level => {
+        Command::RaiseLevel { level, .. } if level < cluster.level => {
             let (asked, current) = (level, cluster.level);
             return Err(ClusterError::LevelFalls { asked, current }.into());
         }
-        Command::RaiseLevel { level } if level == cluster.level => return Ok(Vec::new()),
-        Command::RaiseLevel { level } => return Ok(raise_level(state, level)),
+        Command::RaiseLevel { level, .. } if level == cluster.level => return Ok(Vec::new()),
+        Command::RaiseLevel {
+            level,
+            ref configured_rules,
+        } => return Ok(raise_level(state, level, configured_rules)),
         Command::RecordTime if !state.should_record_current_time(facts.at) => return Ok(Vec::new()),
         Command::RecordTime => Event::TimeNoted,
     };
     Ok(vec![event.into()])
 }
 
-fn raise_level(state: &State, level: u32) -> Vec<crate::Event> {
+fn raise_level(state: &State, level: u32, configured_rules: &[AttributeRule]) -> Vec<crate::Event> {
     let mut events = vec![Event::LevelRaised { level }.into()];
     if state.cluster.level < EXACT_REPLICAS_LEVEL {
         events.extend(tenants::confirm_suspensions(state).map(Into::into));
+    }
+    if state.cluster.level < rules::RESOURCES_LEVEL {
+        let migrated = rules::migration_events(state, configured_rules);
+        events.extend(migrated.into_iter().map(crate::Event::Rule));
     }
     events
 }

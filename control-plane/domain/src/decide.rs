@@ -5,7 +5,7 @@ use takt_model::{BlockFormat, TenantId, UnixNano};
 
 use crate::{
     CommandError, CommandId, Event, State, access, cluster, decisions, jobs, ledger, licences,
-    nodes, overrides, policies, ring, tenants,
+    nodes, overrides, policies, ring, rules, tenants,
 };
 
 /// A request to change the state. The log stores only the resulting events, never the command.
@@ -13,6 +13,10 @@ use crate::{
 pub enum Command {
     Tenant(tenants::Command),
     Overrides(overrides::Command),
+    Rules(rules::Command),
+    /// Removes the notice that this tenant, or any tenant, has gained default attribute rules.
+    #[from(skip)]
+    AcknowledgeGainedRules(Option<TenantId>),
     Ring(ring::Command),
     Policy(policies::Command),
     Decision(decisions::Command),
@@ -55,6 +59,10 @@ pub fn decide(
     let events = match command {
         Command::Tenant(command) => tenants::decide(state, command, context),
         Command::Overrides(command) => overrides::decide(state, command).map(wrap_events),
+        Command::Rules(command) => rules::decide(state, command),
+        Command::AcknowledgeGainedRules(tenant) => {
+            rules::acknowledge_gained_rules(state, tenant.as_ref())
+        }
         Command::Ring(command) => ring::decide(state, command, context).map(wrap_events),
         Command::Policy(command) => policies::decide(state, command, context).map(wrap_events),
         Command::Decision(command) => decisions::decide(state, command, context).map(wrap_events),

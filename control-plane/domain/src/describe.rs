@@ -6,6 +6,7 @@
 //! attributes, and the descriptions that need more than a format string.
 
 mod limits;
+mod rules;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -18,6 +19,7 @@ use crate::ledger::{Currency, chain};
 use crate::licences::LicenceStatus;
 use crate::tenants::BlockFormat;
 use crate::{OverrideLayer, access, licences, nodes, overrides, ring};
+pub(crate) use limits::describe_attribute_rule;
 use limits::{describe_attribute_rules, format_limit};
 
 /// Displays a reason as `: reason`, or nothing if it is empty.

@@ -6,7 +6,7 @@ use derive_more::{Display, From};
 
 use crate::{
     ResourceKey, access, cluster, decisions, jobs, ledger, licences, nodes, overrides, policies,
-    ring, tenants,
+    ring, rules, tenants,
 };
 
 /// An immutable record of one change to the state.
@@ -23,6 +23,7 @@ pub enum Event {
     Job(jobs::Event),
     Node(nodes::Event),
     Cluster(cluster::Event),
+    Rule(rules::Event),
 }
 
 impl Event {
@@ -41,6 +42,7 @@ impl Event {
             Self::Job(event) => event.affected_resource(),
             Self::Node(event) => event.affected_resource(),
             Self::Cluster(event) => event.affected_resource(),
+            Self::Rule(event) => event.affected_resource(),
         }
     }
 
@@ -54,6 +56,7 @@ impl Event {
             Self::Access(event) => event.changed_resources(),
             Self::Ledger(event) => event.changed_resources(),
             Self::Cluster(event) => event.changed_resources(),
+            Self::Rule(event) => event.changed_resources(),
             Self::Tenant(_)
             | Self::Override(_)
             | Self::Policy(_)

@@ -36,7 +36,7 @@ pub const STATE_INVARIANTS: &[Invariant<StateCheck>] = &[
     },
     Invariant {
         id: "OVERRIDES_OWNED",
-        description: "overrides are set only for tenants that exist and are not deleted",
+        description: "overrides and rules are set only for tenants that exist and are not deleted",
         check: check_override_tenants_exist,
     },
     Invariant {
@@ -266,6 +266,14 @@ fn check_override_tenants_exist(state: &State) -> Result<(), String> {
         if !there && !values.fields.is_empty() {
             return Err(format!(
                 "tenant `{tenant}` has overrides, but is deleted or does not exist"
+            ));
+        }
+    }
+    for tenant in state.rules.keys().filter_map(OverrideLayer::tenant) {
+        let row = state.tenants.get(tenant);
+        if row.is_none_or(|row| row.status == TenantStatus::Deleted) {
+            return Err(format!(
+                "tenant `{tenant}` has rules, but is deleted or does not exist"
             ));
         }
     }

@@ -38,6 +38,7 @@ pub mod nodes;
 pub mod overrides;
 pub mod policies;
 pub mod ring;
+pub mod rules;
 pub mod tenants;
 pub mod time;
 

@@ -3,21 +3,22 @@
 //! A value is stored as the canonical text that was valid when it was set. Readers parse the values with
 //! [`LayerOverrides::to_patch`], which also reports those that it cannot parse.
 
-mod attribute_rules;
 mod fields;
+mod hidden;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use takt_model::attribute_rules::{AttributeRules, HASH_SECRET_FIELD};
 use takt_model::{
-    CostAttributionLabels, LimitError, Limits, OverridesPatch, Revision, Secret, TenantId, UnixNano,
+    CostAttributionLabels, LimitError, Limits, OverridesPatch, Revision, TenantId, UnixNano,
+    attribute_rules, rules,
 };
 
 use crate::{CommandError, DecideResult, ResourceKey, ResourceKind, State, precondition};
 
-use attribute_rules::{hash_secret_event, with_current_hash_secret};
 pub use fields::OverrideFields;
+pub(crate) use hidden::hash_secret_event;
+use hidden::{is_hidden, with_current_hidden_values};
 
 /// The level at which a limit is overridden. If several levels set the same limit, the variant declared last wins.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,24 +63,22 @@ impl OverrideLayer {
 /// Resource name of the overrides that a tenant sets itself, as used in watches and the history.
 pub const USER_CONFIGURABLE: &str = "user-configurable";
 
-/// Name of the override that contains the alerting and recording rules.
-pub const RULES_FIELD: &str = "rules.groups";
-
 /// The overrides that are set in one layer: as defaults, by an operator for one tenant, or by the tenant itself.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LayerOverrides {
-    /// The value of each override as normalised text, by its dotted name, such as `rules.groups`.
+    /// The value of each override as normalised text, by its dotted name, such as `compaction.keep`.
     pub fields: OverrideFields,
     /// Revision of the last change to this layer.
     pub version: Revision,
 }
 
 impl LayerOverrides {
-    /// Copies the fields that the admin API shows, which are all except the secret for hashes.
+    /// Copies the fields that the admin API shows, which are all except the secret for hashes and the rules of release
+    /// 0.3.0.
     #[must_use]
     pub fn public_fields(&self) -> BTreeMap<String, String> {
         let mut fields = self.fields.to_map();
-        fields.remove(HASH_SECRET_FIELD);
+        fields.retain(|name, _| !is_hidden(name));
         fields
     }
 
@@ -104,7 +103,8 @@ pub fn tenant_overrides(state: &State, tenant: &TenantId) -> BTreeMap<String, St
     values.flat_map(|values| values.public_fields()).collect()
 }
 
-/// Returns a tenant's effective limits: `base` with all of the tenant's layers applied.
+/// Returns a tenant's effective limits: `base` with all of the tenant's layers applied. Its rules are only those of
+/// `base`; use [`effective_rules`](crate::rules::effective_rules) for them.
 #[must_use]
 pub fn effective_limits(state: &State, base: &Limits, tenant: &TenantId) -> Limits {
     // Callers go through all tenants, and the defaults can be long.
@@ -178,8 +178,6 @@ pub enum OverridesCommand {
         fields: BTreeMap<String, String>,
         to: Revision,
     },
-    /// Runs `change`, and stores the random `secret` if the new attribute rules need one.
-    WithHashSecret { change: Box<Self>, secret: Secret },
 }
 
 impl OverridesCommand {
@@ -190,7 +188,6 @@ impl OverridesCommand {
             Self::Change { set: fields, .. }
             | Self::Replace { fields }
             | Self::RollBack { fields, .. } => fields,
-            Self::WithHashSecret { change, .. } => change.values(),
         }
     }
 }
@@ -240,37 +237,23 @@ pub(crate) fn decide(state: &State, command: &Command) -> DecideResult<Event> {
     let current = state.overrides.get(layer).unwrap_or(&untouched);
     precondition::check_version(command.if_match, current.version)?;
 
-    change_layer(state, layer, current, &command.change)
-}
-
-fn change_layer(
-    state: &State,
-    layer: &OverrideLayer,
-    current: &LayerOverrides,
-    change: &OverridesCommand,
-) -> DecideResult<Event> {
-    match change {
+    match &command.change {
         OverridesCommand::Change { set, clear } => change_fields(layer, current, set, clear),
         OverridesCommand::Replace { fields } => {
             let fields = fields.iter();
             let fields =
                 fields.map(|(name, text)| Ok((name.clone(), canonical_value(layer, name, text)?)));
             let fields = fields.collect::<Result<_, CommandError>>()?;
-            let fields = with_current_hash_secret(fields, current);
+            let fields = with_current_hidden_values(fields, current);
             Ok(replace_fields(layer, current, &fields))
         }
         OverridesCommand::RollBack { fields, to } => {
-            let fields = with_current_hash_secret(fields.clone(), current);
+            let fields = with_current_hidden_values(fields.clone(), current);
             let mut events = replace_fields(layer, current, &fields);
             if !events.is_empty() {
                 let (layer, to) = (layer.clone(), *to);
                 events.insert(0, Event::RolledBack { layer, to });
             }
-            Ok(events)
-        }
-        OverridesCommand::WithHashSecret { change, secret } => {
-            let mut events = change_layer(state, layer, current, change)?;
-            events.extend(hash_secret_event(state, layer, &events, secret));
             Ok(events)
         }
     }
@@ -343,6 +326,7 @@ fn override_cleared_event(layer: &OverrideLayer, name: &str) -> Event {
 }
 
 fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<String, CommandError> {
+    check_not_moved(name)?;
     if let OverrideLayer::UserConfigurable(_) = layer
         && !takt_model::is_user_configurable(name)
     {
@@ -350,14 +334,6 @@ fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<Stri
     }
     let mut patch = OverridesPatch::default();
     patch.set(name, text).map_err(to_command_error)?;
-    if let Some(Err(reason)) = patch
-        .attribute_rules
-        .as_ref()
-        .map(AttributeRules::check_field_keys)
-    {
-        let name = takt_model::attribute_rules::RULES_FIELD;
-        return Err(to_command_error(LimitError::Value { name, reason }));
-    }
     let entry = patch.entries().into_iter().next();
     Ok(entry.map_or_else(|| text.to_owned(), |(_, value)| value))
 }
@@ -365,12 +341,30 @@ fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<Stri
 /// Checks that the override `name` can be cleared. An unknown name is accepted if the layer has a value for it, because
 /// a newer version of Takt may have set that value.
 fn check_override_clearable(current: &LayerOverrides, name: &str) -> Result<(), CommandError> {
-    if current.fields.contains_key(name) && name != HASH_SECRET_FIELD {
+    check_not_moved(name)?;
+    if current.fields.contains_key(name) && !is_hidden(name) {
         return Ok(());
     }
     OverridesPatch::default()
         .clear(name)
         .map_err(to_command_error)
+}
+
+/// Rejects the two overrides that have become resources, and names what replaces them.
+fn check_not_moved(name: &str) -> Result<(), CommandError> {
+    match name {
+        rules::RULES_FIELD => Err(CommandError::OverrideMoved {
+            name: rules::RULES_FIELD,
+            command: "rules",
+            service: "RuleGroupService",
+        }),
+        attribute_rules::RULES_FIELD => Err(CommandError::OverrideMoved {
+            name: attribute_rules::RULES_FIELD,
+            command: "attribute-rules",
+            service: "AttributeRuleService",
+        }),
+        _ => Ok(()),
+    }
 }
 
 fn to_command_error(error: LimitError) -> CommandError {

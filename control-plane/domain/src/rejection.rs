@@ -4,7 +4,9 @@ use takt_model::{LimitError, Revision, TenantId};
 
 use crate::RejectionKind::{Conflict, Invalid, NotFound};
 use crate::details::RejectionDetails;
-use crate::{access, cluster, decisions, jobs, ledger, licences, nodes, policies, ring, tenants};
+use crate::{
+    access, cluster, decisions, jobs, ledger, licences, nodes, policies, ring, rules, tenants,
+};
 
 /// The reason why a command was rejected. The message is for people, and [`CommandError::details`] is for programs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,6 +36,16 @@ pub enum CommandError {
     OverrideAmbiguous(String),
     #[error("override `{0}` can be set only by an operator, not by the tenant")]
     OverrideNotUserConfigurable(String),
+    #[error(
+        "`{name}` is no longer an override; remove it from the request, and use `takt ctl {command}` or the API's `{service}`"
+    )]
+    OverrideMoved {
+        name: &'static str,
+        command: &'static str,
+        service: &'static str,
+    },
+    #[error(transparent)]
+    Rule(#[from] rules::RuleCommandError),
     #[error(transparent)]
     Ring(#[from] ring::RingError),
     #[error(transparent)]
@@ -68,6 +80,8 @@ impl CommandError {
             Self::OverrideNotUserConfigurable(_) => {
                 Invalid.into_field_details("set", "OVERRIDE_NOT_USER_CONFIGURABLE")
             }
+            Self::OverrideMoved { .. } => Invalid.into_field_details("set", "OVERRIDE_MOVED"),
+            Self::Rule(rejection) => rejection.details(),
             Self::Tenant(rejection) => rejection.details(),
             Self::Ring(rejection) => rejection.details(),
             Self::Policy(rejection) => rejection.details(),

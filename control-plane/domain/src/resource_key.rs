@@ -26,6 +26,10 @@ named! {
         Node => "node",
         Lease => "lease",
         Cluster => "cluster",
+        RuleGroup => "rule_group",
+        UserRuleGroup => "user_rule_group",
+        AttributeRule => "attribute_rule",
+        RuleInheritance => "rule_inheritance",
     }
 }
 
@@ -33,7 +37,8 @@ impl ResourceKind {
     /// Returns whether there can be many resources of this kind, told apart by name. For such a kind, a key with an
     /// empty name stands for all of them.
     ///
-    /// Overrides do not count, because their few layers have fixed names and each change names its layer.
+    /// Overrides and the inheritance of rules do not count, because their few layers have fixed names and each change
+    /// names its layer.
     #[must_use]
     pub fn has_named_instances(self) -> bool {
         match self {
@@ -50,10 +55,16 @@ impl ResourceKind {
             | Self::Usage
             | Self::Job
             | Self::Node
-            | Self::Lease => true,
-            Self::Tenant | Self::Overrides | Self::PolicySet | Self::Account | Self::Cluster => {
-                false
-            }
+            | Self::Lease
+            | Self::RuleGroup
+            | Self::UserRuleGroup
+            | Self::AttributeRule => true,
+            Self::Tenant
+            | Self::Overrides
+            | Self::PolicySet
+            | Self::Account
+            | Self::Cluster
+            | Self::RuleInheritance => false,
         }
     }
 
@@ -79,7 +90,11 @@ impl ResourceKind {
             | Self::Account
             | Self::Credit
             | Self::Invoice
-            | Self::Usage => false,
+            | Self::Usage
+            | Self::RuleGroup
+            | Self::UserRuleGroup
+            | Self::AttributeRule
+            | Self::RuleInheritance => false,
         }
     }
 

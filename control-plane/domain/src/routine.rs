@@ -37,7 +37,7 @@ fn is_routine_event(event: &Event, by_reconciler: bool) -> bool {
             tenants::Event::PurgeProgressed { .. } | tenants::Event::PurgeFailed { .. }
         ),
         Event::Cluster(event) => matches!(event, cluster::Event::TimeNoted),
-        Event::Override(_) | Event::Policy(_) | Event::Licence(_) => false,
+        Event::Override(_) | Event::Policy(_) | Event::Licence(_) | Event::Rule(_) => false,
     }
 }
 

@@ -15,10 +15,11 @@ use crate::overrides::LayerOverrides;
 use crate::policies::Policies;
 use crate::recent_commands::RecentCommands;
 use crate::ring::Rings;
+use crate::rules::RuleSet;
 use crate::time::ClockJump;
 use crate::{
     ApplyOutcome, CommandId, Event, EventBatch, OverrideLayer, Tenant, access, cluster, decisions,
-    jobs, ledger, licences, nodes, overrides, policies, ring, tenants,
+    jobs, ledger, licences, nodes, overrides, policies, ring, rules, tenants,
 };
 
 /// A persistent ordered map. Cloning it is cheap, and a change copies only the path to the changed entry.
@@ -34,6 +35,7 @@ pub struct State {
     pub clock_jump: Option<ClockJump>,
     pub tenants: Map<TenantId, Arc<Tenant>>,
     pub overrides: Map<OverrideLayer, Arc<LayerOverrides>>,
+    pub rules: Map<OverrideLayer, Arc<RuleSet>>,
     pub ring: Rings,
     pub policies: Policies,
     pub decisions: DecisionFileRegistry,
@@ -81,11 +83,21 @@ impl State {
         self.recent_commands.revision(command)
     }
 
+    /// Returns the state that `events` would produce.
+    pub(crate) fn with_events(&self, events: &[Event]) -> Self {
+        let mut state = self.clone();
+        for event in events {
+            state.apply_event(event, self.at);
+        }
+        state
+    }
+
     pub(crate) fn apply_event(&mut self, event: &Event, at: UnixNano) {
         let version = Revision(self.revision.0 + 1);
         match event {
             Event::Tenant(event) => tenants::apply_event(self, event, at, version),
             Event::Override(event) => overrides::apply_event(self, event, at, version),
+            Event::Rule(event) => rules::apply_event(self, event, at, version),
             Event::Ring(event) => ring::apply_event(self, event, at, version),
             Event::Policy(event) => policies::apply_event(self, event, at, version),
             Event::Decision(event) => decisions::apply_event(self, event, at, version),

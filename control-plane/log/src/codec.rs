@@ -16,6 +16,7 @@ mod overrides;
 mod policies;
 mod raft;
 mod ring;
+mod rules;
 mod snapshot;
 mod state;
 mod tenants;
@@ -160,6 +161,7 @@ pub(crate) fn event_to_stored(event: &Event) -> stored::Event {
         Event::Job(event) => Kind::Jobs(event.to_stored()),
         Event::Node(event) => Kind::Nodes(event.to_stored()),
         Event::Cluster(event) => Kind::Cluster(event.to_stored()),
+        Event::Rule(event) => Kind::Rules(event.to_stored()),
     };
     stored::Event { event: Some(event) }
 }
@@ -185,6 +187,7 @@ fn event_from_stored(event: stored::Event) -> Result<Event, DecodeError> {
         Kind::Jobs(event) => Event::Job(Stored::from_stored(event)?),
         Kind::Nodes(event) => Event::Node(Stored::from_stored(event)?),
         Kind::Cluster(event) => Event::Cluster(Stored::from_stored(event)?),
+        Kind::Rules(event) => Event::Rule(Stored::from_stored(event)?),
     })
 }
 

@@ -12,6 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use takt_domain::cluster::ClusterId;
 use takt_domain::{CommandId, State};
 use takt_kit::{Tasks, TypeErasedArc};
+use takt_model::attribute_rules::AttributeRule;
 use takt_model::{NodeId, Revision, Term, UnixNano};
 use takt_wire::methods::AdminMethod;
 use tokio::sync::mpsc::error::TrySendError;
@@ -51,6 +52,7 @@ pub struct LogHandleInner {
     pub(crate) jobs: mpsc::Sender<QueuedProposal>,
     pub(crate) metrics: Metrics,
     pub(crate) archive: Option<AuditArchive>,
+    pub(crate) configured_rules: Vec<AttributeRule>,
 }
 
 impl LogHandle {

@@ -167,7 +167,10 @@ async fn raise_format_level(handle: &LogHandle) {
     let supported = supported.map(|level| of_nodes.fold(level, u32::min));
 
     if let Some(level) = supported.filter(|level| *level > committed) {
-        let command = Command::RaiseLevel { level };
+        let command = Command::RaiseLevel {
+            level,
+            configured_rules: handle.configured_rules.clone(),
+        };
         propose_cluster_command(handle, id, command, Some(surveyed)).await;
     }
 }
@@ -180,7 +183,7 @@ async fn propose_cluster_command(
 ) {
     let name = match &command {
         Command::Bootstrap { .. } => "found".to_owned(),
-        Command::RaiseLevel { level } => format!("level {level}"),
+        Command::RaiseLevel { level, .. } => format!("level {level}"),
         Command::RecordTime => "time".to_owned(),
     };
     let proposal = Proposal {

@@ -11,6 +11,7 @@ use prometheus_client::registry::Registry;
 use redb::Durability;
 use takt_domain::cluster::ClusterId;
 use takt_kit::{Clock, Problems, Tasks};
+use takt_model::attribute_rules::AttributeRule;
 use takt_model::{ByteSize, NodeId, Revision};
 use takt_wire::levels::{LevelMark, MARKS};
 use tokio::sync::{Notify, mpsc};
@@ -139,6 +140,8 @@ pub struct LogDependencies {
     pub marks: &'static [LevelMark],
     /// Registry of operator-visible problems, to which the log reports a full disk.
     pub problems: Problems,
+    /// The attribute rules of this process's configuration, which the upgrade from release 0.3.0 needs (ADR 157).
+    pub configured_rules: Vec<AttributeRule>,
 }
 
 impl LogDependencies {
@@ -154,6 +157,7 @@ impl LogDependencies {
             level: LEVEL,
             marks: MARKS,
             problems: Problems::default(),
+            configured_rules: Vec::new(),
         }
     }
 }
@@ -263,6 +267,7 @@ pub async fn open(
         jobs,
         metrics,
         archive: deps.archive,
+        configured_rules: deps.configured_rules,
     });
     let comparing = divergence::DivergenceDetector {
         digests,

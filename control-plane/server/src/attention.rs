@@ -1,5 +1,6 @@
 //! Handler for `GetAttention`, which lists the problems and pending tasks that need an operator.
 
+mod gained_rules;
 mod limits;
 
 use std::collections::BTreeSet;
@@ -126,6 +127,9 @@ fn collect_problems(
             ResourceKind::Account,
             "invoices are missing",
         ));
+    }
+    if may(PermissionVerb::Read, PermissionResource::Overrides)? {
+        needs.extend(gained_rules::gained_rules_notice(state));
     }
     needs.extend(limits::tenant_limit_problems(call, guard, state, traffic)?);
     needs.sort_by_key(|need| !need.grave);

@@ -30,7 +30,7 @@ use crate::errors::{
     invalid_argument, invalid_field, propose_error_status, read_error_status, resource_gone_error,
 };
 use crate::request::{
-    AuditActorName, RULES_ONLY, VisibleTenants, new_uuid, split_principal_and_address,
+    AS_LEAD, AuditActorName, VisibleTenants, new_uuid, split_principal_and_address,
 };
 use crate::skipped_items::SkippedItemCounter;
 use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer, TrafficReader};
@@ -159,8 +159,8 @@ pub(crate) struct AdminCallContext {
     pub(crate) shared: HandlerState,
     /// The tenants that the caller may see in a list.
     pub(crate) visible_tenants: VisibleTenants,
-    /// Whether the response must omit all overrides except the alerting and recording rules.
-    pub(crate) rules_only: bool,
+    /// Whether the caller may make this request only as a team lead. Unlike `lead`, it is also set after forwarding.
+    pub(crate) is_lead: bool,
     /// Set if the caller may make this request only as a team lead. A read must then omit what the lead may not see.
     pub(crate) lead: Option<TeamLead>,
     /// The caller, or `None` if the request did not pass through this node's authentication middleware.
@@ -208,7 +208,7 @@ impl AdminCallContext {
             fingerprint: request_fingerprint(&actor, &request),
             actor,
             visible_tenants: extensions.remove().unwrap_or_default(),
-            rules_only: metadata.contains_key(RULES_ONLY),
+            is_lead: metadata.contains_key(AS_LEAD),
             lead: extensions.remove(),
             caller: extensions.remove(),
             headers: metadata.into_headers(),
@@ -315,7 +315,10 @@ impl AdminCallContext {
 
     async fn propose(&self, id: CommandId, command: Command) -> Result<ChangeResult, Status> {
         // Without multi-tenancy, users should not have to create the only tenant before they can configure it.
-        let is_setting = matches!(command, Command::Overrides(_) | Command::Policy(_));
+        let is_setting = matches!(
+            command,
+            Command::Overrides(_) | Command::Rules(_) | Command::Policy(_)
+        );
         let command = match is_setting && !self.shared.multitenancy {
             true => Command::WithSingleTenant {
                 command: Box::new(command),

@@ -38,6 +38,7 @@ mod retention;
 mod ring;
 mod rows;
 mod rule_preview;
+mod rules;
 mod scheduler;
 mod services;
 mod session;

@@ -3,18 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use prost::Message as _;
-use takt_domain::overrides::{
-    Command, LayerOverrides, OverridesCommand, RULES_FIELD, override_warning,
-};
+use takt_domain::overrides::{Command, LayerOverrides, OverridesCommand, override_warning};
 use takt_domain::{OverrideLayer, State};
 use takt_model::{Limits, OverridesPatch, RetentionRules, Revision, TenantId};
-use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::RetentionChange;
-use crate::auth::generate_secret;
 use crate::call::{AdminCallContext, ChangeResult, HandlerRegistry};
 use crate::errors::{invalid_argument, past_state_error_status};
 use crate::policies::require_tenant;
@@ -28,10 +23,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         if let Some(tenant) = layer.tenant() {
             require_tenant(&state, tenant)?;
         }
-        let (mut effective, mut ignored) =
-            effective_overrides(&state, &layer, &call.shared.base_limits);
-        effective.retain(|field| is_override_visible(&call, &layer, &field.name));
-        ignored.retain(|name, _| is_override_visible(&call, &layer, name));
+        let (effective, ignored) = effective_overrides(&state, &layer, &call.shared.base_limits);
         Ok(wire::GetOverridesResponse {
             overrides: Some(visible_overrides(&call, &state, &layer)),
             effective,
@@ -94,27 +86,6 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
     });
 }
 
-/// Returns whether a request is allowed for a caller whose access is limited to alerting and recording rules. Such a
-/// caller may read overrides, and may change only the override that contains those rules. `frame` is the request's
-/// uncompressed gRPC frame.
-pub(crate) fn touches_only_rules(method: AdminMethod, frame: &[u8]) -> bool {
-    if method != AdminMethod::OverridesChangeOverrides {
-        return method == AdminMethod::OverridesGetOverrides;
-    }
-    let Some(Ok(request)) = frame.get(5..).map(wire::ChangeOverridesRequest::decode) else {
-        return false;
-    };
-    let mut names = request.set.keys().chain(&request.clear);
-    names.all(|name| name == RULES_FIELD)
-}
-
-fn is_override_visible(call: &AdminCallContext, layer: &OverrideLayer, field: &str) -> bool {
-    if call.lead.is_some() && *layer == OverrideLayer::Defaults {
-        return field == takt_model::attribute_rules::RULES_FIELD;
-    }
-    !call.rules_only || field == RULES_FIELD
-}
-
 /// Validates the cell names and the TraceQL queries in override values. Without this check, a wrong cell name would be
 /// noticed only when spans are written, and a wrong query only when blocks expire.
 fn validate_override_values(
@@ -151,13 +122,9 @@ async fn change_override_layer(
         .iter()
         .filter_map(|(name, value)| override_warning(name, value))
         .collect();
-    let secret = generate_secret().map_err(|error| error.to_status())?;
     let command = Command {
         layer: layer.clone(),
-        change: OverridesCommand::WithHashSecret {
-            change: Box::new(wish),
-            secret: secret.reveal().into(),
-        },
+        change: wish,
         if_match: call.expected_version(),
     };
     let before = call.shared.log.local_state();
@@ -200,7 +167,10 @@ fn visible_overrides(
     use wire::scope::Scope;
     let values = stored_overrides(state, layer);
     let mut fields = values.public_fields();
-    fields.retain(|name, _| is_override_visible(call, layer, name));
+    // A process of release 0.3.0 forwards this header for a caller that may see only the rules.
+    if call.headers.contains_key("takt-rules-only") {
+        fields.clear();
+    }
     let scope = match layer {
         OverrideLayer::Defaults => Scope::Defaults(true),
         OverrideLayer::Tenant(tenant) => Scope::Tenant(tenant.to_string()),
@@ -213,7 +183,7 @@ fn visible_overrides(
     }
 }
 
-fn source_to_wire(layer: &OverrideLayer) -> wire::OverrideSource {
+pub(crate) fn source_to_wire(layer: &OverrideLayer) -> wire::OverrideSource {
     match layer {
         OverrideLayer::Defaults => wire::OverrideSource::Defaults,
         OverrideLayer::Tenant(_) => wire::OverrideSource::Tenant,

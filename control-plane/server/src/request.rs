@@ -16,10 +16,9 @@ use crate::errors::invalid_argument;
 #[derive(Debug, Clone)]
 pub(crate) struct AuditActorName(pub(crate) String);
 
-/// Request header that makes a response omit all overrides except the alerting and recording rules. The authentication
-/// middleware sets it for callers that may see only those rules. It is a header so that it survives forwarding to the
-/// leader. A client that sets it merely receives less data.
-pub(crate) const RULES_ONLY: &str = "takt-rules-only";
+/// Request header that limits a change to the rights of a team lead. The authentication middleware sets it. It is a
+/// header so that it survives forwarding to the leader. A client that sets it merely has fewer rights.
+pub(crate) const AS_LEAD: &str = "takt-as-lead";
 
 /// Splits a caller's name, such as `token:ci@10.0.0.1`, into the principal and the IP address. The address is empty if
 /// the name has none.

@@ -21,7 +21,9 @@ use tonic::Status;
 
 use crate::errors::invalid_argument;
 use crate::request::parse_optional_tenant;
-use crate::{access, billing, decisions, jobs, ledger, licences, nodes, policies, ring, tenants};
+use crate::{
+    access, billing, decisions, jobs, ledger, licences, nodes, policies, ring, rules, tenants,
+};
 
 pub(crate) use kinds::list_resource_keys;
 pub(crate) use messages::{RowUpdate, WatchUpdateChunk, WatchUpdateChunker};
@@ -41,6 +43,10 @@ pub(crate) fn find(state: &State, subject: &ResourceKey) -> Option<wire::Row> {
                 version: values.version.0,
             })
         }
+        ResourceKind::RuleGroup
+        | ResourceKind::UserRuleGroup
+        | ResourceKind::AttributeRule
+        | ResourceKind::RuleInheritance => rules::rows::find(state, subject)?,
         ResourceKind::PolicySet => {
             state.policies.for_tenant(tenant?)?;
             Row::PolicySet(policies::to_wire::policy_set_to_wire(state, tenant?))
@@ -140,6 +146,10 @@ pub(crate) fn resource_to_wire(resource: ResourceKind) -> wire::Resource {
         ResourceKind::Job => wire::Resource::Job,
         ResourceKind::Node => wire::Resource::Node,
         ResourceKind::Cluster => wire::Resource::Cluster,
+        ResourceKind::RuleGroup => wire::Resource::RuleGroup,
+        ResourceKind::UserRuleGroup => wire::Resource::UserRuleGroup,
+        ResourceKind::AttributeRule => wire::Resource::AttributeRule,
+        ResourceKind::RuleInheritance => wire::Resource::RuleInheritance,
     }
 }
 
@@ -171,7 +181,10 @@ pub(crate) fn subject_to_wire(subject: &ResourceKey) -> wire::Subject {
 pub(crate) fn parse_subject(subject: wire::Subject) -> Result<ResourceKey, Status> {
     let resource = parse_resource(subject.resource)?;
     if !resource.has_named_instances()
-        && resource != ResourceKind::Overrides
+        && !matches!(
+            resource,
+            ResourceKind::Overrides | ResourceKind::RuleInheritance
+        )
         && !subject.name.is_empty()
     {
         let kind = resource.name();

@@ -354,9 +354,10 @@ impl ControlServices {
 
     /// Registers the API handlers, except those that use the `AuthGuard` themselves. `authenticated_router` adds those.
     fn build_handlers(&self) -> HandlerRegistry {
-        let all: [fn(&mut HandlerRegistry); 26] = [
+        let all: [fn(&mut HandlerRegistry); 27] = [
             tenants::register_handlers,
             overrides::register_handlers,
+            crate::rules::register_handlers,
             policies::register_handlers,
             decisions::register_handlers,
             decisions::samplers::register_handlers,

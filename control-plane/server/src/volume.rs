@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
-use takt_domain::overrides::effective_limits;
 use takt_domain::policies::Spec;
+use takt_domain::rules::effective_attribute_rules;
 use takt_http::Peer;
 use takt_kit::{ApiError, ErrorCode, ReadCaller};
 use takt_model::{TenantId, TimeRange, UnixNano};
@@ -210,8 +210,7 @@ async fn list_remedies(
         end: call.now(),
     };
     let reader = volume_reader(&call)?;
-    let limits = effective_limits(&state, &call.shared.base_limits, &tenant);
-    let rules = limits.attribute_rules.to_vec();
+    let rules = effective_attribute_rules(&state, &call.shared.base_limits, &tenant);
     let names = MeasuredNames {
         service: request.service.clone(),
         span_name: request.span_name.clone(),

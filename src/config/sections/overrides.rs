@@ -38,7 +38,7 @@ pub(super) fn read_section(fields: &mut SectionReader<'_>) -> (Limits, BlockForm
                 );
                 let mut patch = OverridesPatch::default();
                 // Omit header fields, because they may contain secrets and the configuration can be printed.
-                let known = takt_model::all_overrides()
+                let known = takt_model::all_default_settings()
                     .filter(|it| it.is_implemented && !it.field.name.ends_with("_headers"));
                 let mut known: Vec<_> = known.map(|it| (it.field.name, it.field)).collect();
                 known.sort_by_key(|(name, _)| name.contains('.'));

@@ -1,4 +1,4 @@
-//! `ruler`: evaluation of tenants' rules. The rules themselves are set at runtime, in the override `rules.groups`.
+//! `ruler`: evaluation of tenants' rules. The rules themselves are set at runtime, with `takt ctl rules`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

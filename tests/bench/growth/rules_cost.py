@@ -11,7 +11,6 @@ the three ready-made rules more than 60%.
 
 import argparse
 import gc
-import json
 import sys
 import tempfile
 import time
@@ -51,7 +50,8 @@ def start(variant: Variant, stack: ExitStack) -> Takt:
     if variant.has_rules:
         rules = [{"name": kind, "action": "mask", "detect": kind} for kind in ("email", "bearer", "card")]
         takt.ctl("tenant", "create", TENANT)
-        takt.ctl("overrides", "change", "--tenant", TENANT, "--set", f"ingestion.attribute_rules={json.dumps(rules)}")
+        for rule in rules:
+            takt.set_attribute_rule(TENANT, rule)
     return takt
 
 

@@ -131,11 +131,11 @@ def longest_wait(takt: Takt, case: Case, length: int) -> float:
 
 def set_rules(takt: Takt, case: Case) -> None:
     takt.ctl("tenant", "create", case.name)
-    setting = f"ingestion.attribute_rules={json.dumps(case.rules)}"
-    takt.ctl("overrides", "change", "--tenant", case.name, "--set", setting)
+    for rule in case.rules:
+        takt.set_attribute_rule(case.name, rule)
 
     deadline = time.monotonic() + 30
-    while b"attribute_rules: [{" not in takt.get(f"/status/overrides/{case.name}").body:
+    while takt.get(f"/status/overrides/{case.name}").body.count(b"&quot;action&quot;") < len(case.rules):
         if time.monotonic() > deadline:
             raise takt.failure(f"did not apply the rules of {case.name}")
         time.sleep(0.05)

@@ -217,6 +217,11 @@ class Takt:
         values = re.findall(rf"^{name}(?:{{.*}})? (\S+)$", self.get("/metrics").body.decode(), re.MULTILINE)
         return round(sum(map(float, values)))
 
+    def set_attribute_rule(self, tenant: str, rule: Json) -> None:
+        values = {name: ",".join(it) if isinstance(it, list) else it for name, it in rule.items()}
+        flags = [f"--{name.replace('_', '-')}={value}" for name, value in values.items()]
+        self.ctl("attribute-rules", "set", tenant, *flags)
+
     def ctl(self, *arguments: str) -> Json:
         """Runs `takt ctl` with the admin token, and returns its output."""
         command = [str(self.binary.path), "ctl", "--output", "json"]

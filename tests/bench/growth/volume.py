@@ -173,7 +173,7 @@ def send_all(takt: Takt, requests: list[bytes]) -> None:
 
 def apply_remedy(takt: Takt, remedy: Json, target: list[str]) -> None:
     if rule := remedy.get("attribute_rule"):
-        takt.ctl("overrides", "change", "--tenant", TENANT, "--set", f"ingestion.attribute_rules=[{rule}]")
+        takt.set_attribute_rule(TENANT, json.loads(rule))
     else:
         takt.ctl("volume", "apply-sampling-remedy", TENANT, *target, "--action", remedy["sampling_action"])
 

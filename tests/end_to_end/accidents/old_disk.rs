@@ -73,8 +73,8 @@ async fn an_old_control_log_accepts_no_spans_that_a_lost_rule_would_mask() {
     let mut server = Server::start(binary(), dir.path(), "").await.unwrap();
     let rules = r#"[{"name": "email", "action": "mask", "detect": "email"}]"#;
     lose_change(&mut server, async |server| {
-        let (admin, rules) = (server.admin(), [("ingestion.attribute_rules", rules)]);
-        admin.set_default_overrides(&rules).await.unwrap();
+        let admin = server.admin();
+        admin.set_default_attribute_rules(rules).await.unwrap();
     })
     .await;
 

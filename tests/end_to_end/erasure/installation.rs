@@ -225,7 +225,6 @@ async fn enable_tenant_features(server: &Server) {
             r#"{"resource.team": "team"}"#,
         ),
         ("forwarders", "copy"),
-        ("ingestion.attribute_rules", masking),
         (
             "ingestion.max_attribute_bytes",
             max_attribute_bytes.as_str(),
@@ -245,10 +244,11 @@ async fn enable_tenant_features(server: &Server) {
             "true",
         ),
         ("metrics_generator.span_name_sanitization", "enabled"),
-        ("rules.groups", rules.as_str()),
     ];
     let admin = server.admin();
+    admin.set_attribute_rules(TENANT, masking).await.unwrap();
     admin.set_overrides(TENANT, &overrides).await.unwrap();
+    admin.set_rule_groups(TENANT, rules.as_str()).await.unwrap();
 }
 
 /// Drops the traces with the attribute `probe`. The anomaly policy learns the names of operations.

@@ -76,6 +76,49 @@ impl Admin {
         Ok(())
     }
 
+    /// Replaces the rule groups of a tenant with those of a JSON array.
+    ///
+    /// # Errors
+    /// Fails if the server rejects the call.
+    pub async fn set_rule_groups(&self, tenant: &str, groups: &str) -> anyhow::Result<()> {
+        let scope = Some(Scope::Tenant(tenant.to_owned()));
+        let request = v1::ReplaceRuleGroupsRequest {
+            scope: Some(v1::Scope { scope }),
+            definitions: split_json_array(groups)?,
+            ..Default::default()
+        };
+        self.call(request).await?;
+        Ok(())
+    }
+
+    /// Replaces the attribute rules of a tenant with those of a JSON array.
+    ///
+    /// # Errors
+    /// Fails if the server rejects the call.
+    pub async fn set_attribute_rules(&self, tenant: &str, rules: &str) -> anyhow::Result<()> {
+        self.replace_attribute_rules_of(Scope::Tenant(tenant.to_owned()), rules)
+            .await
+    }
+
+    /// Replaces the default attribute rules with those of a JSON array.
+    ///
+    /// # Errors
+    /// Fails if the server rejects the call.
+    pub async fn set_default_attribute_rules(&self, rules: &str) -> anyhow::Result<()> {
+        self.replace_attribute_rules_of(Scope::Defaults(true), rules)
+            .await
+    }
+
+    async fn replace_attribute_rules_of(&self, scope: Scope, rules: &str) -> anyhow::Result<()> {
+        let request = v1::ReplaceAttributeRulesRequest {
+            scope: Some(v1::Scope { scope: Some(scope) }),
+            definitions: split_json_array(rules)?,
+            ..Default::default()
+        };
+        self.call(request).await?;
+        Ok(())
+    }
+
     /// Creates an access policy for all spans of `tenant`, which may be `*`.
     ///
     /// # Errors
@@ -189,4 +232,9 @@ fn policy_spec(name: &str, rule: Value) -> anyhow::Result<log::PolicySpec> {
     let message = DynamicMessage::deserialize(descriptor, &spec)
         .with_context(|| format!("{spec} is not a sampling policy"))?;
     Ok(message.transcode_to()?)
+}
+
+fn split_json_array(text: &str) -> anyhow::Result<Vec<String>> {
+    let objects: Vec<Value> = serde_json::from_str(text)?;
+    Ok(objects.iter().map(Value::to_string).collect())
 }

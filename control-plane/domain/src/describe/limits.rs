@@ -91,13 +91,13 @@ pub(super) fn describe_attribute_rules(stored: &str) -> String {
         Err(_) => stored.to_owned(),
         Ok(rules) if rules.is_empty() => "none".to_owned(),
         Ok(rules) => {
-            let sentences: Vec<_> = rules.to_vec().iter().map(describe_rule).collect();
+            let sentences: Vec<_> = rules.to_vec().iter().map(describe_attribute_rule).collect();
             sentences.join(" ")
         }
     }
 }
 
-fn describe_rule(rule: &AttributeRule) -> String {
+pub(crate) fn describe_attribute_rule(rule: &AttributeRule) -> String {
     let action = match rule.action {
         AttributeAction::Drop => "Drop",
         AttributeAction::Truncate => "Truncate",

@@ -5,13 +5,12 @@
 
 use std::fmt;
 
-use takt_model::{RuleGroups, UnixNano, named};
+use takt_model::{UnixNano, named};
 use takt_stored::PolicyField;
 
 use super::{LicenceError, OverallLicenceStatus, entitlements};
 use crate::access::{self, PolicySpec};
-use crate::overrides::{self, RULES_FIELD};
-use crate::{Event, OverrideLayer, State, policies};
+use crate::{Event, State, policies, rules};
 
 named! {
     /// A feature of Takt, with its name in the `features` list of a licence.
@@ -50,7 +49,9 @@ pub(crate) fn check_features(
     if state.licences.rows.is_empty() {
         return Ok(());
     }
-    for feature in events.iter().filter_map(|it| required_feature(state, it)) {
+    let features = events.iter().filter_map(|it| required_feature(state, it));
+    let adds_rules = rules::adds_alerting_rules(state, events);
+    for feature in features.chain(adds_rules.then_some(Feature::Rules)) {
         let merged = entitlements(state, clock);
         if merged.status == OverallLicenceStatus::Degraded {
             return Err(LicenceError::FeatureExpired(feature));
@@ -71,10 +72,6 @@ fn required_feature(state: &State, event: &Event) -> Option<Feature> {
             let leaves_shadow_mode = fields.contains(&PolicyField::Shadow) && !spec.shadow;
             leaves_shadow_mode.then_some(Feature::Sampling)
         }
-        Event::Override(overrides::Event::Set { layer, name, value }) if name == RULES_FIELD => {
-            let before = effective_rule_groups(state, layer).map_or(0, rule_count);
-            (rule_count(value) > before).then_some(Feature::Rules)
-        }
         Event::Access(IssuerCreated { name, spec } | IssuerUpdated { name, spec }) => {
             let before = state.access.issuers().get(name);
             let was_active = before.is_some_and(|issuer| !issuer.spec.inactive);
@@ -88,24 +85,6 @@ fn required_feature(state: &State, event: &Event) -> Option<Feature> {
         }
         _ => None,
     }
-}
-
-/// Returns the text of the alerting and recording rules that are set in `layer`, or else in the nearest override layer
-/// below it.
-fn effective_rule_groups<'a>(state: &'a State, layer: &OverrideLayer) -> Option<&'a str> {
-    let rules_of = |layer: &OverrideLayer| state.overrides.get(layer)?.fields.get(RULES_FIELD);
-    let Some(tenant) = layer.tenant() else {
-        return rules_of(layer);
-    };
-    let layers = OverrideLayer::for_tenant(tenant);
-    let candidates = layers.iter().filter(|other| *other <= layer);
-    candidates.rev().find_map(rules_of)
-}
-
-/// Counts the alerting and recording rules in the text of an override. Returns 0 if the text cannot be parsed.
-fn rule_count(value: &str) -> usize {
-    let groups = value.parse::<RuleGroups>().unwrap_or_default();
-    groups.iter().map(|group| group.rules.len()).sum()
 }
 
 fn has_active_span_selectors(spec: &PolicySpec) -> bool {

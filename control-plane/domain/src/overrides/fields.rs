@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use takt_model::{LimitError, OverridesPatch};
+use takt_model::{LimitError, OverridesPatch, is_rule_field};
 
 /// A map from the names of overrides to their values as text, stored as a sorted slice.
 ///
@@ -72,10 +72,11 @@ impl OverrideFields {
             .collect()
     }
 
-    /// Parses the values, and calls `unreadable` for each one that another version of Takt must have written.
+    /// Parses the values, and calls `unreadable` for each one that another version of Takt must have written. Skips
+    /// the rules of release 0.3.0.
     pub(super) fn parse(&self, mut unreadable: impl FnMut(&str, LimitError)) -> OverridesPatch {
         let mut patch = OverridesPatch::default();
-        for (name, value) in self.iter() {
+        for (name, value) in self.iter().filter(|(name, _)| !is_rule_field(name)) {
             if let Err(error) = patch.set_stored_without_compiling(name, value) {
                 unreadable(name, error);
             }

@@ -14,7 +14,7 @@ use crate::decide::wrap_events;
 use crate::precondition::{check_version, find_non_deleted_tenant, find_tenant};
 use crate::{
     CommandContext, DecideResult, OverrideLayer, State, decisions, jobs, ledger, licences,
-    overrides, policies,
+    overrides, policies, rules,
 };
 
 pub(crate) fn decide(
@@ -74,11 +74,12 @@ pub(crate) fn decide(
     Ok(wrap_events(events))
 }
 
-/// Returns the events that clear a purged tenant's overrides, sampling policies and decision segments.
+/// Returns the events that clear a purged tenant's overrides, rules, sampling policies and decision segments.
 fn tenant_cleanup_events(state: &State, tenant: &TenantId) -> Vec<crate::Event> {
     let [_, own @ ..] = OverrideLayer::for_tenant(tenant);
     let cleared = own.map(|layer| overrides::clear_all(state, &layer));
     let mut events = wrap_events(cleared.concat());
+    events.extend(rules::tenant_cleanup_events(state, tenant));
     events.extend(policies::tenant_cleanup_event(state, tenant));
     events.extend(decisions::tenant_cleanup_event(state, tenant));
     events

@@ -180,6 +180,7 @@ fn change(layer: impl Strategy<Value = OverrideLayer>) -> impl Strategy<Value = 
         .entries()
         .into_iter()
         .map(|(name, _)| name.to_owned())
+        .filter(|name| !takt_model::is_rule_field(name))
         .collect();
     let values = vec!["1", "true", "1h30m", "5MB", "nonsense"];
     (

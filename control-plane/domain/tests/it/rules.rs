@@ -1,7 +1,6 @@
 //! Tests of each command of the control plane: the events that it produces, and the cases in which it is rejected.
 
 mod access;
-mod attribute_rules;
 mod cluster;
 mod decisions;
 mod given;
@@ -12,5 +11,6 @@ mod nodes;
 mod policies;
 mod ring;
 mod routine;
+mod rule_sets;
 mod tenants;
 mod time;

@@ -8,8 +8,8 @@ use takt_wire::takt::control::log::v1 as stored;
 use super::{DecodeError, Row, Stored, decode_command_id, decode_fingerprint, encode_fingerprint};
 
 /// Splits the state into small protobuf messages. They are ordered by field number, so concatenating their encodings
-/// gives the encoding of the whole state. Each tenant, override layer and recent command gets its own message. Every
-/// other section, such as the ledger, is one message.
+/// gives the encoding of the whole state. Each tenant, override layer, recent command and set of rules gets its own
+/// message. Every other section, such as the ledger, is one message.
 pub(super) fn split_state(state: &State) -> impl Iterator<Item = stored::State> + '_ {
     let empty = stored::State::default;
     let first = stored::State {
@@ -33,8 +33,15 @@ pub(super) fn split_state(state: &State) -> impl Iterator<Item = stored::State> 
         ..empty()
     });
     let others = (0..).map_while(move |number| state_section_to_stored(state, number));
+    let rules = state.rules.iter().map(move |(layer, set)| stored::State {
+        rule_sets: vec![set.to_row(layer)],
+        ..empty()
+    });
     let rows = tenants.chain(layers).chain(seen);
-    std::iter::once(first).chain(rows).chain(others)
+    std::iter::once(first)
+        .chain(rows)
+        .chain(others)
+        .chain(rules)
 }
 
 /// Returns a message that contains only one section of the state, such as the ledger. `number` selects the section,
@@ -76,6 +83,10 @@ impl StateDecoder {
         for row in self.rest.layers.drain(..) {
             let (layer, values) = Row::from_row(row)?;
             self.state.overrides.insert(layer, values);
+        }
+        for row in self.rest.rule_sets.drain(..) {
+            let (layer, set) = Row::from_row(row)?;
+            self.state.rules.insert(layer, set);
         }
         for row in self.rest.seen.drain(..) {
             let command = decode_command_id(&row.command_id)?;

@@ -25,6 +25,7 @@ mod nodes;
 mod overrides;
 mod policies;
 mod ring;
+mod rules;
 mod tenants;
 
 /// Returns an example of every event. Add new examples at the end, because the released snapshot
@@ -50,6 +51,7 @@ fn corpus() -> Vec<(&'static str, Event)> {
         policies::dismissed(),
         tenants::suspension_confirmed(),
         ledger::timed(),
+        rules::corpus(),
     ]
     .concat()
 }
@@ -173,6 +175,7 @@ fn of_level_8() -> State {
             cluster::noted(),
             policies::dismissed(),
             tenants::suspension_confirmed(),
+            rules::corpus(),
         ];
         let came_later = later.iter().flatten().any(|(later, _)| *later == name);
         if !again && !takes_away && !came_later {

@@ -47,8 +47,7 @@ use super::team_lead::LeadRequest;
 use super::token_usage::store_report;
 use crate::errors::read_error_status;
 use crate::forward::is_dry_run;
-use crate::overrides::touches_only_rules;
-use crate::request::{AuditActorName, RULES_ONLY, VisibleTenants};
+use crate::request::{AS_LEAD, AuditActorName, VisibleTenants};
 use recheck::RequestToReauthorise;
 
 /// Maximum size of a request body.
@@ -94,8 +93,6 @@ struct RequestAuditDetails {
     /// Whether the caller was authenticated.
     is_authenticated: bool,
     tenant: Option<TenantId>,
-    /// Whether the caller's access to the tenant's overrides is limited to the alerting and recording rules.
-    rules_only: bool,
     /// The request and the caller's rights, if the caller may make the request only as a team lead.
     as_lead: Option<(LeadRequest, TeamLead)>,
 }
@@ -107,7 +104,6 @@ impl RequestAuditDetails {
             actor: "unknown".to_owned(),
             is_authenticated: false,
             tenant: None,
-            rules_only: false,
             as_lead: None,
         }
     }
@@ -321,9 +317,9 @@ impl AuthGuard {
             Some(frame)
         };
         let sees = self.authorise(&state.access, &caller, rule, frame.as_ref(), call)?;
-        if call.rules_only {
+        if call.as_lead.is_some() {
             let value = HeaderValue::from_static("true");
-            request.headers_mut().insert(RULES_ONLY, value);
+            request.headers_mut().insert(AS_LEAD, value);
         }
         request.extensions_mut().insert(sees);
         request
@@ -393,18 +389,6 @@ impl AuthGuard {
         if rule.required_access != RequiredAccess::Authorised
             || self.is_allowed(access, caller, rule, about.clone())?
         {
-            return Ok(VisibleTenants::All);
-        }
-        if is_of_tenant
-            && frame.is_some_and(|frame| touches_only_rules(call.method, frame))
-            && self.is_allowed(
-                access,
-                caller,
-                permission_rule(rule.verb, PermissionResource::Rules),
-                about.clone(),
-            )?
-        {
-            call.rules_only = true;
             return Ok(VisibleTenants::All);
         }
         if let Some((lead, frame)) = caller.lead.as_ref().zip(frame)

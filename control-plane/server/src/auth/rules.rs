@@ -60,6 +60,7 @@ named! {
         /// Whole copies of the control log, which contain secrets.
         Log => "log",
         Node => "node",
+        /// Limits and other overrides, and attribute rules.
         Overrides => "overrides",
         /// The query log and the running queries. A rule for any resource (`*`) does not cover them.
         Queries => "queries",
@@ -67,7 +68,7 @@ named! {
         /// operations.
         Resource => "resource",
         Ring => "ring",
-        /// Alerting and recording rules, which are one field of the overrides.
+        /// Alerting and recording rules.
         Rules => "rules",
         Sampling => "sampling",
         Status => "status",
@@ -242,6 +243,31 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         M::OverridesGetOverrides => read_permission_rule(PermissionResource::Overrides)
             .with_tenant_field("scope.tenant")
             .with_fallback_tenant_field("scope.user_configurable"),
+
+        M::RuleGroupCreateRuleGroup
+        | M::RuleGroupDeleteRuleGroup
+        | M::RuleGroupReplaceRuleGroups
+        | M::RuleGroupUpdateRuleGroup => write_permission_rule(PermissionResource::Rules)
+            .with_tenant_field("scope.user_configurable"),
+        M::RuleGroupGetRuleGroup | M::RuleGroupListRuleGroups => {
+            read_permission_rule(PermissionResource::Rules)
+                .with_tenant_field("scope.tenant")
+                .with_fallback_tenant_field("scope.user_configurable")
+        }
+
+        // No permission within a tenant allows these. `team_lead` allows a lead some of them.
+        M::AttributeRuleAcknowledgeGainedRules
+        | M::AttributeRuleCreateAttributeRule
+        | M::AttributeRuleCreateExemption
+        | M::AttributeRuleDeleteAttributeRule
+        | M::AttributeRuleDeleteExemption
+        | M::AttributeRuleReplaceAttributeRules
+        | M::AttributeRuleUpdateAttributeRule => {
+            write_permission_rule(PermissionResource::Overrides)
+        }
+        M::AttributeRuleGetAttributeRule | M::AttributeRuleListAttributeRules => {
+            read_permission_rule(PermissionResource::Overrides).with_tenant_field("scope.tenant")
+        }
 
         M::PolicyApplyRecommendation
         | M::PolicyCreatePolicy

@@ -7,10 +7,10 @@ mod selectors;
 
 use prost::Message;
 use takt_domain::access::{AccessError, AccessState, ExcessRight, Name, PolicySpec, TeamLead};
-use takt_domain::overrides::effective_limits;
+use takt_domain::rules::{RuleCommandError, effective_attribute_rules};
 use takt_domain::{OverrideLayer, State};
 use takt_kit::{ApiError, ErrorCode};
-use takt_model::attribute_rules::{AttributeRules, RULES_FIELD};
+use takt_model::attribute_rules::{AttributeRule, RULES_FIELD};
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
@@ -21,7 +21,7 @@ use crate::errors::command_rejection_status;
 use crate::request::{parse_override_layer, single_grpc_message};
 
 /// The overrides of a tenant that its lead may change.
-const LEAD_OVERRIDES: [&str; 3] = ["budget.amount", "budget.received_bytes", RULES_FIELD];
+const LEAD_OVERRIDES: [&str; 2] = ["budget.amount", "budget.received_bytes"];
 
 /// A request of a kind that team leads may make.
 #[derive(Debug)]
@@ -31,7 +31,10 @@ pub(super) enum LeadRequest {
     CreateToken(wire::CreateTokenRequest),
     /// The revocation or deletion of the token with this name.
     EndToken(String),
-    ChangeOverrides(TenantId, wire::ChangeOverridesRequest),
+    ChangeOverrides(wire::ChangeOverridesRequest),
+    /// A change to a tenant's attribute rules, with the definitions that it sets. The leader protects the
+    /// operator's rules.
+    ChangeAttributeRules(TenantId, Vec<String>),
 }
 
 impl LeadRequest {
@@ -39,6 +42,10 @@ impl LeadRequest {
     /// such a request, or if the request is malformed.
     pub(super) fn decode(lead: &TeamLead, method: AdminMethod, frame: &[u8]) -> Option<Self> {
         let message = single_grpc_message(frame)?;
+        let change_rules = |scope: Option<wire::Scope>, definitions: Vec<String>| {
+            led_tenant(lead, scope).map(|tenant| Self::ChangeAttributeRules(tenant, definitions))
+        };
+
         match method {
             AdminMethod::AccessPolicyGetAccessPolicy
             | AdminMethod::AccessPolicyListAccessPolicies
@@ -54,20 +61,32 @@ impl LeadRequest {
                 let request = wire::DeleteTokenRequest::decode(message).ok()?;
                 Some(Self::EndToken(request.name))
             }
-            // A lead needs to know the default attribute rules, to keep them.
-            AdminMethod::OverridesGetOverrides => {
-                let request = wire::GetOverridesRequest::decode(message).ok()?;
+            AdminMethod::OverridesChangeOverrides => {
+                let request = wire::ChangeOverridesRequest::decode(message).ok()?;
+                led_tenant(lead, request.scope.clone())?;
+                Some(Self::ChangeOverrides(request))
+            }
+            // The default attribute rules apply to the lead's tenants.
+            AdminMethod::AttributeRuleListAttributeRules => {
+                let request = wire::ListAttributeRulesRequest::decode(message).ok()?;
                 let layer = parse_override_layer(request.scope).ok()?;
                 (layer == OverrideLayer::Defaults).then_some(Self::FilteredRead)
             }
-            AdminMethod::OverridesChangeOverrides => {
-                let request = wire::ChangeOverridesRequest::decode(message).ok()?;
-                match parse_override_layer(request.scope.clone()).ok()? {
-                    OverrideLayer::Tenant(tenant) if lead.leads(&tenant) => {
-                        Some(Self::ChangeOverrides(tenant, request))
-                    }
-                    _ => None,
-                }
+            AdminMethod::AttributeRuleCreateAttributeRule => {
+                let request = wire::CreateAttributeRuleRequest::decode(message).ok()?;
+                change_rules(request.scope, vec![request.definition])
+            }
+            AdminMethod::AttributeRuleUpdateAttributeRule => {
+                let request = wire::UpdateAttributeRuleRequest::decode(message).ok()?;
+                change_rules(request.scope, vec![request.definition])
+            }
+            AdminMethod::AttributeRuleDeleteAttributeRule => {
+                let request = wire::DeleteAttributeRuleRequest::decode(message).ok()?;
+                change_rules(request.scope, Vec::new())
+            }
+            AdminMethod::AttributeRuleReplaceAttributeRules => {
+                let request = wire::ReplaceAttributeRulesRequest::decode(message).ok()?;
+                change_rules(request.scope, request.definitions)
             }
             _ => None,
         }
@@ -88,11 +107,19 @@ impl LeadRequest {
             Self::FilteredRead => Ok(()),
             Self::CreateToken(request) => check_token_creation(lead, &state.access, request),
             Self::EndToken(name) => check_token_revocation(lead, &state.access, name),
-            Self::ChangeOverrides(tenant, request) => {
-                check_override_names(request)?;
-                check_attribute_rules(state, base, tenant, request)
+            Self::ChangeOverrides(request) => check_override_names(request),
+            Self::ChangeAttributeRules(tenant, definitions) => {
+                check_lead_rules(state, base, tenant, definitions)
             }
         }
+    }
+}
+
+/// Returns the tenant of `scope`, if `lead` leads it and the scope is the one that operators set.
+fn led_tenant(lead: &TeamLead, scope: Option<wire::Scope>) -> Option<TenantId> {
+    match parse_override_layer(scope).ok()? {
+        OverrideLayer::Tenant(tenant) if lead.leads(&tenant) => Some(tenant),
+        _ => None,
     }
 }
 
@@ -140,6 +167,9 @@ fn require_policy<'a>(
 fn check_override_names(request: &wire::ChangeOverridesRequest) -> Result<(), Status> {
     let mut names = request.set.keys().chain(&request.clear);
     match names.find(|name| !LEAD_OVERRIDES.contains(&name.as_str())) {
+        Some(name) if name == RULES_FIELD => Err(denied(format!(
+            "`{name}` is no longer an override; use `takt ctl attribute-rules` or the API's `AttributeRuleService`"
+        ))),
         Some(name) => Err(denied(format!(
             "a team lead cannot change `{name:.64}`, only `{}`",
             LEAD_OVERRIDES.join("`, `")
@@ -148,25 +178,21 @@ fn check_override_names(request: &wire::ChangeOverridesRequest) -> Result<(), St
     }
 }
 
-fn check_attribute_rules(
+/// Fails if one of the new `definitions` could reveal spans that an access policy hides.
+pub(crate) fn check_lead_rules(
     state: &State,
     base: &Limits,
     tenant: &TenantId,
-    request: &wire::ChangeOverridesRequest,
+    definitions: &[String],
 ) -> Result<(), Status> {
-    // The leader rejects invalid rules, with the reason.
-    let Some(Ok(new)) = request
-        .set
-        .get(RULES_FIELD)
-        .map(|it| it.parse::<AttributeRules>())
-    else {
-        return Ok(());
-    };
-    let current = effective_limits(state, base, tenant).attribute_rules;
-    check_default_rules_kept(state, base, &current, &new)?;
-
-    let added = new.as_slice().iter();
-    for rule in added.filter(|rule| !current.as_slice().contains(rule)) {
+    let current = effective_attribute_rules(state, base, tenant);
+    for definition in definitions {
+        // A newer leader might accept a rule that this node cannot check.
+        let rule = &AttributeRule::from_json(definition)
+            .map_err(|why| command_rejection_status(&RuleCommandError::Unfit(why).into()))?;
+        if current.contains(rule) {
+            continue;
+        }
         if let Some(key) = selectors::find_affected_key(&state.access, tenant, rule) {
             return Err(denied(format!(
                 "rule `{}` could change `{key}`, by which an access policy restricts spans; \
@@ -176,36 +202,6 @@ fn check_attribute_rules(
         }
     }
     Ok(())
-}
-
-/// Fails if `new` removes or changes a default rule that applies to the tenant. A tenant's own list
-/// replaces the defaults, so a lead could otherwise unmask what the operator masks everywhere.
-fn check_default_rules_kept(
-    state: &State,
-    base: &Limits,
-    current: &AttributeRules,
-    new: &AttributeRules,
-) -> Result<(), Status> {
-    let defaults = match state.overrides.get(&OverrideLayer::Defaults) {
-        Some(layer) => layer.to_patch().0.apply_to(base).attribute_rules,
-        None => base.attribute_rules.clone(),
-    };
-    if defaults.is_unsupported() {
-        let text = "this node is too old to read the default attribute rules; ask an operator";
-        return Err(denied(text.to_owned()));
-    }
-
-    let removed = defaults
-        .as_slice()
-        .iter()
-        .find(|rule| current.as_slice().contains(rule) && !new.as_slice().contains(rule));
-    match removed {
-        Some(rule) => Err(denied(format!(
-            "`{}` is a default rule, which only an operator can change or remove",
-            rule.name
-        ))),
-        None => Ok(()),
-    }
 }
 
 fn excess_error(policy: &Name, excess: &ExcessRight) -> Status {

@@ -2,9 +2,10 @@
 
 use takt_domain::jobs::{Event, JobId, JobParams, NewJob};
 use takt_domain::overrides::effective_limits;
+use takt_domain::rules::effective_attribute_rules;
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::stored_field;
-use takt_model::attribute_rules::AttributeRules;
+use takt_model::attribute_rules::{AttributeRule, AttributeRules};
 use takt_model::{Limits, TenantId, TraceId, UnixNano};
 use takt_wire::takt::admin::v1 as admin;
 use takt_wire::takt::control::v1 as wire;
@@ -72,7 +73,8 @@ async fn redact_attributes(
     let tenant = parse_tenant(&request.tenant)?;
     let state = call.forbid_if_match()?.read_state().await?;
     let limits = effective_limits(&state, &call.shared.base_limits, &tenant);
-    let rules = requested_rules(&request, &limits)?;
+    let tenant_rules = effective_attribute_rules(&state, &call.shared.base_limits, &tenant);
+    let rules = requested_rules(&request, &tenant_rules, &limits)?;
 
     let payload = JobParams::Redaction {
         block: JobParams::EVERY_BLOCK,
@@ -113,6 +115,7 @@ fn window_end(start: u64, end: u64) -> UnixNano {
 /// Returns the rules of the request, followed by the tenant's rules that it names.
 fn requested_rules(
     request: &admin::RedactAttributesRequest,
+    tenant_rules: &[AttributeRule],
     limits: &Limits,
 ) -> Result<AttributeRules, Status> {
     let invalid = |field, message: String| invalid_field(field, "REDACTION_RULES_INVALID", message);
@@ -120,15 +123,24 @@ fn requested_rules(
     let given = given.and_then(|rules| rules.check_field_keys().map(|()| rules));
     let mut rules = given.map_err(|why| invalid("rules", why))?.to_vec();
 
-    let tenant_rules = limits.attribute_rules.to_vec();
     for name in &request.rule_names {
-        let Some(rule) = tenant_rules.iter().find(|rule| rule.name == *name) else {
+        let mut named = Vec::from_iter(tenant_rules.iter().filter(|rule| rule.name == *name));
+        named.dedup();
+        if named.is_empty() {
             let message = format!(
                 "the tenant has no attribute rule `{name:.64}`; list its rules to see their names"
             );
             return Err(invalid("rule_names", message));
-        };
-        rules.push(rule.clone());
+        }
+
+        // A default rule and the tenant's own can have the same name, but the rules of a job cannot.
+        for (position, rule) in named.into_iter().enumerate() {
+            let mut rule = rule.clone();
+            if position > 0 {
+                rule.name = format!("{name:.60}.{position}");
+            }
+            rules.push(rule);
+        }
     }
 
     let rules = AttributeRules::new(&rules).map_err(|why| invalid("rules", why))?;

@@ -8,6 +8,7 @@ use prost::Message as _;
 use takt_domain::access::Name;
 use takt_domain::{ResourceKey, State};
 use takt_model::Revision;
+use takt_model::attribute_rules::HASH_SECRET_FIELD;
 use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::control::v1 as wire;
 use takt_wire::takt::control::v1::node_row;
@@ -46,32 +47,34 @@ impl EncodedRowCache {
 
 /// Encodes the resource `subject` for a node, without using the cache. Returns `None` if it does not exist.
 pub(crate) fn encode(state: &State, subject: &ResourceKey) -> Option<Bytes> {
+    encode_row(state, subject, true)
+}
+
+/// Encodes the resource `subject` for a subscriber that must not receive the secret for hashes.
+pub(crate) fn encode_without_secrets(state: &State, subject: &ResourceKey) -> Option<Bytes> {
+    encode_row(state, subject, false)
+}
+
+fn encode_row(state: &State, subject: &ResourceKey, with_secret: bool) -> Option<Bytes> {
     let admin_row = super::find(state, subject)?;
     let row = match admin_row.row {
         Some(Row::Token(token)) => node_row::Row::Token(wire::NodeToken {
             hash: token_hash(state, subject)?,
             token: Some(token),
         }),
-        // Nodes also need the secret for hashes, which the admin API's messages omit.
+        // Nodes also need what the admin API's messages omit: the secret for hashes, and the rules of release 0.3.0.
         Some(Row::Overrides(mut layer)) => {
             let stored = state.overrides.get(&super::overrides_layer(subject)?)?;
             layer.values = stored.fields.to_map();
+            if !with_secret {
+                layer.values.remove(HASH_SECRET_FIELD);
+            }
             let row = Some(Row::Overrides(layer));
             node_row::Row::Shown(takt_wire::takt::admin::v1::Row { row })
         }
         row => node_row::Row::Shown(takt_wire::takt::admin::v1::Row { row }),
     };
     Some(wire::NodeRow { row: Some(row) }.encode_to_vec().into())
-}
-
-/// Encodes the resource `subject` for a subscriber that must not receive the secret for hashes.
-pub(crate) fn encode_without_secrets(state: &State, subject: &ResourceKey) -> Option<Bytes> {
-    let admin_row = super::find(state, subject)?;
-    if !matches!(admin_row.row, Some(Row::Overrides(_))) {
-        return encode(state, subject);
-    }
-    let row = Some(node_row::Row::Shown(admin_row));
-    Some(wire::NodeRow { row }.encode_to_vec().into())
 }
 
 /// Returns the hash of a token's secret. Nodes need it for authentication, but the admin API's messages omit it.

@@ -51,6 +51,12 @@ pub(crate) fn list_resource_keys(
             // The first page had both of the tenant's layers.
             (Some(_), Some(_)) => Vec::new(),
         },
+        ResourceKind::RuleGroup
+        | ResourceKind::UserRuleGroup
+        | ResourceKind::AttributeRule
+        | ResourceKind::RuleInheritance => {
+            crate::rules::rows::list_keys(state, resource, tenant, after, limit)
+        }
         ResourceKind::PolicySet => {
             let sets = state.policies.sets_starting_at(from);
             page_of_tenant_resources(resource, sets, single_empty_name, after, tenant, limit)

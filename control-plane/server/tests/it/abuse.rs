@@ -269,7 +269,7 @@ async fn a_tenants_admin_does_not_lift_the_limits_of_that_tenant() {
         };
         request.encode_to_vec()
     };
-    let limit = "ingestion.rate_limit_bytes";
+    let (limit, processors) = ("ingestion.rate_limit_bytes", "metrics_generator.processors");
     let by_operator = set(in_scope(Scope::Tenant("mine".into())), limit, "1GB");
     // If a message has two scopes, the last one counts, both for authorisation and in the handler.
     let mut disguised = set(itself("mine"), limit, "1GB");
@@ -285,9 +285,9 @@ async fn a_tenants_admin_does_not_lift_the_limits_of_that_tenant() {
         let answer = node.unchanged(node.call(change, &of_all, &message)).await;
         assert_eq!(answer.code, Code::PermissionDenied, "{answer:?}");
     }
-    let message = set(itself("other"), "rules.groups", "[]");
+    let message = set(itself("other"), processors, "span-metrics");
     assert_eq!(node.call(change, &of_all, &message).await.code, Code::Ok);
-    // An alerting rule would reveal spans that its author must not see.
+    // Generated metrics would reveal spans that the caller must not see.
     let mut partial = policy(&["tenant:admin"], "*");
     partial.realms[0].allow = vec!["{ resource.team = \"red\" }".into()];
     let partial = bearer(&node.token("partial", &partial).await);
@@ -305,7 +305,7 @@ async fn a_tenants_admin_does_not_lift_the_limits_of_that_tenant() {
         by_operator,
         disguised,
         set(in_scope(Scope::Defaults(true)), limit, "1GB"),
-        set(itself("other"), "rules.groups", "[]"),
+        set(itself("other"), processors, "span-metrics"),
     ] {
         let answer = node.unchanged(node.call(change, &own, &message)).await;
         assert_eq!(answer.code, Code::PermissionDenied, "{answer:?}");
@@ -325,7 +325,7 @@ async fn a_tenants_admin_does_not_lift_the_limits_of_that_tenant() {
     let answer = node.unchanged(node.call(change, &own, &message)).await;
     assert_eq!(answer.reason, "OVERRIDE_NOT_USER_CONFIGURABLE");
 
-    let message = set(itself("mine"), "rules.groups", "[]");
+    let message = set(itself("mine"), processors, "span-metrics");
     assert_eq!(node.call(change, &own, &message).await.code, Code::Ok);
     let get = wire::GetOverridesRequest {
         scope: itself("mine"),
@@ -333,7 +333,7 @@ async fn a_tenants_admin_does_not_lift_the_limits_of_that_tenant() {
     let method = AdminMethod::OverridesGetOverrides;
     let answer = node.call(method, &own, &get.encode_to_vec()).await;
     let layer = answer.read::<wire::GetOverridesResponse>().overrides;
-    assert_eq!(layer.unwrap().fields["rules.groups"], "[]");
+    assert_eq!(layer.unwrap().fields[processors], "span-metrics");
     node.stop().await;
 }
 

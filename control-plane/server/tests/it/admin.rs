@@ -246,7 +246,9 @@ async fn effective_overrides_name_the_layer_they_come_from() {
         ("true".into(), OverrideSource::BuiltIn),
         "the base is what the process was configured with"
     );
-    assert_eq!(got.effective.len(), Limits::default().entries().len());
+    let mut limits = Limits::default().entries();
+    limits.retain(|(name, _)| !takt_model::is_rule_field(name));
+    assert_eq!(got.effective.len(), limits.len());
     node.stop().await;
 }
 

@@ -33,6 +33,7 @@ use takt_views::Views;
 use takt_wire::levels::{LevelMark, MARKS};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::access_policy_service_client::AccessPolicyServiceClient;
+use takt_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
 use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
 use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
 use takt_wire::takt::admin::v1::session_service_client::SessionServiceClient;
@@ -166,13 +167,49 @@ async fn the_leader_omits_other_overrides_from_a_forwarded_rules_only_call() {
     };
     let other = set("metrics_generator.processors", "span-metrics");
     overrides.change_overrides(other).await.unwrap();
-    // The guard adds this header for a caller that has only `rules:write`.
-    let mut rules = set("rules.groups", "[]");
+    // Release 0.3.0 adds this header for a caller that has only `rules:write`.
+    let mut no_change = set("", "");
+    no_change.get_mut().set.clear();
     let marker = "true".parse().unwrap();
-    rules.metadata_mut().insert("takt-rules-only", marker);
-    let changed = overrides.change_overrides(rules).await.unwrap();
-    let fields = changed.into_inner().overrides.unwrap().fields;
-    assert_eq!(fields.keys().collect::<Vec<_>>(), ["rules.groups"]);
+    no_change.metadata_mut().insert("takt-rules-only", marker);
+    let changed = overrides.change_overrides(no_change).await.unwrap();
+    assert!(changed.into_inner().overrides.unwrap().fields.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_protects_an_operators_rule_from_a_leads_forwarded_call() {
+    let nodes = cluster(3).await;
+    let follower = follower(&nodes).await;
+    follower.tenants().create_tenant(create("a")).await.unwrap();
+    eventually("the feature level", || async {
+        follower.log.local_state().cluster.level == takt_log::LEVEL
+    })
+    .await;
+    let mut rules = AttributeRuleServiceClient::new(follower.routes.clone());
+    let replace = |definitions: Vec<String>| {
+        let scope = Some(wire::scope::Scope::Tenant("a".into()));
+        tonic::Request::new(wire::ReplaceAttributeRulesRequest {
+            change: None,
+            scope: Some(wire::Scope { scope }),
+            definitions,
+        })
+    };
+    let card = r#"{"name":"card","action":"mask","detect":"card"}"#;
+    rules
+        .replace_attribute_rules(replace(vec![card.into()]))
+        .await
+        .unwrap();
+
+    // The guard adds this header for a team lead.
+    let mut removal = replace(Vec::new());
+    removal
+        .metadata_mut()
+        .insert("takt-as-lead", "true".parse().unwrap());
+    let error = rules.replace_attribute_rules(removal).await.unwrap_err();
+    assert_eq!(
+        error.get_details_error_info().unwrap().reason,
+        "RULE_PROTECTED"
+    );
 }
 
 #[tokio::test(start_paused = true)]

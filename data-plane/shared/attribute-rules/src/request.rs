@@ -8,6 +8,7 @@ mod attribute;
 mod keys;
 mod layout;
 
+use takt_model::attribute_rules::AttributeAction;
 use takt_trace::encode::SpanConversionError;
 use takt_trace::wire::{
     Field, ProtobufError, ProtobufReader, put_bytes, put_fixed32, put_fixed64, put_tag_and_length,
@@ -202,7 +203,10 @@ impl<'a> RequestWriter<'a> {
         }
 
         let new_text = match rewriter.rules.whole_value_action(active) {
-            Some(action) => rewriter.whole_value_replacement(action, text).into(),
+            Some(action) => {
+                let action = self.restrict_lead_hash(action, active, &[], Some(text))?;
+                rewriter.whole_value_replacement(action, text).into()
+            }
             None => match self.rewrite_text(active, &[], text)? {
                 Some(rewritten) => rewritten.text,
                 None => return Ok(Outcome::Unchanged),
@@ -211,6 +215,27 @@ impl<'a> RequestWriter<'a> {
         self.record(name.as_bytes(), text, Some(&new_text));
         self.out.extend_from_slice(&new_text);
         Ok(Outcome::Rewritten)
+    }
+
+    /// Returns the `action` for a whole value, but a mask for a team lead's hash of a value that an
+    /// operator's rule changes. The hash would show which of these values are equal, and confirm a
+    /// guess. `text` is `None` for a value with nested keys, which is not searched.
+    fn restrict_lead_hash(
+        &mut self,
+        action: AttributeAction,
+        active: RuleSet,
+        key: &[u8],
+        text: Option<&[u8]>,
+    ) -> Result<AttributeAction, ResultTooLarge> {
+        let rules = &self.rewriter.rules;
+        let of_operators = active & !rules.set_by_lead;
+        if action != AttributeAction::Hash || rules.whole_value_action(of_operators).is_some() {
+            return Ok(action);
+        }
+        Ok(match text {
+            Some(text) if self.rewrite_text(of_operators, key, text)?.is_none() => action,
+            Some(_) | None => AttributeAction::Mask,
+        })
     }
 
     /// Applies the `active` rules to a text of the attribute `key`, within the text's budget.

@@ -1,13 +1,13 @@
 //! Decides by key which rules apply to a value.
 
 use takt_model::attribute_rules::{
-    AttributeAction, AttributeRules, CompiledAttributeRule, MAX_RULES, matches_key,
+    AttributeAction, AttributeRules, CompiledAttributeRule, MAX_COMBINED_RULES, matches_key,
 };
 
 /// A set of rules. Bit `n` stands for the rule at position `n`.
-pub(crate) type RuleSet = u64;
+pub(crate) type RuleSet = u128;
 
-const _: () = assert!(MAX_RULES <= RuleSet::BITS as usize);
+const _: () = assert!(MAX_COMBINED_RULES <= RuleSet::BITS as usize);
 
 /// The rules that a key and its enclosing keys have selected and exempted.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +32,7 @@ pub(crate) struct RuleIndex {
     everywhere: RuleSet,
     pub(crate) whole_value: RuleSet,
     pub(crate) with_pattern: RuleSet,
+    pub(crate) set_by_lead: RuleSet,
 }
 
 impl RuleIndex {
@@ -47,6 +48,7 @@ impl RuleIndex {
             everywhere: set_of(|rule| rule.keys.is_empty()),
             whole_value: set_of(|rule| rule.applies_to_whole_values()),
             with_pattern: set_of(|rule| rule.pattern.is_some()),
+            set_by_lead: set_of(CompiledAttributeRule::is_set_by_lead),
             rules,
         }
     }

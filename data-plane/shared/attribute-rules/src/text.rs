@@ -50,6 +50,21 @@ struct Match<'a> {
     literal: Option<&'a Token>,
 }
 
+impl Match<'_> {
+    /// Returns the rule's action, but a mask for a team lead's hash that would cover a part of an
+    /// operator's match. The `later` matches are sorted by their start.
+    fn action(&self, later: &[Self]) -> AttributeAction {
+        let is_lead_hash = self.rule.action == AttributeAction::Hash && self.rule.is_set_by_lead();
+        let mut overlapping = later
+            .iter()
+            .take_while(|it| it.range.start < self.range.end);
+        match is_lead_hash && overlapping.any(|it| !it.rule.is_set_by_lead()) {
+            true => AttributeAction::Mask,
+            false => self.rule.action,
+        }
+    }
+}
+
 /// The tokens of a text if it is JSON, which are needed only if a pattern matches.
 type JsonTokens = OnceCell<Option<Vec<Token>>>;
 
@@ -139,12 +154,12 @@ impl Rewriter {
         let mut out = Vec::with_capacity(text.len());
         let mut json = JsonCursor::new(&source);
         let mut copied = 0;
-        for Match {
-            range,
-            rule,
-            literal,
-        } in &matches
-        {
+        for (position, found) in matches.iter().enumerate() {
+            let Match {
+                range,
+                rule,
+                literal,
+            } = found;
             if range.start < copied {
                 copied = copied.max(range.end);
                 continue;
@@ -170,7 +185,8 @@ impl Rewriter {
             out.extend_from_slice(&text[copied..replaced.start]);
             let replacement_start = out.len();
             out.extend_from_slice(quote);
-            self.write_replacement(rule.action, rule.detect, value, &mut out);
+            let action = found.action(&matches[position + 1..]);
+            self.write_replacement(action, rule.detect, value, &mut out);
             out.extend_from_slice(quote);
             copied = replaced.end;
 

@@ -20,6 +20,7 @@ mod metrics;
 mod replicas;
 mod ring;
 mod rows;
+mod rules;
 mod sampling;
 mod saver;
 mod state;

@@ -66,6 +66,19 @@ impl ResourceRows {
             .take_while(move |(key, _)| key.resource == number)
     }
 
+    /// Returns a tenant's encoded resources of one kind, ordered by name.
+    pub(crate) fn by_tenant(
+        &self,
+        resource: Resource,
+        tenant: &str,
+    ) -> impl Iterator<Item = (&RowKey, &Bytes)> {
+        let from = RowKey::new(resource, tenant, "");
+        let number = from.resource;
+        self.0
+            .range(from..)
+            .take_while(move |(key, _)| key.resource == number && key.tenant == tenant)
+    }
+
     /// Removes all rows that have the same resource kind and tenant as the key `of`.
     pub(crate) fn remove_tenant_rows(&mut self, of: &RowKey) {
         let from = RowKey {

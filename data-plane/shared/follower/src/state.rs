@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use takt_model::{BlockFormat, IdError, Limits, OverridesPatch, Revision, TenantId, UnixNano};
+use takt_model::{
+    BlockFormat, IdError, Limits, OverridesPatch, Revision, TenantId, UnixNano, is_rule_field,
+};
 use takt_wire::takt::admin::v1 as admin;
 use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::admin::v1::{Resource, TenantState as Told};
@@ -14,6 +16,7 @@ use takt_wire::takt::control::v1 as wire;
 
 use crate::access::decode_row;
 use crate::rows::RowKey;
+use crate::rules::{RULE_RESOURCES, add_rules, has_rules, is_migrated};
 use crate::{Member, Partition, Role, Tenant, TenantState, UnknownTenantPolicy, View};
 
 /// Maximum number of resources in one message of the file in which the view is saved.
@@ -100,10 +103,7 @@ impl ViewState {
                 }
                 continue;
             }
-            if matches!(
-                Resource::try_from(key.resource),
-                Ok(Resource::Tenant | Resource::Overrides)
-            ) {
+            if affects_limits(&key) {
                 touched.insert(key.tenant.clone());
             }
             moved |= key.resource == i32::from(Resource::Node);
@@ -144,8 +144,7 @@ impl ViewState {
         }
         // Overrides with an empty tenant ID are the defaults, which affect every tenant.
         if touched.remove("") {
-            let defaults = self.merged_overrides("").unwrap_or_default();
-            self.view.defaults = Arc::new(defaults.apply_to(&self.base));
+            self.view.defaults = self.limits_of("", &self.base);
             let everybody = self.view.tenants.keys();
             touched.extend(everybody.map(TenantId::to_string));
         }
@@ -210,10 +209,7 @@ impl ViewState {
             Ok(Some(Row::Tenant(proto))) => proto,
             _ => admin::Tenant::default(),
         };
-        let limits = match self.merged_overrides(tenant) {
-            Some(own) => Arc::new(own.apply_to(&self.view.defaults)),
-            None => Arc::clone(&self.view.defaults),
-        };
+        let limits = self.limits_of(tenant, &self.view.defaults);
         let tenant = Tenant {
             state: tenant_state(&id, &proto),
             limits,
@@ -224,17 +220,36 @@ impl ViewState {
         Ok(())
     }
 
+    /// Returns the `inherited` limits with the overrides and rules of `tenant`, which is empty for the defaults.
+    fn limits_of(&self, tenant: &str, inherited: &Arc<Limits>) -> Arc<Limits> {
+        let rows = &self.view.rows;
+        let has_own_rules = has_rules(rows, tenant);
+        let mut limits = match self.merged_overrides(tenant) {
+            Some(own) => own.apply_to(inherited),
+            None if has_own_rules => Limits::clone(inherited),
+            None => return Arc::clone(inherited),
+        };
+        if has_own_rules {
+            add_rules(rows, tenant, &mut limits);
+        }
+        Arc::new(limits)
+    }
+
     /// Merges a tenant's named sets (layers) of limit overrides, if it has any. If several layers set one limit, the
     /// layer whose name sorts last wins.
     fn merged_overrides(&self, tenant: &str) -> Option<OverridesPatch> {
         let mut values = BTreeMap::new();
         let mut is_complete = true;
-        let from = RowKey::new(Resource::Overrides, tenant, "");
-        let number = from.resource;
-        let rows = self.view.rows.0.range(from..);
-        for (_, row) in rows.take_while(|(key, _)| key.resource == number && key.tenant == tenant) {
+        let rows = &self.view.rows;
+        for (key, row) in rows.by_tenant(Resource::Overrides, tenant) {
             match decode_row(row) {
-                Ok(Some(Row::Overrides(layer))) => values.extend(layer.values),
+                Ok(Some(Row::Overrides(mut layer))) => {
+                    // The old rules stay in the layer for processes of release 0.3.0.
+                    if is_migrated(rows, tenant, &key.name) {
+                        layer.values.retain(|name, _| !is_rule_field(name));
+                    }
+                    values.extend(layer.values);
+                }
                 _ => is_complete = false,
             }
         }
@@ -266,6 +281,13 @@ impl ViewState {
         self.view.nodes = nodes.into();
         Ok(())
     }
+}
+
+/// Whether the limits of the key's tenant must be computed again when its row changes.
+fn affects_limits(key: &RowKey) -> bool {
+    Resource::try_from(key.resource).is_ok_and(|kind| {
+        matches!(kind, Resource::Tenant | Resource::Overrides) || RULE_RESOURCES.contains(&kind)
+    })
 }
 
 /// Whether `row` cannot be decoded, and its previous version should stay in effect. That is safe

@@ -9,9 +9,10 @@ use reqwest::Url;
 use serde_json::Value;
 use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as admin;
+use takt_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
 use takt_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
-use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
 use takt_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
+use takt_wire::takt::admin::v1::rule_group_service_client::RuleGroupServiceClient;
 use tokio::time::{sleep, timeout};
 
 use super::queries::{Function, LabelStyle, Query};
@@ -81,13 +82,22 @@ impl Client {
         }
 
         let scope = admin::scope::Scope::Tenant(TenantId::SINGLE.to_owned());
-        let request = admin::ChangeOverridesRequest {
-            scope: Some(admin::Scope { scope: Some(scope) }),
-            set: settings.overrides().into(),
+        let scope = Some(admin::Scope { scope: Some(scope) });
+        let request = admin::ReplaceAttributeRulesRequest {
+            scope: scope.clone(),
+            definitions: settings.attribute_rule_definitions(),
+            change: None,
+        };
+        let mut rules = AttributeRuleServiceClient::new(self.server.admin());
+        rules.replace_attribute_rules(request).await.unwrap();
+
+        let request = admin::ReplaceRuleGroupsRequest {
+            scope,
+            definitions: settings.rule_group_definitions(),
             ..Default::default()
         };
-        let mut overrides = OverridesServiceClient::new(self.server.admin());
-        overrides.change_overrides(request).await.unwrap();
+        let mut groups = RuleGroupServiceClient::new(self.server.admin());
+        groups.replace_rule_groups(request).await.unwrap();
         self.server.apply_changes().await;
     }
 

@@ -66,18 +66,14 @@ impl TenantSettings {
         })
     }
 
-    /// Returns the tenant's overrides, by name.
-    pub(super) fn overrides(&self) -> [(String, String); 2] {
-        let attribute_rules = self.attribute_rules.iter().map(|rule| rule.to_json());
-        let groups = self.alerting_rules.iter().map(AlertingRule::to_group);
-        [
-            (
-                "ingestion.attribute_rules",
-                Value::from_iter(attribute_rules),
-            ),
-            ("rules.groups", Value::from_iter(groups)),
-        ]
-        .map(|(name, value)| (name.to_owned(), value.to_string()))
+    pub(super) fn attribute_rule_definitions(&self) -> Vec<String> {
+        let rules = self.attribute_rules.iter();
+        rules.map(|rule| rule.to_json().to_string()).collect()
+    }
+
+    pub(super) fn rule_group_definitions(&self) -> Vec<String> {
+        let rules = self.alerting_rules.iter();
+        rules.map(|rule| rule.to_group().to_string()).collect()
     }
 }
 

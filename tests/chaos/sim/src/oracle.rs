@@ -132,11 +132,12 @@ impl Oracle {
     /// check for stale decisions.
     fn check_decision(&self, batch: &EventBatch) -> Result<(), Violation> {
         let Some(asked) = self.asked.get(&batch.command) else {
-            // The control plane issues cluster commands itself. A new level also confirms suspensions.
+            // The control plane issues cluster commands itself. A new level also confirms suspensions, and moves rules.
             let own = batch.events.iter().all(|event| {
                 matches!(
                     event,
                     Event::Cluster(_)
+                        | Event::Rule(_)
                         | Event::Tenant(takt_domain::tenants::Event::SuspensionConfirmed { .. })
                 )
             });

@@ -33,17 +33,26 @@ fn a_cluster_gets_its_name_once() {
 fn the_level_rises_and_never_falls() {
     let level = FIRST_LEVEL + 1;
     given(NOTHING)
-        .when(Command::RaiseLevel { level })
+        .when(Command::RaiseLevel {
+            level,
+            configured_rules: Vec::new(),
+        })
         .then([Fact::LevelRaised { level }])
         .state(|state| assert_eq!(state.cluster.level, level));
     given([Fact::LevelRaised { level }])
-        .when(Command::RaiseLevel { level })
+        .when(Command::RaiseLevel {
+            level,
+            configured_rules: Vec::new(),
+        })
         .nothing();
     let refused = ClusterError::LevelFalls {
         asked: FIRST_LEVEL,
         current: level,
     };
     given([Fact::LevelRaised { level }])
-        .when(Command::RaiseLevel { level: FIRST_LEVEL })
+        .when(Command::RaiseLevel {
+            level: FIRST_LEVEL,
+            configured_rules: Vec::new(),
+        })
         .refused(refused);
 }

@@ -19,7 +19,10 @@ fn raise_level(leader: &State) -> Vec<Event> {
         at: leader.at,
         command: CommandId(Uuid::nil()),
     };
-    let command = cluster::Command::RaiseLevel { level };
+    let command = cluster::Command::RaiseLevel {
+        level,
+        configured_rules: Vec::new(),
+    };
     decide(leader, &command.into(), &context).unwrap()
 }
 

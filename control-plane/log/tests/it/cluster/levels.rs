@@ -188,7 +188,11 @@ fn level(node: &Node) -> u32 {
 /// Returns the command that the leader proposes after a survey in which all members were new.
 fn raise_level() -> Proposal {
     Proposal {
-        command: Command::RaiseLevel { level: NEW }.into(),
+        command: Command::RaiseLevel {
+            level: NEW,
+            configured_rules: Vec::new(),
+        }
+        .into(),
         ..create(1000)
     }
 }

@@ -26,7 +26,9 @@ fn a_request_that_names_a_tenant_has_a_rule_that_reads_it() {
         let tenant = ["tenant", "scope"].map(|field| request.get_field_by_name(field).is_some());
         // An access policy can name a tenant, but does not belong to it. Only the installation's admins manage access.
         let access = rule_for(*method).kind == PermissionResource::Access;
-        if tenant.contains(&true) && rule_for(*method).tenant.is_none() && !access {
+        // No permission within a tenant allows a change of its attribute rules.
+        let masking = service.name() == "AttributeRuleService" && method.mutates();
+        if tenant.contains(&true) && rule_for(*method).tenant.is_none() && !access && !masking {
             wrong.push(method.path());
         }
     }

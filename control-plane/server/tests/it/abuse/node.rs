@@ -72,6 +72,7 @@ impl Node {
             &mut registry,
         );
         let log = log.await.unwrap();
+        log.record_cluster_id().await;
         let secret = generate_secret().unwrap();
         let settings = Settings {
             admin: Some(AdminToken::from_secret(&secret)),

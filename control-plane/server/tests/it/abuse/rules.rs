@@ -9,72 +9,61 @@ use wire::scope::Scope;
 use super::node::{Node, policy};
 use super::{bearer, session};
 
-const CHANGE: AdminMethod = AdminMethod::OverridesChangeOverrides;
-const GET: AdminMethod = AdminMethod::OverridesGetOverrides;
+const REPLACE: AdminMethod = AdminMethod::RuleGroupReplaceRuleGroups;
+const LIST: AdminMethod = AdminMethod::RuleGroupListRuleGroups;
 
-const RULES: (&str, &str) = (
-    "rules.groups",
-    r#"[{"name":"shop","rules":[{"alert":"Errors","expr":"{ } | rate() > 1"}]}]"#,
-);
-/// Another override that a tenant's admin may set.
-const PROCESSORS: (&str, &str) = ("metrics_generator.processors", "span-metrics");
+const GROUP: &str = r#"{"name":"shop","rules":[{"alert":"Errors","expr":"{ } | rate() > 1"}]}"#;
 
 #[tokio::test(start_paused = true)]
-async fn rules_write_sets_reads_and_clears_rules_without_seeing_other_overrides() {
+async fn rules_write_sets_reads_and_deletes_the_tenants_own_groups() {
     let node = Node::start().await;
     let writer = writer(&node, "mine").await;
-    let admin = bearer(&node.tenant_admin);
-    let request = change(own("mine"), &[PROCESSORS], &[]);
-    assert_eq!(node.call(CHANGE, &admin, &request).await.code, Code::Ok);
+    let request = replace(own("mine"));
+    let changed: wire::ReplaceRuleGroupsResponse =
+        node.call(REPLACE, &writer, &request).await.read();
+    assert_eq!(changed.groups[0].definition, GROUP);
 
-    let request = change(own("mine"), &[RULES], &[]);
-    let changed: wire::ChangeOverridesResponse = node.call(CHANGE, &writer, &request).await.read();
-    assert_eq!(field_names(changed.overrides), [RULES.0]);
-    let request = get(own("mine"));
-    let read: wire::GetOverridesResponse = node.call(GET, &writer, &request).await.read();
-    assert_eq!(field_names(read.overrides), [RULES.0]);
-    assert_eq!(read.effective.len(), 1, "{:?}", read.effective);
-    assert!(read.effective[0].value.contains("Errors"));
-    let read: wire::GetOverridesResponse = node.call(GET, &admin, &request).await.read();
-    assert_eq!(field_names(read.overrides), [PROCESSORS.0, RULES.0]);
+    let request = list(scope(Scope::Tenant("mine".into())));
+    let read: wire::ListRuleGroupsResponse = node.call(LIST, &writer, &request).await.read();
+    assert_eq!(read.groups, []);
+    assert_eq!(read.effective, changed.groups);
 
-    let clear = change(own("mine"), &[], &[RULES.0]);
-    assert_eq!(node.call(CHANGE, &writer, &clear).await.code, Code::Ok);
-    let read: wire::GetOverridesResponse = node.call(GET, &admin, &request).await.read();
-    assert_eq!(field_names(read.overrides), [PROCESSORS.0]);
+    let delete = async |dry_run| {
+        let request = wire::DeleteRuleGroupRequest {
+            change: Some(wire::Change {
+                dry_run,
+                if_match: Some(changed.groups[0].version),
+                ..wire::Change::default()
+            }),
+            scope: Some(own("mine")),
+            name: "shop".into(),
+        };
+        let method = AdminMethod::RuleGroupDeleteRuleGroup;
+        let answer = node.call(method, &writer, &request.encode_to_vec()).await;
+        answer
+            .read::<wire::DeleteRuleGroupResponse>()
+            .outcome
+            .unwrap()
+    };
+    let preview = delete(true).await;
+    assert!(preview.warnings[0].contains("`Errors`"), "{preview:?}");
+    assert_eq!(delete(false).await.sentences, preview.sentences);
+
+    let read: wire::ListRuleGroupsResponse = node.call(LIST, &writer, &request).await.read();
+    assert_eq!(read.effective, []);
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn rules_write_does_not_reach_other_fields_layers_or_tenants() {
+async fn rules_write_does_not_reach_other_scopes_or_tenants() {
     let node = Node::start().await;
     let writer = writer(&node, "mine").await;
-    let replace = wire::ReplaceOverridesRequest {
-        scope: Some(own("mine")),
-        fields: [(RULES.0.to_owned(), RULES.1.to_owned())].into(),
-        ..wire::ReplaceOverridesRequest::default()
-    };
-    let rollback = wire::RollbackOverridesRequest {
-        scope: Some(own("mine")),
-        ..wire::RollbackOverridesRequest::default()
-    };
-    let operators_layer = scope(Scope::Tenant("mine".into()));
     for (method, request) in [
-        (CHANGE, change(own("mine"), &[RULES, PROCESSORS], &[])),
-        (CHANGE, change(own("mine"), &[RULES], &[PROCESSORS.0])),
-        (CHANGE, change(own("other"), &[RULES], &[])),
-        (CHANGE, change(operators_layer, &[RULES], &[])),
-        (CHANGE, change(scope(Scope::Defaults(true)), &[RULES], &[])),
-        (GET, get(own("other"))),
-        (GET, get(scope(Scope::Defaults(true)))),
-        (
-            AdminMethod::OverridesReplaceOverrides,
-            replace.encode_to_vec(),
-        ),
-        (
-            AdminMethod::OverridesRollbackOverrides,
-            rollback.encode_to_vec(),
-        ),
+        (REPLACE, replace(own("other"))),
+        (REPLACE, replace(scope(Scope::Tenant("mine".into())))),
+        (REPLACE, replace(scope(Scope::Defaults(true)))),
+        (LIST, list(own("other"))),
+        (LIST, list(scope(Scope::Defaults(true)))),
     ] {
         let answer = node.unchanged(node.call(method, &writer, &request)).await;
         assert_eq!(answer.code, Code::PermissionDenied, "{method:?} {answer:?}");
@@ -88,10 +77,11 @@ async fn rules_write_does_not_reach_other_fields_layers_or_tenants() {
 async fn rules_write_for_every_tenant_allows_no_other_method() {
     let node = Node::start().await;
     let writer = writer(&node, "*").await;
-    let request = change(own("other"), &[RULES], &[]);
-    assert_eq!(node.call(CHANGE, &writer, &request).await.code, Code::Ok);
+    let request = replace(own("other"));
+    assert_eq!(node.call(REPLACE, &writer, &request).await.code, Code::Ok);
     let allowed = [
-        GET,
+        LIST,
+        AdminMethod::RuleGroupGetRuleGroup,
         AdminMethod::AttentionGetAttention,
         AdminMethod::SessionWhoAmI,
     ];
@@ -114,14 +104,14 @@ async fn rules_cannot_be_changed_with_rules_read_or_with_selectors() {
     restricted.realms[0].allow = vec![r#"{ resource.team = "red" }"#.into()];
     let mut with_wildcard = policy(&["rules:write"], "*");
     with_wildcard.realms.push(restricted.realms[0].clone());
-    let request = change(own("mine"), &[RULES], &[]);
+    let request = replace(own("mine"));
     for (name, spec) in [
         ("wildcard", with_wildcard),
         ("restricted", restricted),
         ("reader", policy(&["rules:read"], "mine")),
     ] {
         let token = bearer(&node.token(name, &spec).await);
-        let answer = node.unchanged(node.call(CHANGE, &token, &request)).await;
+        let answer = node.unchanged(node.call(REPLACE, &token, &request)).await;
         assert_eq!(answer.code, Code::PermissionDenied, "{name} {answer:?}");
     }
     node.stop().await;
@@ -181,21 +171,15 @@ fn own(tenant: &str) -> wire::Scope {
     scope(Scope::UserConfigurable(tenant.into()))
 }
 
-fn change(scope: wire::Scope, set: &[(&str, &str)], clear: &[&str]) -> Vec<u8> {
-    let set = set.iter().map(|&(name, value)| (name.into(), value.into()));
-    let request = wire::ChangeOverridesRequest {
-        change: None,
+fn replace(scope: wire::Scope) -> Vec<u8> {
+    let request = wire::ReplaceRuleGroupsRequest {
         scope: Some(scope),
-        set: set.collect(),
-        clear: clear.iter().map(|&name| name.into()).collect(),
+        definitions: vec![GROUP.into()],
+        ..wire::ReplaceRuleGroupsRequest::default()
     };
     request.encode_to_vec()
 }
 
-fn get(scope: wire::Scope) -> Vec<u8> {
-    wire::GetOverridesRequest { scope: Some(scope) }.encode_to_vec()
-}
-
-fn field_names(overrides: Option<wire::Overrides>) -> Vec<String> {
-    overrides.unwrap().fields.into_keys().collect()
+fn list(scope: wire::Scope) -> Vec<u8> {
+    wire::ListRuleGroupsRequest { scope: Some(scope) }.encode_to_vec()
 }

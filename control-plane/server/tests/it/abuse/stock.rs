@@ -16,6 +16,8 @@ use super::node::{NOW, Node, policy};
 const HOUR: u64 = 3_600_000_000_000;
 const RING: i32 = wire::RingPurpose::Ingest as i32;
 const SEGMENT: u128 = 7;
+const GROUP: &str = r#"{"name":"a","rules":[]}"#;
+const MASKING: &str = r#"{"name":"a","action":"mask","detect":"card"}"#;
 
 /// The IDs that the server generated for the test resources.
 pub(crate) struct Stock {
@@ -48,6 +50,10 @@ impl Node {
     /// Creates one resource of each versioned kind.
     pub(crate) async fn stock(&self) -> Stock {
         self.change(M::OverridesChangeOverrides, &overrides(None))
+            .await;
+        self.change(M::RuleGroupCreateRuleGroup, &rule_group(None))
+            .await;
+        self.change(M::AttributeRuleCreateAttributeRule, &attribute_rule(None))
             .await;
         self.change(M::PolicyCreatePolicy, &sampling(None)).await;
         self.change(M::LicenceAddLicence, &add_licence(None)).await;
@@ -204,6 +210,53 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
             change,
             scope: scope(),
             to_revision: 1,
+        }),
+
+        M::RuleGroupCreateRuleGroup => unfit(&rule_group(change)),
+        M::RuleGroupUpdateRuleGroup => mismatched(&wire::UpdateRuleGroupRequest {
+            change,
+            scope: scope(),
+            definition: GROUP.into(),
+        }),
+        M::RuleGroupDeleteRuleGroup => mismatched(&wire::DeleteRuleGroupRequest {
+            change,
+            scope: scope(),
+            name: "a".into(),
+        }),
+        M::RuleGroupReplaceRuleGroups => mismatched(&wire::ReplaceRuleGroupsRequest {
+            change,
+            scope: scope(),
+            ..wire::ReplaceRuleGroupsRequest::default()
+        }),
+        M::AttributeRuleCreateAttributeRule => unfit(&attribute_rule(change)),
+        M::AttributeRuleUpdateAttributeRule => mismatched(&wire::UpdateAttributeRuleRequest {
+            change,
+            scope: scope(),
+            definition: MASKING.into(),
+        }),
+        M::AttributeRuleDeleteAttributeRule => mismatched(&wire::DeleteAttributeRuleRequest {
+            change,
+            scope: scope(),
+            name: "a".into(),
+        }),
+        M::AttributeRuleReplaceAttributeRules => mismatched(&wire::ReplaceAttributeRulesRequest {
+            change,
+            scope: scope(),
+            ..wire::ReplaceAttributeRulesRequest::default()
+        }),
+        M::AttributeRuleCreateExemption => mismatched(&wire::CreateExemptionRequest {
+            change,
+            scope: scope(),
+            name: "a".into(),
+        }),
+        M::AttributeRuleDeleteExemption => mismatched(&wire::DeleteExemptionRequest {
+            change,
+            scope: scope(),
+            name: "a".into(),
+        }),
+        M::AttributeRuleAcknowledgeGainedRules => unfit(&wire::AcknowledgeGainedRulesRequest {
+            change,
+            tenant: tenant(),
         }),
 
         M::PolicyCreatePolicy => mismatched(&wire::CreatePolicyRequest {
@@ -458,6 +511,22 @@ fn overrides(change: Option<wire::Change>) -> wire::ChangeOverridesRequest {
         scope: scope(),
         set: [("ingestion.rate_limit_bytes".to_owned(), "7".to_owned())].into(),
         clear: Vec::new(),
+    }
+}
+
+fn rule_group(change: Option<wire::Change>) -> wire::CreateRuleGroupRequest {
+    wire::CreateRuleGroupRequest {
+        change,
+        scope: scope(),
+        definition: GROUP.into(),
+    }
+}
+
+fn attribute_rule(change: Option<wire::Change>) -> wire::CreateAttributeRuleRequest {
+    wire::CreateAttributeRuleRequest {
+        change,
+        scope: scope(),
+        definition: MASKING.into(),
     }
 }
 

@@ -7,7 +7,7 @@ use axum::response::Response;
 use futures::{StreamExt as _, future, stream};
 use http_body_util::BodyExt as _;
 use prost::Message as _;
-use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
+use takt_model::attribute_rules::HASH_SECRET_FIELD;
 use takt_server::auth::MAX_REQUEST_BYTES;
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
@@ -105,23 +105,22 @@ async fn only_nodes_and_admins_receive_the_secret_for_hashes() {
         subscribers.push((token, updates, is_process));
     }
 
-    let rules = r#"[{"name":"id","action":"hash","keys":["id"]}]"#;
-    let change = wire::ChangeOverridesRequest {
+    let change = wire::CreateAttributeRuleRequest {
+        change: None,
         scope: Some(wire::Scope {
             scope: Some(wire::scope::Scope::Defaults(true)),
         }),
-        set: [(RULES_FIELD.to_owned(), rules.to_owned())].into(),
-        ..wire::ChangeOverridesRequest::default()
+        definition: r#"{"name":"id","action":"hash","keys":["user.id"]}"#.to_owned(),
     };
     let changed = node
-        .ask(AdminMethod::OverridesChangeOverrides, &change)
+        .ask(AdminMethod::AttributeRuleCreateAttributeRule, &change)
         .await;
     assert_eq!(changed.code, Code::Ok);
 
     for (token, updates, is_process) in &mut subscribers {
         let mut snapshot = open(&node, method, token, &begin).await;
         for response in [updates, &mut snapshot] {
-            let received = read_until(response, RULES_FIELD).await;
+            let received = read_until(response, "user.id").await;
             assert_eq!(received.contains(HASH_SECRET_FIELD), *is_process);
         }
     }

@@ -51,10 +51,17 @@ async fn a_lead_can_make_no_other_change_in_any_tenant() {
         AdminMethod::TokenDeleteToken,
         AdminMethod::TokenRevokeToken,
     ];
+    let changes_in_tenant = [
+        AdminMethod::AttributeRuleCreateAttributeRule,
+        AdminMethod::AttributeRuleDeleteAttributeRule,
+        AdminMethod::AttributeRuleReplaceAttributeRules,
+        AdminMethod::AttributeRuleUpdateAttributeRule,
+        AdminMethod::OverridesChangeOverrides,
+    ];
     let changes = AdminMethod::ALL.iter().filter(|it| it.mutates());
     for &method in changes.filter(|it| !own_changes.contains(it)) {
         for tenant in ["mine", "other", ""] {
-            if (method, tenant) == (AdminMethod::OverridesChangeOverrides, "mine") {
+            if tenant == "mine" && changes_in_tenant.contains(&method) {
                 continue;
             }
             let request = node.about(method, tenant);

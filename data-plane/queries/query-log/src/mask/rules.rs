@@ -2,7 +2,7 @@
 
 use takt_attribute_rules::{MASKED_VALUE, Rewriter, ValueSubject};
 use takt_follower::View;
-use takt_model::attribute_rules::{AttributeAction, AttributeRules};
+use takt_model::attribute_rules::{AttributeAction, AttributeRules, CompiledAttributeRule};
 use takt_model::{Limits, TenantId, TraceId};
 
 use super::{TRACE_ID, ValueMask, mask_entry};
@@ -39,7 +39,9 @@ impl TenantRules {
             rule.action = AttributeAction::Mask;
             rule.max_bytes = None;
         }
-        let detectors = AttributeRules::new(&detectors).ok()?;
+        let detectors = detectors.into_iter();
+        let detectors = detectors.map(|rule| CompiledAttributeRule::new(rule, false).ok());
+        let detectors = AttributeRules::combined(detectors.collect::<Option<_>>()?);
 
         let secret = limits.hash_secret.as_ref();
         Some(Self {

@@ -219,7 +219,10 @@ impl RequestWriter<'_> {
                 self.nested(ARRAY_VALUE, elements, &ARRAY, enclosing)
             }
             (Some(action), _) => {
-                let replacement = rewriter.whole_value_replacement(action, &value.to_text());
+                let (text, active) = (value.to_text(), enclosing.selection.active());
+                let flat = (!matches!(value, Value::List(_))).then_some(&*text);
+                let action = self.restrict_lead_hash(action, active, enclosing.key, flat)?;
+                let replacement = rewriter.whole_value_replacement(action, &text);
                 self.record_whole_value(enclosing.key, Some(value), Some(&replacement));
                 put_bytes(&mut self.out, STRING_VALUE, &replacement);
                 Ok(Outcome::Rewritten)

@@ -5,6 +5,7 @@ mod actions;
 mod budget;
 mod json_text;
 mod ready_made;
+mod scopes;
 mod stored;
 mod wire;
 

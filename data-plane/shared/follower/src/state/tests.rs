@@ -120,10 +120,12 @@ fn the_view_has_the_time_of_the_latest_finished_redaction() {
         state: admin::JobState::Done.into(),
         since: 10,
         payload: Some(takt_wire::takt::control::log::v1::JobPayload {
-            kind: Some(Kind::Redaction(takt_wire::takt::control::log::v1::RedactionJob {
-                dry_run: true,
-                ..Default::default()
-            })),
+            kind: Some(Kind::Redaction(
+                takt_wire::takt::control::log::v1::RedactionJob {
+                    dry_run: true,
+                    ..Default::default()
+                },
+            )),
         }),
         ..admin::Job::default()
     };

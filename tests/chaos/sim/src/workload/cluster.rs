@@ -13,9 +13,13 @@ pub(crate) fn cluster_command(rng: &mut SmallRng, known: &State) -> Command {
         (Some(_), 1) => Wish::Bootstrap {
             id: ClusterId(Uuid::from_u128(rng.random())),
         },
-        (_, 2) => Wish::RaiseLevel { level: FIRST_LEVEL },
+        (_, 2) => Wish::RaiseLevel {
+            level: FIRST_LEVEL,
+            configured_rules: Vec::new(),
+        },
         _ => Wish::RaiseLevel {
             level: FIRST_LEVEL - 1,
+            configured_rules: Vec::new(),
         },
     };
     wish.into()

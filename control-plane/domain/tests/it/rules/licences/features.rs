@@ -2,10 +2,11 @@
 
 use takt_domain::access::{self, IssuerSpec, Name, PolicySpec};
 use takt_domain::licences::{self, Feature, LicenceError};
-use takt_domain::overrides::{self, OverridesCommand, RULES_FIELD};
+use takt_domain::overrides::{self, OverridesCommand};
 use takt_domain::policies::{self, DesiredPolicy, PolicyRef, Spec};
+use takt_domain::rules::{self, RuleType, RulesCommand};
 use takt_domain::{Command, CommandContext, Event, OverrideLayer, State, decide, tenants};
-use takt_model::{Revision, TenantId};
+use takt_model::TenantId;
 
 use super::{add, apply, day, later, licence, revocations, revoke};
 use crate::rules::access::{issuer, reader};
@@ -83,7 +84,7 @@ fn existing_configuration_can_be_edited_reduced_and_removed() {
         set_rules(layer("a"), &["Slow"]),
         // The tenant replaces the two rules that it inherits.
         set_rules(own_layer, &["Mine", "Slow"]),
-        change_overrides(layer("a"), OverridesCommand::Replace { fields: [].into() }),
+        set_rules(layer("a"), &[]),
         update_issuer(IssuerSpec {
             jwks_url: "https://accounts.example/new-keys".into(),
             ..issuer()
@@ -117,15 +118,15 @@ fn an_update_cannot_add_or_enable_a_missing_feature() {
     ];
     let state = licensed(with_every_feature(), &["support"]);
     let state = disable.into_iter().fold(state, run);
-    let roll_back = OverridesCommand::RollBack {
-        fields: [(RULES_FIELD.to_owned(), rules(&["A", "B", "C"]))].into(),
-        to: Revision(1),
+    let another_group = RulesCommand::Create {
+        rule_type: RuleType::Group,
+        definition: group(&["C"]).replace("shop", "other"),
     };
     for (feature, command) in [
         (Feature::Sampling, update_sampling(always("all"))),
         (Feature::Sampling, replace_sampling(vec![always("other")])),
         (Feature::Rules, set_rules(layer("a"), &["A", "B", "C"])),
-        (Feature::Rules, change_overrides(layer("a"), roll_back)),
+        (Feature::Rules, change_rules(layer("a"), another_group)),
         // The rules of one tenant do not entitle other tenants.
         (Feature::Rules, set_rules(layer("b"), &["A"])),
         (Feature::Rules, set_rules(OverrideLayer::Defaults, &["A"])),
@@ -169,11 +170,7 @@ fn a_log_that_uses_unlicensed_features_is_replayed_in_full() {
             .len(),
         1
     );
-    assert!(
-        state.overrides[&layer("a")]
-            .fields
-            .contains_key(RULES_FIELD)
-    );
+    assert_eq!(state.rules[&layer("a")].groups.by_name.len(), 1);
     assert_eq!(*state.access.issuers()[&name()].spec, issuer());
     assert_eq!(*state.access.policies()[&name()].spec, reader());
 }
@@ -302,18 +299,29 @@ fn replace_sampling(specs: Vec<Spec>) -> Command {
     })
 }
 
-fn rules(alerts: &[&str]) -> String {
+fn group(alerts: &[&str]) -> String {
     let rule = |alert| serde_json::json!({ "alert": alert, "expr": "{ } | rate() > 1" });
     let rules: Vec<_> = alerts.iter().map(rule).collect();
-    serde_json::json!([{ "name": "shop", "rules": rules }]).to_string()
+    serde_json::json!({ "name": "shop", "rules": rules }).to_string()
 }
 
 fn set_rules(layer: OverrideLayer, alerts: &[&str]) -> Command {
-    let command = OverridesCommand::Change {
-        set: [(RULES_FIELD.to_owned(), rules(alerts))].into(),
-        clear: [].into(),
+    let change = RulesCommand::ReplaceGroups {
+        definitions: vec![group(alerts)],
+        inherit: false,
     };
-    change_overrides(layer, command)
+    change_rules(layer, change)
+}
+
+fn change_rules(layer: OverrideLayer, change: RulesCommand) -> Command {
+    Command::Rules(rules::Command {
+        layer,
+        change,
+        if_match: None,
+        by_lead: false,
+        configured: Vec::new(),
+        hash_secret: "secret".into(),
+    })
 }
 
 fn change_overrides(layer: OverrideLayer, command: OverridesCommand) -> Command {

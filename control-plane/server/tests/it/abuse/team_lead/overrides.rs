@@ -1,4 +1,4 @@
-//! Tests the overrides that a team lead may change.
+//! Tests the overrides and attribute rules that a team lead may change.
 
 use prost::Message as _;
 use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
@@ -32,8 +32,12 @@ fn clear(name: &str) -> wire::ChangeOverridesRequest {
     }
 }
 
-fn set_rules(rules: &[&str]) -> wire::ChangeOverridesRequest {
-    set("mine", &[(RULES_FIELD, &format!("[{}]", rules.join(",")))])
+fn set_rules(rules: &[&str]) -> wire::ReplaceAttributeRulesRequest {
+    wire::ReplaceAttributeRulesRequest {
+        change: None,
+        scope: Some(in_scope(Scope::Tenant("mine".into()))),
+        definitions: rules.iter().map(|&rule| rule.into()).collect(),
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,11 +56,11 @@ async fn a_lead_changes_the_budget_and_the_attribute_rules() {
         Code::Ok
     );
 
-    let changed: wire::ChangeOverridesResponse =
+    let changed: wire::ReplaceAttributeRulesResponse =
         call(&node, &lead, &set_rules(&[USERS])).await.read();
-    let names: Vec<_> = changed.overrides.unwrap().fields.into_keys().collect();
-    assert_eq!(names, ["budget.received_bytes", RULES_FIELD]);
-    assert_rejected(&node, &lead, &set_rules(&["{}"]), "OVERRIDE_INVALID").await;
+    assert!(changed.rules[0].set_by_lead);
+    assert_rejected(&node, &lead, &set_rules(&["{}"]), "RULE_INVALID").await;
+    assert_eq!(call(&node, &lead, &set_rules(&[])).await.code, Code::Ok);
     node.stop().await;
 }
 
@@ -83,6 +87,7 @@ async fn a_lead_changes_no_other_override() {
         set("mine", &[budget, limit]),
         set("mine", &[(HASH_SECRET_FIELD, "known")]),
         clear(HASH_SECRET_FIELD),
+        clear(RULES_FIELD),
         budget_and_clear,
         set("other", &[budget]),
         in_layer(Scope::Defaults(true)),
@@ -120,41 +125,41 @@ async fn a_lead_changes_no_other_override() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lead_sees_and_keeps_the_default_rules() {
+async fn a_lead_sees_the_rules_of_operators_and_cannot_weaken_them() {
     let (node, lead) = start_with_lead().await;
-    let scope = Some(in_scope(Scope::Defaults(true)));
-    let mut defaults = set_rules(&[CARDS]);
-    defaults.scope = scope.clone();
-    defaults.set.insert("budget.amount".into(), "1".into());
-    assert_eq!(call(&node, &node.admin, &defaults).await.code, Code::Ok);
-
-    let seen: wire::GetOverridesResponse = call(&node, &lead, &wire::GetOverridesRequest { scope })
-        .await
-        .read();
-    let effective = seen.effective.into_iter().map(|field| field.name);
-    let stored = seen.overrides.unwrap().fields.into_keys();
-    assert_eq!(
-        effective.chain(stored).collect::<Vec<_>>(),
-        [RULES_FIELD; 2]
-    );
-
-    let weakened = r#"{"name":"card","action":"mask","detect":"card","except_keys":["*"]}"#;
-    for request in [set_rules(&[]), set_rules(&[USERS]), set_rules(&[weakened])] {
-        assert_rejected(&node, &lead, &request, "NOT_ALLOWED").await;
+    let defaults = Some(in_scope(Scope::Defaults(true)));
+    let set_defaults = wire::ReplaceAttributeRulesRequest {
+        scope: defaults.clone(),
+        ..set_rules(&[CARDS])
+    };
+    for request in [&set_defaults, &set_rules(&[USERS])] {
+        assert_eq!(call(&node, &node.admin, request).await.code, Code::Ok);
     }
-    for request in [set_rules(&[CARDS, USERS]), clear(RULES_FIELD)] {
-        assert_eq!(call(&node, &lead, &request).await.code, Code::Ok);
-    }
+    let effective = async |scope| {
+        let answer = call(&node, &lead, &wire::ListAttributeRulesRequest { scope }).await;
+        let rules = answer.read::<wire::ListAttributeRulesResponse>().effective;
+        Vec::from_iter(rules.into_iter().map(|rule| rule.definition))
+    };
+    assert_eq!(effective(defaults).await, [CARDS]);
 
-    // An operator can exempt the tenant.
-    assert_eq!(
-        call(&node, &node.admin, &set_rules(&[])).await.code,
-        Code::Ok
-    );
-    assert_eq!(
-        call(&node, &lead, &set_rules(&[USERS])).await.code,
-        Code::Ok
-    );
+    let mine = set_rules(&[]).scope;
+    let exemption = wire::CreateExemptionRequest {
+        change: None,
+        scope: mine.clone(),
+        name: "card".into(),
+    };
+    assert_rejected(&node, &lead, &set_defaults, "NOT_ALLOWED").await;
+    assert_rejected(&node, &lead, &exemption, "NOT_ALLOWED").await;
+    assert_rejected(&node, &lead, &set_rules(&[]), "RULE_PROTECTED").await;
+
+    // A rule of the same name does not hide the default.
+    let weakened = r#"{"name":"card","action":"mask","except_keys":["*"],"detect":"card"}"#;
+    let changed = call(&node, &lead, &set_rules(&[weakened, USERS])).await;
+    assert_eq!(changed.code, Code::Ok);
+    assert_eq!(effective(mine.clone()).await, [CARDS, weakened, USERS]);
+
+    assert_eq!(call(&node, &node.admin, &exemption).await.code, Code::Ok);
+    assert_eq!(effective(mine).await, [weakened, USERS]);
     node.stop().await;
 }
 
