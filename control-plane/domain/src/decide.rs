@@ -5,7 +5,7 @@ use takt_model::{BlockFormat, TenantId, UnixNano};
 
 use crate::{
     CommandError, CommandId, Event, State, access, cluster, decisions, jobs, ledger, licences,
-    nodes, overrides, policies, ring, rules, tenants,
+    nodes, overrides, policies, ring, rules, tenants, undo,
 };
 
 /// A request to change the state. The log stores only the resulting events, never the command.
@@ -26,6 +26,7 @@ pub enum Command {
     Job(jobs::Command),
     Node(nodes::Command),
     Cluster(cluster::Command),
+    Undo(undo::Command),
     /// Runs `command`. If it is about [`TenantId::SINGLE`] and that tenant does not exist, also creates the tenant,
     /// with this block format.
     #[from(skip)]
@@ -72,6 +73,7 @@ pub fn decide(
         Command::Job(command) => jobs::decide(state, command, context).map(wrap_events),
         Command::Node(command) => nodes::decide(state, command).map(wrap_events),
         Command::Cluster(command) => cluster::decide(state, command, context),
+        Command::Undo(command) => return undo::decide(state, command, context),
         Command::WithSingleTenant {
             command,
             block_format,

@@ -106,13 +106,19 @@ impl Display for overrides::Event {
             }
             Self::Cleared { layer, name } => match layer {
                 OverrideLayer::Defaults => {
-                    write!(f, "{name} is reset to the built-in default for all tenants")
+                    write!(
+                        f,
+                        "The default override {name} is deleted, so the configured value applies"
+                    )
                 }
                 OverrideLayer::Tenant(tenant) => {
-                    write!(f, "{tenant} inherits {name} from the defaults")
+                    write!(
+                        f,
+                        "The override {name} of {tenant} is deleted, so the default applies"
+                    )
                 }
                 OverrideLayer::UserConfigurable(tenant) => {
-                    write!(f, "The value that {tenant} set for {name} is cleared")
+                    write!(f, "The value that {tenant} set for {name} is deleted")
                 }
             },
             Self::RolledBack { layer, to } => {

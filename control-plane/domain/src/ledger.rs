@@ -82,6 +82,27 @@ impl Ledger {
         self.books.get(tenant).map_or(&EMPTY, |book| book)
     }
 
+    /// Returns the tenant and first period of all terms that would start without prices if `card` lost
+    /// the price list that starts on `from`.
+    pub(crate) fn terms_needing_prices(
+        &self,
+        card: &CardName,
+        from: EffectiveDate,
+    ) -> impl Iterator<Item = (&TenantId, BillingPeriod)> {
+        let lists = self.cards.get(card).map(|card| &card.lists);
+        let earliest_other = lists.and_then(|lists| lists.keys().copied().find(|it| *it != from));
+        let lacks_prices = move |period: BillingPeriod| {
+            earliest_other.is_none_or(|start| start > EffectiveDate::from(period))
+        };
+
+        self.books.iter().flat_map(move |(tenant, book)| {
+            let terms = book.terms.iter();
+            terms
+                .filter(move |(period, terms)| terms.card == *card && lacks_prices(**period))
+                .map(move |(period, _)| (tenant, *period))
+        })
+    }
+
     /// Returns the currency in which a tenant is billed for `period`, or `None` if it has no billing terms then.
     fn currency(&self, book: &TenantLedger, period: BillingPeriod) -> Option<Currency> {
         let (_, terms) = book.terms(period)?;
@@ -107,13 +128,25 @@ pub enum Command {
         tenant: TenantId,
         period: BillingPeriod,
     },
-    /// Sets the prices of a rate card, starting on the day `from`.
+    /// Creates a rate card with its first prices. Fails if the name is in use.
+    CreateCard {
+        card: CardName,
+        currency: Currency,
+        from: EffectiveDate,
+        list: rate_card::RateCardPrices,
+    },
+    /// Sets the prices of a rate card, starting on the day `from`. Creates the card if needed.
     PutPrices {
         card: CardName,
         currency: Currency,
         from: EffectiveDate,
         list: rate_card::RateCardPrices,
         if_match: Option<Revision>,
+    },
+    /// Deletes the price list that starts on `from`, and the rate card if it has no other.
+    DeletePrices {
+        card: CardName,
+        from: EffectiveDate,
     },
     DeleteCard {
         card: CardName,
@@ -124,6 +157,11 @@ pub enum Command {
         from: BillingPeriod,
         terms: BillingTerms,
         if_match: Option<Revision>,
+    },
+    /// Deletes the terms that start in `from`, so that the earlier terms continue.
+    DeleteTerms {
+        tenant: TenantId,
+        from: BillingPeriod,
     },
     /// Grants a credit, whose ID is the command's ID.
     GrantCredit {
@@ -216,6 +254,8 @@ pub enum Event {
         from: EffectiveDate,
         list: rate_card::RateCardPrices,
     },
+    #[display("The prices of rate card {card} starting {from} are deleted")]
+    PricesDeleted { card: CardName, from: EffectiveDate },
     #[display("Rate card {card} is deleted")]
     CardDeleted { card: CardName },
     #[display("{tenant} is billed with rate card {} starting {from}{}", terms.card, describe_tax(terms.tax_ppm))]
@@ -223,6 +263,11 @@ pub enum Event {
         tenant: TenantId,
         from: BillingPeriod,
         terms: BillingTerms,
+    },
+    #[display("The billing terms of {tenant} starting {from} are deleted")]
+    TermsDeleted {
+        tenant: TenantId,
+        from: BillingPeriod,
     },
     #[display("{tenant} is granted a credit of {}{}", Money(grant.currency, grant.amount), DisplayReasonSuffix(&grant.reason))]
     CreditGranted {
@@ -318,10 +363,14 @@ impl Event {
             Self::SourceRetired { source, .. } => {
                 ResourceKey::named(ResourceKind::Usage, source.to_string())
             }
-            Self::PeriodClosed { tenant, .. } | Self::TermsSet { tenant, .. } => {
+            Self::PeriodClosed { tenant, .. }
+            | Self::TermsSet { tenant, .. }
+            | Self::TermsDeleted { tenant, .. } => {
                 ResourceKey::for_tenant(ResourceKind::Account, tenant)
             }
-            Self::PricesPut { card, .. } | Self::CardDeleted { card } => {
+            Self::PricesPut { card, .. }
+            | Self::PricesDeleted { card, .. }
+            | Self::CardDeleted { card } => {
                 ResourceKey::named(ResourceKind::RateCard, card.to_string())
             }
             Self::CreditGranted { tenant, credit, .. }

@@ -41,6 +41,7 @@ pub mod ring;
 pub mod rules;
 pub mod tenants;
 pub mod time;
+pub mod undo;
 
 pub use batch::{ApplyOutcome, CommandFingerprint, CommandId, EventBatch};
 pub(crate) use decide::DecideResult;

@@ -5,7 +5,7 @@ use takt_model::{LimitError, Revision, TenantId};
 use crate::RejectionKind::{Conflict, Invalid, NotFound};
 use crate::details::RejectionDetails;
 use crate::{
-    access, cluster, decisions, jobs, ledger, licences, nodes, policies, ring, rules, tenants,
+    access, cluster, decisions, jobs, ledger, licences, nodes, policies, ring, rules, tenants, undo,
 };
 
 /// The reason why a command was rejected. The message is for people, and [`CommandError::details`] is for programs.
@@ -64,6 +64,8 @@ pub enum CommandError {
     Node(#[from] nodes::NodeError),
     #[error(transparent)]
     Cluster(#[from] cluster::ClusterError),
+    #[error(transparent)]
+    Undo(#[from] undo::UndoError),
 }
 
 impl CommandError {
@@ -92,6 +94,7 @@ impl CommandError {
             Self::Job(rejection) => rejection.details(),
             Self::Node(rejection) => rejection.details(),
             Self::Cluster(rejection) => rejection.details(),
+            Self::Undo(rejection) => rejection.details(),
         }
     }
 }

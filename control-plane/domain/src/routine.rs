@@ -99,8 +99,10 @@ fn is_usage_posting(event: &ledger::Event) -> bool {
         ledger::Event::SourceRetired { .. }
         | ledger::Event::PeriodClosed { .. }
         | ledger::Event::PricesPut { .. }
+        | ledger::Event::PricesDeleted { .. }
         | ledger::Event::CardDeleted { .. }
         | ledger::Event::TermsSet { .. }
+        | ledger::Event::TermsDeleted { .. }
         | ledger::Event::CreditGranted { .. }
         | ledger::Event::CreditVoided { .. }
         | ledger::Event::CreditExpired { .. }

@@ -94,6 +94,7 @@ pub(crate) fn audit_entry(
         command_id: batch.command.to_string(),
         events: takt_log::events_to_wire(&batch.events),
         sentences: batch.events.iter().map(ToString::to_string).collect(),
+        undo: None,
     })
 }
 

@@ -21,7 +21,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use uuid::Uuid;
 
-use crate::call::HandlerRegistry;
+use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::{command_rejection_status, invalid_field, require_found};
 use crate::ledger::{
     find_account, invalid_name_error, parse_period, parse_stored_field, require_tenant_ledger,
@@ -63,6 +63,7 @@ fn register_rate_card_handlers(methods: &mut HandlerRegistry) {
         )?;
         Ok(wire::GetRateCardResponse { card })
     });
+    methods.add_unary(create_rate_card);
     methods.add_unary(|call, request: wire::UpdateRateCardRequest| async move {
         let name = parse_card_name(&request.card)?;
         let command = Command::PutPrices {
@@ -108,6 +109,23 @@ fn register_rate_card_handlers(methods: &mut HandlerRegistry) {
             to_bill: to_bill.unwrap_or_default(),
         })
     });
+}
+
+async fn create_rate_card(
+    call: AdminCallContext,
+    request: wire::CreateRateCardRequest,
+) -> Result<wire::CreateRateCardResponse, Status> {
+    let name = parse_card_name(&request.card)?;
+    let command = Command::CreateCard {
+        card: name.clone(),
+        currency: parse_currency(&request.currency)?,
+        from: parse_start_date(&request.from)?,
+        list: parse_stored_field("list", request.list)?,
+    };
+    let (outcome, card) = call
+        .execute_create(command, |state| find_rate_card(state, &name))
+        .await?;
+    Ok(wire::CreateRateCardResponse { outcome, card })
 }
 
 /// Registers the handlers for credits and commitments. A new credit or commitment takes the ID of the command that

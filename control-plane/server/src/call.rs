@@ -26,6 +26,7 @@ use tower::service_fn;
 use uuid::Uuid;
 
 use crate::auth::Caller;
+use crate::effects::ProposedChange;
 use crate::errors::{
     invalid_argument, invalid_field, propose_error_status, read_error_status, resource_gone_error,
 };
@@ -333,8 +334,19 @@ impl AdminCallContext {
             command,
             dry_run: self.dry_run,
         };
+        let before = self.shared.log.local_state();
         let answer = self.shared.log.propose(proposal).await;
         let answer = answer.map_err(|error| propose_error_status(&error))?;
+
+        let mut warnings = Vec::new();
+        if self.dry_run {
+            let change = ProposedChange {
+                before: &before,
+                after: &answer.state,
+                events: &answer.events,
+            };
+            warnings = Box::pin(change.warnings(&self.shared)).await;
+        }
         Ok(ChangeResult {
             outcome: Some(wire::Outcome {
                 revision: answer.revision.0,
@@ -342,7 +354,7 @@ impl AdminCallContext {
                 events: takt_log::events_to_wire(&answer.events),
                 repeated: answer.repeated,
                 sentences: answer.events.iter().map(ToString::to_string).collect(),
-                warnings: Vec::new(),
+                warnings,
             }),
             repeated: answer.repeated,
             events: answer.events,

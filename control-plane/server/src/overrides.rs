@@ -1,7 +1,6 @@
 //! API handlers for overrides.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use takt_domain::overrides::{Command, LayerOverrides, OverridesCommand, override_warning};
 use takt_domain::{OverrideLayer, State};
@@ -9,7 +8,6 @@ use takt_model::{Limits, OverridesPatch, RetentionRules, Revision, TenantId};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use crate::RetentionChange;
 use crate::call::{AdminCallContext, ChangeResult, HandlerRegistry};
 use crate::errors::{invalid_argument, past_state_error_status};
 use crate::policies::require_tenant;
@@ -88,7 +86,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
 
 /// Validates the cell names and the TraceQL queries in override values. Without this check, a wrong cell name would be
 /// noticed only when spans are written, and a wrong query only when blocks expire.
-fn validate_override_values(
+pub(crate) fn validate_override_values(
     call: &AdminCallContext,
     values: &BTreeMap<String, String>,
 ) -> Result<(), Status> {
@@ -127,10 +125,7 @@ async fn change_override_layer(
         change: wish,
         if_match: call.expected_version(),
     };
-    let before = call.shared.log.local_state();
-    let ChangeResult {
-        mut outcome, state, ..
-    } = call.execute(command).await?;
+    let ChangeResult { outcome, state, .. } = call.execute(command).await?;
     if !call.dry_run {
         let tenant = layer.tenant().map(TenantId::as_str);
         for warning in warnings {
@@ -138,16 +133,6 @@ async fn change_override_layer(
         }
     }
     let overrides = visible_overrides(call, &state, &layer);
-    let preview = call.shared.retention.as_ref().filter(|_| call.dry_run);
-    if let Some((outcome, preview)) = outcome.as_mut().zip(preview) {
-        let change = RetentionChange {
-            layer,
-            before,
-            after: state,
-            base: Arc::clone(&call.shared.base_limits),
-        };
-        outcome.warnings = preview.warnings(change).await;
-    }
     Ok((outcome, Some(overrides)))
 }
 
@@ -164,23 +149,27 @@ fn visible_overrides(
     state: &State,
     layer: &OverrideLayer,
 ) -> wire::Overrides {
-    use wire::scope::Scope;
     let values = stored_overrides(state, layer);
     let mut fields = values.public_fields();
     // A process of release 0.3.0 forwards this header for a caller that may see only the rules.
     if call.headers.contains_key("takt-rules-only") {
         fields.clear();
     }
+    wire::Overrides {
+        scope: Some(scope_to_wire(layer)),
+        fields,
+        version: values.version.0,
+    }
+}
+
+pub(crate) fn scope_to_wire(layer: &OverrideLayer) -> wire::Scope {
+    use wire::scope::Scope;
     let scope = match layer {
         OverrideLayer::Defaults => Scope::Defaults(true),
         OverrideLayer::Tenant(tenant) => Scope::Tenant(tenant.to_string()),
         OverrideLayer::UserConfigurable(tenant) => Scope::UserConfigurable(tenant.to_string()),
     };
-    wire::Overrides {
-        scope: Some(wire::Scope { scope: Some(scope) }),
-        fields,
-        version: values.version.0,
-    }
+    wire::Scope { scope: Some(scope) }
 }
 
 pub(crate) fn source_to_wire(layer: &OverrideLayer) -> wire::OverrideSource {

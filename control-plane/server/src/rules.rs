@@ -7,11 +7,10 @@ pub(crate) mod rows;
 use std::sync::Arc;
 
 use takt_domain::rules::{
-    Command, EffectiveRule, Inheritance, RuleCommandError, RuleType, RulesCommand, harmful_effects,
-    rule_set, stored_rules,
+    Command, EffectiveRule, Inheritance, RuleCommandError, RuleType, RulesCommand, rule_set,
+    stored_rules,
 };
 use takt_domain::{OverrideLayer, State};
-use takt_model::Limits;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
@@ -46,17 +45,6 @@ pub(crate) fn command(
     })
 }
 
-/// Returns the harmful effects of a change to the rules of `layer`. `base` has the configured rules.
-pub(crate) fn warnings(
-    before: &State,
-    after: &State,
-    base: &Limits,
-    layer: &OverrideLayer,
-) -> Vec<String> {
-    harmful_effects(before, after, base, layer.tenant())
-}
-
-/// Makes a change. The outcome of a dry run names its harmful effects.
 async fn change_rules(
     call: &AdminCallContext,
     layer: &OverrideLayer,
@@ -66,13 +54,7 @@ async fn change_rules(
         call.forbid_if_match()?;
     }
     let command = command(call, layer.clone(), change)?;
-    let before = call.shared.log.local_state();
-    let mut result = call.execute(command).await?;
-
-    if let Some(outcome) = result.outcome.as_mut().filter(|_| call.dry_run) {
-        outcome.warnings = warnings(&before, &result.state, &call.shared.base_limits, layer);
-    }
-    Ok(result)
+    call.execute(command).await
 }
 
 /// Returns the current state, if the tenant of the scope exists.

@@ -279,6 +279,7 @@ impl ControlServices {
         session::register_handlers(&mut methods, guard.clone());
         attention::register_handlers(&mut methods, guard.clone());
         traffic::register_handlers(&mut methods, guard.clone());
+        crate::history::register_handlers(&mut methods, guard.clone());
         queries::register_handlers(&mut methods, guard);
         let services = methods
             .into_routes()
@@ -354,7 +355,7 @@ impl ControlServices {
 
     /// Registers the API handlers, except those that use the `AuthGuard` themselves. `authenticated_router` adds those.
     fn build_handlers(&self) -> HandlerRegistry {
-        let all: [fn(&mut HandlerRegistry); 27] = [
+        let all: [fn(&mut HandlerRegistry); 28] = [
             tenants::register_handlers,
             overrides::register_handlers,
             crate::rules::register_handlers,
@@ -382,6 +383,7 @@ impl ControlServices {
             presence::register_lease_handlers,
             log::register_handlers,
             resources::register_handlers,
+            crate::undo::register_handlers,
         ];
         let mut methods = HandlerRegistry::new(&self.shared);
         for add in all {

@@ -33,6 +33,13 @@ pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, versio
             from,
             list,
         } => ledger.put_price_list(card, *currency, *from, list, version),
+        Event::PricesDeleted { card, from } => {
+            if let Some(card) = ledger.cards.get_mut(card) {
+                let card = Arc::make_mut(card);
+                card.lists.remove(from);
+                card.version = version;
+            }
+        }
         Event::CardDeleted { card } => {
             ledger.cards.remove(card);
         }
@@ -43,6 +50,9 @@ pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, versio
         } => {
             let book = ledger.tenant_ledger_mut(tenant, version);
             book.terms.insert(*from, Arc::new(terms.clone()));
+        }
+        Event::TermsDeleted { tenant, from } => {
+            ledger.tenant_ledger_mut(tenant, version).terms.remove(from);
         }
         Event::CreditGranted {
             tenant,

@@ -86,6 +86,8 @@ rejections! {
     // --- prices ---
     #[error("rate card `{0}` is unknown")]
     CardUnknown(CardName) => NotFound.into_field_details("card", "RATE_CARD_UNKNOWN"),
+    #[error("rate card `{0}` already exists; change its prices, or choose another name")]
+    CardExists(CardName) => Conflict.into_field_details("card", "RATE_CARD_EXISTS"),
     #[error("the currency of rate card `{0}` is `{1}` and cannot be changed; create a new rate card for another currency")]
     CardCurrency(CardName, Currency) => Conflict.into_field_details("currency", "RATE_CARD_CURRENCY"),
     #[error("rate card `{0}` cannot be deleted, because the billing terms of tenant `{1}` use it")]
@@ -95,6 +97,10 @@ rejections! {
          start the new prices tomorrow or later, or specify a month to reprice that whole month"
     )]
     PricesBegun { from: EffectiveDate, today: EffectiveDate } => Conflict.into_field_details("from", "PRICES_BEGUN"),
+    #[error(
+        "the prices that started on `{0}` cannot be deleted, because usage may already be counted at them; change these prices instead"
+    )]
+    PricesInEffect(EffectiveDate) => Conflict.into_field_details("from", "PRICES_BEGUN"),
     #[error("rate card `{0}` has no prices at the start of billing period `{1}`")]
     NoPrices(CardName, BillingPeriod) => Conflict.into_details("PRICES_MISSING"),
     #[error("the limit of {MAX_CARDS} rate cards is reached; delete unused rate cards")]

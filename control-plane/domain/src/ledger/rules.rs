@@ -25,6 +25,18 @@ pub(crate) fn decide(
         } => usage::post_usage(state, source, *epoch, ranges, facts.at)?,
         Command::RetireSource { source, epoch } => retire_usage_source(state, source, *epoch)?,
         Command::ClosePeriod { tenant, period } => of(tenant).close_period(*period)?,
+        Command::CreateCard { card, .. } if state.ledger.cards.contains_key(card) => {
+            return Err(LedgerError::CardExists(card.clone()).into());
+        }
+        Command::CreateCard {
+            card,
+            currency,
+            from,
+            list,
+        } => terms::put_price_list(state, card, (*currency, *from), list, None, facts)?,
+        Command::DeletePrices { card, from } => {
+            terms::delete_price_list(state, card, *from, facts)?
+        }
         Command::PutPrices {
             card,
             currency,
@@ -39,6 +51,7 @@ pub(crate) fn decide(
             terms,
             if_match,
         } => of(tenant).set_terms(*from, terms, *if_match)?,
+        Command::DeleteTerms { tenant, from } => of(tenant).delete_terms(*from)?,
         Command::GrantCredit { tenant, grant } => of(tenant).grant_credit(grant)?,
         Command::VoidCredit {
             tenant,

@@ -53,15 +53,59 @@ pub(super) fn put_price_list(
     if !from.is_month_start() && from <= today && !is_there {
         return Err(LedgerError::PricesBegun { from, today }.into());
     }
-    let after = (Bound::Excluded(from), Bound::Unbounded);
-    let next = lists.and_then(|lists| lists.range(after).next());
-    let next = next.map(|(next, _)| *next);
+
     let mut events = vec![Event::PricesPut {
         card: name.clone(),
         currency,
         from,
         list: list.clone(),
     }];
+    events.extend(invalidate_priced_drafts(state, name, from)?);
+    Ok(events)
+}
+
+pub(super) fn delete_price_list(
+    state: &State,
+    name: &CardName,
+    from: EffectiveDate,
+    facts: &CommandContext,
+) -> DecideResult<Event> {
+    let card = state.ledger.cards.get(name);
+    let card = card.ok_or_else(|| LedgerError::CardUnknown(name.clone()))?;
+    if !card.lists.contains_key(&from) {
+        return Ok(Vec::new());
+    }
+    if card.lists.len() == 1 {
+        return delete_rate_card(state, name, None);
+    }
+
+    if let Some((_, period)) = state.ledger.terms_needing_prices(name, from).next() {
+        return Err(LedgerError::NoPrices(name.clone(), period).into());
+    }
+    // Such a list could not be added again, because untimed usage would no longer be split by it.
+    if !from.is_month_start() && from <= EffectiveDate::containing(facts.at) {
+        return Err(LedgerError::PricesInEffect(from).into());
+    }
+
+    let card = name.clone();
+    let mut events = vec![Event::PricesDeleted { card, from }];
+    events.extend(invalidate_priced_drafts(state, name, from)?);
+    Ok(events)
+}
+
+/// Returns the events that discard the drafts which depend on a rate card's prices from the day `from`
+/// until its next price list. Fails if a final invoice depends on them.
+fn invalidate_priced_drafts(
+    state: &State,
+    name: &CardName,
+    from: EffectiveDate,
+) -> DecideResult<Event> {
+    let lists = state.ledger.cards.get(name).map(|card| &card.lists);
+    let after = (Bound::Excluded(from), Bound::Unbounded);
+    let next = lists.and_then(|lists| lists.range(after).next());
+    let next = next.map(|(next, _)| *next);
+
+    let mut events = Vec::new();
     for (tenant, book) in &state.ledger.books {
         // A month in which the next list starts is billed with both lists.
         let has_them = |bill: &ItemisedCharges| {
@@ -132,22 +176,50 @@ impl BillingCommandHandler<'_> {
             terms: terms.clone(),
         }];
 
+        let mut changed = self.book.clone();
+        changed.terms.insert(from, Arc::new(terms.clone()));
+        events.extend(self.invalidate_drafts_under_terms(from, &changed)?);
+        Ok(events)
+    }
+
+    pub(super) fn delete_terms(&self, from: BillingPeriod) -> DecideResult<Event> {
+        let mut changed = self.book.clone();
+        if changed.terms.remove(&from).is_none() {
+            return Ok(Vec::new());
+        }
+        if self.book.is_past_retention(from) {
+            return Err(LedgerError::PeriodForgotten(from).into());
+        }
+        if let Some(currency) = self.state.ledger.currency(&changed, from) {
+            check_currency_change(self.state, self.book, from, currency)?;
+        }
+
+        let tenant = self.tenant.clone();
+        let mut events = vec![Event::TermsDeleted { tenant, from }];
+        events.extend(self.invalidate_drafts_under_terms(from, &changed)?);
+        Ok(events)
+    }
+
+    /// Returns the events that discard the drafts from the period `from` until the next terms. `changed`
+    /// has the new terms. Fails if a final invoice is affected, or a month would have two currencies.
+    fn invalidate_drafts_under_terms(
+        &self,
+        from: BillingPeriod,
+        changed: &TenantLedger,
+    ) -> DecideResult<Event> {
         // Terms that begin in mid-month share that month with the terms before them.
         let next = self.book.terms.range(from.next()..).next();
         let last = next.and_then(|(next, later)| match later.since {
             Some(_) => Some(*next),
             None => next.previous(),
         });
-        let mut changed = self.book.clone();
-        changed.terms.insert(from, Arc::new(terms.clone()));
         for month in last.into_iter().chain([from]) {
             check_single_currency(&self.state.ledger, &changed.service_periods(month))?;
         }
 
-        events.extend(self.book.invalidate_drafts(self.tenant, |bill| {
+        Ok(self.book.invalidate_drafts(self.tenant, |bill| {
             bill.period >= from && last.is_none_or(|last| bill.period <= last)
-        })?);
-        Ok(events)
+        })?)
     }
 }
 

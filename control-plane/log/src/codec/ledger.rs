@@ -43,6 +43,8 @@ variants! { Event = LedgerEvent { event: ledger_event::Event } {
     InvoiceWrittenOff = InvoiceWrittenOff { tenant, invoice, reason }
     InvoiceVoided = InvoiceVoided { tenant, invoice, reason }
     CommitmentVoided = CommitmentVoided { tenant, commitment, reason }
+    PricesDeleted = PricesDeleted { card, from }
+    TermsDeleted = TermsDeleted { tenant, from }
 } }
 
 message! { Ledger = Ledger { books, cards, retired, last_invoice, closed_through } }

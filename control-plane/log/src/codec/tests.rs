@@ -52,6 +52,7 @@ fn corpus() -> Vec<(&'static str, Event)> {
         tenants::suspension_confirmed(),
         ledger::timed(),
         rules::corpus(),
+        ledger::deletions(),
     ]
     .concat()
 }

@@ -12,7 +12,9 @@ use takt_model::{Revision, UnixNano};
 
 use super::{LogHandle, ReadError};
 use crate::archive::{self, ArchiveError};
-use crate::audit::{read_trail_metadata, visible_trail_revisions, visible_trail_start};
+use crate::audit::{
+    read_trail_metadata, read_trail_start, visible_trail_revisions, visible_trail_start,
+};
 use crate::checkpoints::{PastStateError, state_at};
 use crate::history::{AppliedBatch, READ_BYTES, batches_since};
 use crate::store::{AUDIT, HISTORY, decode_batch, subjects};
@@ -64,6 +66,22 @@ impl LogHandle {
                 .await
                 .map_err(io::Error::other)??;
             Ok(oldest.first().map_or(now, |batch| batch.decided_at))
+        }
+        .boxed()
+    }
+
+    /// Returns whether this node still stores every change since the first, apart from routine events.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub fn has_whole_audit_trail(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
+        async move {
+            let start = self.store.read(read_trail_start).await?;
+            let start = match start {
+                Some(start) => start,
+                None => self.history_start_revision().await?,
+            };
+            Ok(start == Revision(0))
         }
         .boxed()
     }

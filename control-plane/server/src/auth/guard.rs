@@ -2,6 +2,7 @@
 
 mod denial;
 mod recheck;
+mod undo;
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -49,6 +50,7 @@ use crate::errors::read_error_status;
 use crate::forward::is_dry_run;
 use crate::request::{AS_LEAD, AuditActorName, VisibleTenants};
 use recheck::RequestToReauthorise;
+use undo::UndoRights;
 
 /// Maximum size of a request body.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
@@ -95,6 +97,8 @@ struct RequestAuditDetails {
     tenant: Option<TenantId>,
     /// The request and the caller's rights, if the caller may make the request only as a team lead.
     as_lead: Option<(LeadRequest, TeamLead)>,
+    /// The caller of an undo whose reverse change is not authorized yet.
+    undoing: Option<Caller>,
 }
 
 impl RequestAuditDetails {
@@ -105,6 +109,7 @@ impl RequestAuditDetails {
             is_authenticated: false,
             tenant: None,
             as_lead: None,
+            undoing: None,
         }
     }
 }
@@ -206,10 +211,20 @@ impl AuthGuard {
         };
         if let Some((lead_request, lead)) = call.as_lead.take() {
             if let Err(status) = self.check_lead_request(&lead_request, &lead, &base).await {
-                let reason = status.get_details_error_info().map(|info| info.reason);
-                return self.reject(call, status, &reason.unwrap_or_default());
+                return self.reject_with_own_reason(call, status);
             }
             request.extensions_mut().insert(lead);
+        }
+        if let Some(caller) = call.undoing.take() {
+            let frame = frame.clone().unwrap_or_default();
+            match Box::pin(self.authorise_undo(&caller, &frame, &base)).await {
+                Ok(UndoRights::Role) => {}
+                Ok(UndoRights::TeamLead) => {
+                    let value = HeaderValue::from_static("true");
+                    request.headers_mut().insert(AS_LEAD, value);
+                }
+                Err(status) => return self.reject_with_own_reason(call, status),
+            }
         }
         let response = match credentials {
             None => next.run(request).await,
@@ -391,6 +406,10 @@ impl AuthGuard {
         {
             return Ok(VisibleTenants::All);
         }
+        if call.method == AdminMethod::ResourceUndoChange {
+            call.undoing = Some(caller.clone());
+            return Ok(VisibleTenants::All);
+        }
         if let Some((lead, frame)) = caller.lead.as_ref().zip(frame)
             && let Some(request) = LeadRequest::decode(lead, call.method, frame)
         {
@@ -521,6 +540,11 @@ impl AuthGuard {
     fn reject(&self, call: RequestAuditDetails, status: Status, reason: &str) -> Response {
         self.record_rejection(call, status.code(), reason.to_owned());
         status.into_http()
+    }
+
+    fn reject_with_own_reason(&self, call: RequestAuditDetails, status: Status) -> Response {
+        let reason = status.get_details_error_info().map(|info| info.reason);
+        self.reject(call, status, &reason.unwrap_or_default())
     }
 
     /// Processes an error that a handler returned. If the handler rejected a change, records the rejection. If the

@@ -173,9 +173,10 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         | M::BillingWriteOffInvoice => {
             write_permission_rule(PermissionResource::Ledger).with_tenant_field("tenant")
         }
-        M::LedgerRetireUsageSource | M::BillingDeleteRateCard | M::BillingUpdateRateCard => {
-            write_permission_rule(PermissionResource::Ledger)
-        }
+        M::LedgerRetireUsageSource
+        | M::BillingCreateRateCard
+        | M::BillingDeleteRateCard
+        | M::BillingUpdateRateCard => write_permission_rule(PermissionResource::Ledger),
         M::LedgerListAccounts | M::BillingGetRateCard | M::BillingListRateCards => {
             read_permission_rule(PermissionResource::Ledger)
         }
@@ -349,6 +350,8 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         M::ResourceWatch => {
             read_permission_rule(PermissionResource::Resource).with_tenant_field("tenant")
         }
+        // Only admins have this permission. For other callers, the guard authorizes the reverse change.
+        M::ResourceUndoChange => write_permission_rule(PermissionResource::Resource),
         M::OperationListOperations => {
             read_permission_rule(PermissionResource::Resource).with_tenant_field("tenant")
         }

@@ -7,6 +7,7 @@
 
 mod fixture;
 mod log;
+mod undo;
 
 use std::collections::BTreeMap;
 

@@ -141,6 +141,21 @@ pub(super) fn taken_back() -> Corpus {
     vec![("ledger-0019-commitment-voided", voided.into())]
 }
 
+/// Returns the examples of the events that undo the first prices or terms for a date.
+pub(super) fn deletions() -> Corpus {
+    let from = period("2026-11");
+    let prices = Event::PricesDeleted {
+        card: card(),
+        from: from.into(),
+    };
+    let tenant = tenant();
+    let terms = Event::TermsDeleted { tenant, from };
+    vec![
+        ("ledger-0020-prices-deleted", prices.into()),
+        ("ledger-0021-terms-deleted", terms.into()),
+    ]
+}
+
 fn postings() -> Corpus {
     let accounts = [
         Account::Receivable,

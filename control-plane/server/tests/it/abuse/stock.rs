@@ -319,6 +319,13 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
             change,
             card: "standard".into(),
         }),
+        M::BillingCreateRateCard => unfit(&wire::CreateRateCardRequest {
+            change,
+            card: "new".into(),
+            currency: "XTS".into(),
+            from: "2023-01".into(),
+            list: card(None).list,
+        }),
         M::BillingUpdateRateCard => mismatched(&card(change)),
         M::BillingSetTerms => mismatched(&terms(change)),
         M::BillingGrantCredit => unfit(&grant(change)),
@@ -407,6 +414,11 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
         M::JobRetryJob => mismatched(&wire::RetryJobRequest {
             change,
             job: stock.job.clone(),
+        }),
+
+        M::ResourceUndoChange => unfit(&wire::UndoChangeRequest {
+            change,
+            revision: 1,
         }),
 
         M::NodeDrainNode => mismatched(&wire::DrainNodeRequest {

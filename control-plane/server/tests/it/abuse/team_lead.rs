@@ -2,6 +2,7 @@
 
 mod overrides;
 mod tokens;
+mod undo;
 
 use prost::Message;
 use takt_wire::methods::{AdminMethod, MethodRequest};
@@ -98,7 +99,7 @@ async fn no_other_scope_includes_the_new_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn history_and_past_states_show_a_lead_no_tokens_or_policies() {
+async fn only_the_history_of_their_tenant_shows_a_lead_tokens_and_policies() {
     let (node, lead) = start_with_lead().await;
     let resources = vec![
         wire::Resource::Token.into(),
@@ -110,7 +111,22 @@ async fn history_and_past_states_show_a_lead_no_tokens_or_policies() {
         ..wire::ListHistoryRequest::default()
     };
     let own: wire::ListHistoryResponse = call(&node, &lead, &history("mine")).await.read();
-    assert_eq!(own.entries, []);
+    let sentences = own.entries.iter().flat_map(|entry| &entry.sentences);
+    let names: Vec<_> = sentences
+        .filter_map(|sentence| sentence.split(" is ").next()?.split(" allows ").next())
+        .collect();
+    let expected = [
+        "Token lead",
+        "Access policy lead",
+        "Token owner",
+        "Access policy owner",
+    ];
+    assert_eq!(names, expected);
+
+    let of_admin: wire::ListHistoryResponse = call(&node, &node.tenant_admin, &history("mine"))
+        .await
+        .read();
+    assert_eq!(of_admin.entries, [], "a tenant's admin may not see tokens");
     assert_rejected(&node, &lead, &history(""), "NOT_ALLOWED").await;
 
     let past = wire::AtRequest {

@@ -26,7 +26,8 @@ use uuid::Uuid;
 pub(crate) const NOW: UnixNano = UnixNano(1_700_000_000_000_000_000);
 
 pub(crate) struct Fixture {
-    log: LogHandle,
+    pub(crate) log: LogHandle,
+    pub(crate) clock: Arc<ManualClock>,
     views: Views,
     pub(crate) services: ControlServices,
     pub(crate) guard: AuthGuard,
@@ -38,11 +39,16 @@ pub(crate) type Told = Streaming<wire::SubscribeResponse>;
 
 impl Fixture {
     pub(crate) async fn new() -> Self {
+        Box::pin(Self::with_log_settings(|_| {})).await
+    }
+
+    pub(crate) async fn with_log_settings(adjust: fn(&mut takt_log::Settings)) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let tasks = Tasks::default();
         let clock = Arc::new(ManualClock::new(NOW));
         let mut registry = Registry::default();
-        let settings = takt_log::Settings::new(dir.path().into());
+        let mut settings = takt_log::Settings::new(dir.path().into());
+        adjust(&mut settings);
         let log = takt_log::open(
             settings,
             LogDependencies::new(clock.clone()),
@@ -59,8 +65,14 @@ impl Fixture {
             .await
             .unwrap();
         Self {
-            services: ControlServices::new(log.clone(), views.clone(), clock, Limits::default()),
+            services: ControlServices::new(
+                log.clone(),
+                views.clone(),
+                clock.clone(),
+                Limits::default(),
+            ),
             log,
+            clock,
             views,
             guard,
             tasks,
