@@ -26,6 +26,7 @@ mod show;
 mod table;
 mod text;
 mod traffic;
+mod undo;
 mod update;
 mod usage;
 mod volume;
@@ -120,6 +121,9 @@ fn add_subcommands(command: Command) -> Command {
         ))
         .subcommand(rules::RulesCommand::augment_subcommands(rules))
         .subcommand(apply::command())
+        .subcommand(<undo::UndoArgs as clap::Args>::augment_args(Command::new(
+            undo::NOUN,
+        )))
         .subcommand(<focus::FocusCommand as clap::Args>::augment_args(
             Command::new("focus"),
         ))
@@ -169,13 +173,19 @@ pub(crate) async fn run(args: Args) -> Result<()> {
 
 /// Runs a command and passes each part of its output to `emit` as soon as it is ready.
 async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -> Result<()> {
-    let matches = args.0;
-    let schema = AdminSchema::built_in()?;
+    Box::pin(run_command(&AdminSchema::built_in()?, &args.0, emit)).await
+}
+
+async fn run_command(
+    schema: &AdminSchema,
+    matches: &ArgMatches,
+    emit: &mut dyn FnMut(&str) -> Result<()>,
+) -> Result<()> {
     let (noun, inner) = matches
         .subcommand()
         .context("a subcommand is required; see `--help`")?;
     match noun {
-        "explain" => return emit(&explain::explain(&schema, string_arg(inner, "what"))?),
+        "explain" => return emit(&explain::explain(schema, string_arg(inner, "what"))?),
         backup::NOUN if let Some((backup::RESTORE, matches)) = inner.subcommand() => {
             return Box::pin(backup::restore(matches, emit)).await;
         }
@@ -189,7 +199,7 @@ async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -
     let connection = ConnectionArgs::from_arg_matches(inner)?;
     let client = connection.admin_client()?;
     let done = if noun == "apply" {
-        apply::run(&schema, &client, inner, emit).await
+        apply::run(schema, &client, inner, emit).await
     } else if noun == "rules" {
         let command = rules::RulesCommand::from_arg_matches(inner)?;
         command.run(client).await.and_then(|text| emit(&text))
@@ -205,6 +215,8 @@ async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -
     {
         let command = invoices::InvoiceCommand::from_arg_matches(inner)?;
         command.run(&client).await.and_then(|text| emit(&text))
+    } else if noun == undo::NOUN {
+        Box::pin(undo::run(schema, &client, inner, emit)).await
     } else if noun == "focus" {
         let command = focus::FocusCommand::from_arg_matches(inner)?;
         command.run(client).await.and_then(|text| emit(&text))
@@ -221,7 +233,7 @@ async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -
                 .await
                 .and_then(|text| emit(&text))
         } else {
-            run_method(&schema, &client, (noun, verb), matches, emit).await
+            run_method(schema, &client, (noun, verb), matches, emit).await
         }
     };
     done.map_err(|error| status_to_ctl_error(error, connection.endpoint()))

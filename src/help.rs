@@ -58,6 +58,7 @@ const EXAMPLES: &[&str] = &[
     "ctl node drain takt-3",
     "ctl log restore --from control.backup --config takt.yaml",
     "ctl resource list-history --resources lease",
+    "ctl undo 42 --dry-run",
     "migrate config tempo.yaml",
     "migrate overrides overrides.yaml overrides/shop/overrides.json",
     "migrate sampling collector.yaml",

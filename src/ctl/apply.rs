@@ -180,7 +180,7 @@ fn with_location(error: anyhow::Error, location: &str) -> anyhow::Error {
     }
 }
 
-fn prompt_confirmation() -> Result<bool> {
+pub(super) fn prompt_confirmation() -> Result<bool> {
     let mut out = std::io::stdout().lock();
     out.write_all(b"apply these changes? [y/N] ")?;
     out.flush()?;

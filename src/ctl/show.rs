@@ -29,6 +29,8 @@ const STATUS_CODE: &str = "takt.admin.v1.Refusal.code";
 const LAST_USE: &str = "takt.admin.v1.Token.last_used_at";
 /// Maximum width of a table cell in characters. Longer text is truncated with an ellipsis, except in the last column.
 const CELL_MAX: usize = 60;
+/// The field that says whether a change can be undone.
+const UNDO: &str = "takt.admin.v1.AuditEntry.undo";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum CtlOutputFormat {
@@ -328,7 +330,9 @@ impl StreamFormatter {
         else {
             return format_response(message, output);
         };
-        let fields: Vec<_> = displayed_fields(&resource.descriptor()).collect();
+        let mut fields: Vec<_> = displayed_fields(&resource.descriptor()).collect();
+        // Only lists say whether a change can be undone.
+        fields.retain(|field| field.full_name() != UNDO);
         let cells = fields
             .iter()
             .map(|field| format_value(field, &resource.get_field(field)));
@@ -354,8 +358,8 @@ fn format_list(of: &MessageDescriptor, items: &[Value], currency: Option<Currenc
     let mut columns: Vec<FieldDescriptor> = displayed_fields(of)
         .filter(|field| items.iter().any(|item| item.has_field(field)))
         .collect();
-    // Put `message` in the last column, which is not truncated.
-    columns.sort_by_key(|field| field.name() == "message");
+    // Put the text in the last column, which is not truncated.
+    columns.sort_by_key(|field| matches!(field.name(), "message" | "sentences"));
     if columns.is_empty() {
         return "none\n".to_owned();
     }
@@ -425,6 +429,11 @@ fn format_in_currency(
             })
             .map_or_else(String::new, |(short, _)| short),
         (_, Value::String(text)) => text.clone(),
+        // `takt ctl undo --dry-run` shows the reason and the remedy.
+        (_, Value::Message(undo)) if field.full_name() == UNDO => {
+            let status = undo.fields().find(|(field, _)| field.name() == "status");
+            status.map_or_else(String::new, |(field, value)| format_value(&field, value))
+        }
         (_, Value::U32(code)) if field.full_name() == STATUS_CODE => {
             let code = i32::try_from(*code).map_or(tonic::Code::Unknown, tonic::Code::from_i32);
             format!("{code:?}")

@@ -19,6 +19,7 @@ mod billing;
 mod files;
 mod output;
 mod single_tenant;
+mod undo;
 
 #[derive(Debug, Parser)]
 struct Cli {
@@ -487,6 +488,7 @@ fn every_method_is_a_command_with_flags_of_its_own() {
 
 struct Server {
     endpoint: String,
+    log: takt_log::LogHandle,
     tasks: Tasks,
     _dir: Option<tempfile::TempDir>,
 }
@@ -505,14 +507,14 @@ impl Server {
         let tasks = Tasks::default();
         let clock = Arc::new(ManualClock::new(UnixNano::from_secs(1_700_000_000)));
         let settings = takt_log::Settings::new(dir.into());
-        let log = takt_log::open(
-            settings,
-            takt_log::LogDependencies::new(clock.clone()),
-            &tasks,
-            &mut Registry::default(),
-        )
-        .await
-        .unwrap();
+        // This cluster never raises its feature level, so it must not check for one.
+        let dependencies = takt_log::LogDependencies {
+            marks: &[],
+            ..takt_log::LogDependencies::new(clock.clone())
+        };
+        let log = takt_log::open(settings, dependencies, &tasks, &mut Registry::default())
+            .await
+            .unwrap();
         let views = Views::start(
             log.clone(),
             takt_views::Settings::default(),
@@ -525,7 +527,8 @@ impl Server {
             takt_server::auth::AuthGuard::with_anonymous_admin(log.clone(), clock.clone(), &tasks)
                 .await
                 .unwrap();
-        let routes = ControlServices::new(log, views, clock, Limits::default()).routes(&guard);
+        let routes =
+            ControlServices::new(log.clone(), views, clock, Limits::default()).routes(&guard);
         // At 127.0.0.1, `takt ctl` would send the admin token that `make run` has left in the checkout.
         let listener = TcpListener::bind("127.0.0.2:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -535,6 +538,7 @@ impl Server {
         tasks.spawn("server", serve);
         Self {
             endpoint,
+            log,
             tasks,
             _dir: None,
         }
@@ -549,6 +553,7 @@ impl Server {
     }
 
     async fn stop(self) {
+        drop(self.log);
         self.tasks.stop();
         assert_eq!(self.tasks.drain(Duration::from_secs(10)).await, [""; 0]);
     }

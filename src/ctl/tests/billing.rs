@@ -265,6 +265,7 @@ async fn apply_plans_and_sets_rate_cards_and_terms() {
     expect_test::expect![[r#"
         rate-card standard from 2023-12 update
           Rate card standard has new prices starting 2023-12
+          warning: Tenants whose prices change starting 2023-12: shop.
             prices.ingest.tiers[0].unit_price  0.35 → 0.25
         terms shop from 2023-10 update
           shop is billed with rate card standard starting 2023-10, with 7 % tax
