@@ -10,6 +10,8 @@ import { AddressField, PaymentDaysField, parsePaymentDays } from "../billing/Inv
 import { PriceEditor } from "../billing/PriceEditor";
 import { emptyPriceDraft, fromPriceDrafts, type PriceDraft, toPriceDrafts } from "../billing/prices";
 
+const { createRateCard, updateRateCard } = BillingService.method;
+
 /** The form that sets new prices for `card`, or creates a rate card, optionally as a copy of `copyOf`. */
 export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyOf?: RateCard; onClose: () => void }) {
   const [now = "", before = ""] = lastMonths(2);
@@ -28,15 +30,9 @@ export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyO
   const priced = parsedMinimum === undefined ? undefined : fromPriceDrafts(prices, parsedMinimum);
   const term = parsePaymentDays(days);
   const list = priced && term && { ...priced, issuer, ...term };
-  return (
-    <ChangeForm
-      title={card ? `Set prices for ${card.card}` : copyOf ? `Copy rate card ${copyOf.card}` : "Create a rate card"}
-      method={BillingService.method.updateRateCard}
-      request={name && currency && list ? { card: name, currency, from, list } : undefined}
-      ifMatch={card?.version}
-      action={card ? "Set prices" : "Create rate card"}
-      onClose={onClose}
-    >
+  const request = name && currency && list ? { card: name, currency, from, list } : undefined;
+  const fields = (
+    <>
       {!card && (
         <>
           <TextField
@@ -84,6 +80,28 @@ export function RateCardForm({ card, copyOf, onClose }: { card?: RateCard; copyO
         onValueChange={setIssuer}
       />
       <PaymentDaysField help="Leave empty for invoices without a due date." value={days} onValueChange={setDays} />
+    </>
+  );
+  return card ? (
+    <ChangeForm
+      title={`Set prices for ${card.card}`}
+      method={updateRateCard}
+      request={request}
+      ifMatch={card.version}
+      action="Set prices"
+      onClose={onClose}
+    >
+      {fields}
+    </ChangeForm>
+  ) : (
+    <ChangeForm
+      title={copyOf ? `Copy rate card ${copyOf.card}` : "Create a rate card"}
+      method={createRateCard}
+      request={request}
+      action="Create rate card"
+      onClose={onClose}
+    >
+      {fields}
     </ChangeForm>
   );
 }
