@@ -11,6 +11,10 @@ const BILLING_SERVICES = ["LedgerService", "BillingService", "CostService"];
 const servicesByResource: Partial<Record<Resource, string[]>> = {
   [Resource.TENANT]: ["TenantService", "TrafficService"],
   [Resource.OVERRIDES]: ["OverridesService"],
+  [Resource.RULE_GROUP]: ["RuleGroupService"],
+  [Resource.USER_RULE_GROUP]: ["RuleGroupService"],
+  [Resource.ATTRIBUTE_RULE]: ["AttributeRuleService"],
+  [Resource.RULE_INHERITANCE]: ["RuleGroupService", "AttributeRuleService"],
   [Resource.POLICY_SET]: ["PolicyService"],
   [Resource.PARTITION]: ["RingService"],
   [Resource.RING]: ["RingService"],

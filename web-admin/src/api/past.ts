@@ -8,12 +8,15 @@ import {
 } from "@bufbuild/protobuf";
 import { Code, ConnectError, createClient, type Transport } from "@connectrpc/connect";
 import { LogService, type Thing } from "takt-admin/gen/takt/admin/v1/log_pb";
-import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { OverridesService, type Scope } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { ResourceService, RowSchema } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import { AttributeRuleService, RuleGroupService } from "takt-admin/gen/takt/admin/v1/rules_pb";
 import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { type AnyMessage, getRequestMatcher, listRequestMatcher } from "./past.filters";
 import { buildOverridesResponse } from "./past.overrides";
+import { buildAttributeRulesResponse, buildRuleGroupsResponse, hasRuleResources, RULE_RESOURCES } from "./past.rules";
+import { scopeOf } from "./scope";
 
 /** The methods that go to the server unchanged, because they are the same at every revision or read the log itself. */
 const passThroughMethods = new Set(
@@ -38,7 +41,7 @@ export function createPastTransport(
   const things = (resource: Resource) => {
     // Load all overrides, because a tenant's limits inherit from the defaults.
     const tenant = resource === Resource.OVERRIDES ? "" : only;
-    const found = known.get(resource) ?? readResourcesAt(present, revision, resource, tenant);
+    const found = known.get(resource) ?? readResourcesAt(present, revision, [resource], tenant);
     known.set(resource, found);
     found.catch(() => known.delete(resource));
     return found;
@@ -49,6 +52,13 @@ export function createPastTransport(
     const text = `this data is not available for revision ${revision}; only its current state is stored`;
     return new ConnectError(text, Code.Unimplemented);
   };
+
+  // Reads the rules of all tenants, because a tenant inherits from the defaults.
+  async function ruleResources(): Promise<Thing[]> {
+    const all = await readResourcesAt(present, revision, RULE_RESOURCES, "");
+    if (!hasRuleResources(all)) throw notStoredError();
+    return all;
+  }
 
   async function respond(method: DescMethod, input: AnyMessage): Promise<object> {
     if (method === ResourceService.method.listHistory)
@@ -65,6 +75,15 @@ export function createPastTransport(
     if (method === OverridesService.method.getOverrides) {
       const { fields } = await createClient(OverridesService, present).listOverrideFields({});
       return buildOverridesResponse(input as never, await things(Resource.OVERRIDES), fields);
+    }
+    if (method === RuleGroupService.method.listRuleGroups) {
+      const { effective } = await createClient(RuleGroupService, present).listRuleGroups({ scope: scopeOf(undefined) });
+      return buildRuleGroupsResponse(input.scope as Scope, await ruleResources(), effective);
+    }
+    if (method === AttributeRuleService.method.listAttributeRules) {
+      const client = createClient(AttributeRuleService, present);
+      const { effective } = await client.listAttributeRules({ scope: scopeOf(undefined) });
+      return buildAttributeRulesResponse(input.scope as Scope, await ruleResources(), effective);
     }
     const field = method.output.fields.find(({ message }) => storedKinds.has(message?.typeName));
     const kind = storedKinds.get(field?.message?.typeName);
@@ -107,11 +126,11 @@ export function createPastTransport(
 async function readResourcesAt(
   present: Transport,
   revision: bigint,
-  resource: Resource,
+  resources: Resource[],
   tenant: string,
 ): Promise<Thing[]> {
   const all: Thing[] = [];
-  for await (const { things } of createClient(LogService, present).at({ revision, resources: [resource], tenant }))
+  for await (const { things } of createClient(LogService, present).at({ revision, resources, tenant }))
     all.push(...things);
   return all;
 }

@@ -1,8 +1,5 @@
 import { BYTES } from "./units";
 
-/** The limit that holds a tenant's attribute rules, as a JSON array. */
-export const RULES_LIMIT = "ingestion.attribute_rules";
-
 export type RuleAction = "drop" | "truncate" | "mask" | "hash";
 export type SensitiveValue = "email" | "bearer" | "card";
 
@@ -30,6 +27,20 @@ const actionLabels: Record<RuleAction, string> = {
   mask: "Mask",
   hash: "Hash",
 };
+
+const RULE_FIELDS = ["name", "action", "keys", "except_keys", "detect", "pattern", "group", "max_bytes"];
+
+/** Parses a stored rule. Returns undefined if it has options of a newer version, which an edit would lose. */
+export function parseAttributeRule(definition: string): AttributeRule | undefined {
+  try {
+    const rule = JSON.parse(definition) as AttributeRule;
+    const hasKnownFields = Object.keys(rule).every((field) => RULE_FIELDS.includes(field));
+    const hasKnownValues = rule.action in actionLabels && (!rule.detect || rule.detect in sensitiveValues);
+    return hasKnownFields && hasKnownValues ? rule : undefined;
+  } catch {
+    return undefined;
+  }
+}
 
 export const formatKeys = (keys: readonly string[]) => keys.map((key) => `\`${key}\``).join(", ");
 

@@ -21,6 +21,7 @@ export const MENU_GROUPS = [
     [
       ["/tenants", "Tenants"],
       ["/defaults", "Default limits"],
+      ["/default-rules", "Default rules"],
       ["/sampling", "Sampling"],
     ],
   ],

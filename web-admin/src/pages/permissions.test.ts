@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { canOpenPage, missingPermissionMessage, writePermissionFor } from "./permissions";
+import { ANY_CHANGE, canOpenPage, missingPermissionMessage, writePermissionFor } from "./permissions";
 
 const tenants = (may: string[]) => [{ $typeName: "takt.admin.v1.TenantRights" as const, tenant: "shop", may }];
 
@@ -35,4 +35,12 @@ test("a team lead changes tokens and team limits, and only in their tenant", () 
   expect(allowed(lead, "shop")).toEqual(["team-tokens", "team-limits"]);
   expect(allowed(lead, "bank")).toEqual([]);
   expect(allowed({ may: ["overrides:write"], tenants: [] }, "bank")).toEqual(["team-limits", "overrides:write"]);
+});
+
+test("undo is offered to users who may change something on the page's tenant", () => {
+  const lead = { may: [], tenants: tenants(["audit:read", "team:write"]) };
+  expect(missingPermissionMessage(ANY_CHANGE, lead, "shop")).toBeUndefined();
+  expect(missingPermissionMessage(ANY_CHANGE, lead, "bank")).toContain("no permission");
+  expect(missingPermissionMessage(ANY_CHANGE, { may: ["ledger:write"], tenants: [] })).toBeUndefined();
+  expect(missingPermissionMessage(ANY_CHANGE, { may: ["audit:read"], tenants: [] })).toContain("no permission");
 });

@@ -4,6 +4,7 @@ import type { WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 const pagePermissions: Record<string, { right: string; each?: true }> = {
   "/tenants": { right: "tenant:read", each: true },
   "/defaults": { right: "overrides:read" },
+  "/default-rules": { right: "overrides:read" },
   "/sampling": { right: "resource:read" },
   "/ring": { right: "ring:read" },
   "/nodes": { right: "node:read" },
@@ -41,6 +42,9 @@ export function writePermissionFor(path: string): string {
 /** Changes that a team lead may also make in their tenant, each with the permission that other users need. */
 const teamChanges: Record<string, string> = { "team-tokens": "access:write", "team-limits": "overrides:write" };
 
+/** Stands for a change whose permission only the server can determine, such as an undo. */
+export const ANY_CHANGE = "any-change";
+
 /**
  * Returns a message if the user lacks a permission, or may not make one of the `teamChanges`. Of the permissions for a
  * single tenant, only `sampling:write` and `team:write` count.
@@ -51,6 +55,10 @@ export function missingPermissionMessage(
   tenant?: string,
 ): string | undefined {
   const inTenant = tenants.filter((one) => !one.tenant || one.tenant === tenant).flatMap((one) => one.may);
+  if (right === ANY_CHANGE) {
+    const mayWrite = [...may, ...inTenant].some((one) => one.endsWith(":write"));
+    return mayWrite ? undefined : "You have no permission to make changes";
+  }
   if (right in teamChanges && inTenant.includes("team:write")) return undefined;
   if (right === "sampling:write" && inTenant.includes(right)) return undefined;
 

@@ -1,5 +1,12 @@
 import { createServer } from "node:http";
-import { createToken, sendBatch, setLimits, WITH_AUTHENTICATION } from "./platformTeam";
+import {
+  createAttributeRules,
+  createToken,
+  sendBatch,
+  setLimits,
+  settleSettings,
+  WITH_AUTHENTICATION,
+} from "./platformTeam";
 import { freePort } from "./ports";
 import { seed } from "./seed";
 import type { startServer } from "./server";
@@ -20,8 +27,8 @@ routing: { cells: { silent: { otlp_endpoint: ${endpoint}, query_endpoint: ${endp
   const auditor = await createToken(takt, "auditor", ["queries:audit"], TENANT);
   const grafana = await createToken(takt, "grafana", ["traces:read"], TENANT);
   const collector = await createToken(takt, "shop-collector", ["traces:write"], TENANT);
-  const rules = JSON.stringify([{ name: "user", action: "mask", keys: ["user.email"] }]);
-  await setLimits(takt, TENANT, { "ingestion.attribute_rules": rules });
+  await createAttributeRules(takt, TENANT, { name: "user", action: "mask", keys: ["user.email"] });
+  await settleSettings(takt);
   await sendBatch(takt, TENANT, collector, 50);
 
   const get = (path: string, token = grafana) =>

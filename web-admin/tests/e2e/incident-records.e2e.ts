@@ -1,7 +1,7 @@
 import { createClient } from "@connectrpc/connect";
 import type { Page } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
-import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { RuleGroupService } from "takt-admin/gen/takt/admin/v1/rules_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import type { Incident, IncidentReport } from "../../src/pages/incidents/report";
 import { accessibilityViolations } from "./accessibility";
@@ -72,9 +72,9 @@ test("a real record opens from its alert, survives a restart, and ends when it i
   await createClient(TenantService, admin).createTenant({ tenant });
   const traffic = await sendFaultyDeploy(takt.otlp);
   const group = { name: "takt", interval: "2s", rules: [{ alert: "Incident", expr: "incidents()" }] };
-  await createClient(OverridesService, admin).changeOverrides({
+  await createClient(RuleGroupService, admin).createRuleGroup({
     scope: { scope: { case: "tenant", value: tenant } },
-    set: { "rules.groups": JSON.stringify([group]) },
+    definition: JSON.stringify(group),
   });
   const alerts = async (): Promise<{ annotations: { incident_id: string; incident_url: string } }[]> =>
     (await (await fetch(`${takt.url}/prometheus/api/v1/alerts`)).json()).data.alerts;

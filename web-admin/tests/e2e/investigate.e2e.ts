@@ -1,6 +1,6 @@
 import { createClient } from "@connectrpc/connect";
 import type { Page } from "@playwright/test";
-import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { RuleGroupService } from "takt-admin/gen/takt/admin/v1/rules_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
@@ -24,9 +24,9 @@ test.beforeAll(async () => {
   const tenant = "single-tenant";
   await createClient(TenantService, admin).createTenant({ tenant });
   traffic = await sendFaultyDeploy(shop.otlp);
-  await createClient(OverridesService, admin).changeOverrides({
+  await createClient(RuleGroupService, admin).createRuleGroup({
     scope: { scope: { case: "tenant", value: tenant } },
-    set: { "rules.groups": JSON.stringify([{ name: "shop", interval: "1s", query_window: "5m", rules: [RULE] }]) },
+    definition: JSON.stringify({ name: "shop", interval: "1s", query_window: "5m", rules: [RULE] }),
   });
   const alerts = async () => (await fetch(`${shop.url}/prometheus/api/v1/alerts`)).text();
   await expect.poll(alerts).toContain('"firing"');

@@ -3,7 +3,16 @@ import { TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
-import { createLead, createToken, sendBatch, settleSettings, signIn, WITH_AUTHENTICATION } from "./platformTeam";
+import {
+  createAttributeRules,
+  createLead,
+  createToken,
+  readAttributeRules,
+  sendBatch,
+  settleSettings,
+  signIn,
+  WITH_AUTHENTICATION,
+} from "./platformTeam";
 import { seed } from "./seed";
 import { expect, test } from "./server";
 
@@ -66,10 +75,11 @@ test("a team lead changes the budget and attribute rules, but no other limit", a
   const takt = await start(WITH_AUTHENTICATION);
   await seed(takt.url, takt.token, 4);
   const overrides = createClient(OverridesService, adminTransport(takt.url, takt.token));
-  const rules = JSON.stringify([{ name: "card", action: "mask", detect: "card" }]);
+  await createAttributeRules(takt, undefined, { name: "card", action: "mask", detect: "card" });
+  await createAttributeRules(takt, TENANT, { name: "bodies", action: "drop", keys: ["http.request.body"] });
   await overrides.changeOverrides({
     scope: { scope: { case: "defaults", value: true } },
-    set: { "ingestion.attribute_rules": rules, "ingestion.rate_limit_bytes": "7MB" },
+    set: { "ingestion.rate_limit_bytes": "7MB" },
   });
   const dialog = page.getByRole("dialog");
 
@@ -89,16 +99,22 @@ test("a team lead changes the budget and attribute rules, but no other limit", a
   await expect(dialog).toBeHidden();
 
   await page.getByRole("link", { name: "Attribute rules" }).click();
-  await page.getByRole("switch", { name: "Card numbers" }).click();
-  await expect(dialog.getByRole("alert")).toContainText("only an operator");
-  await dialog.getByRole("button", { name: "Cancel" }).click();
-  await page.getByRole("switch", { name: "E-mail addresses" }).click();
+  const cards = page.getByRole("switch", { name: "Card numbers" });
+  await expect(cards).toBeChecked();
+  await expect(cards).toBeDisabled();
+  await expect(page.getByRole("table", { name: "Default rules" }).getByRole("button")).toBeDisabled();
+  const bodies = page.getByRole("row", { name: /^bodies/ });
+  await expect(bodies).toContainText("Operator");
+  for (const name of ["Edit", "Delete"]) await expect(bodies.getByRole("button", { name })).toBeDisabled();
+
+  const emails = page.getByRole("switch", { name: "E-mail addresses" });
+  await emails.click();
   await dialog.getByRole("button", { name: "Turn on masking" }).click();
-  await expect(dialog).toBeHidden();
+  await expect(page.getByRole("row").filter({ has: emails })).toContainText("Team lead");
+  await expect(emails).toBeEnabled();
+  expect(await accessibilityViolations(page)).toEqual([]);
 
   const stored = await overrides.getOverrides({ scope: { scope: { case: "tenant", value: TENANT } } });
-  expect(stored.overrides?.fields).toEqual({
-    "budget.amount": "200000000",
-    "ingestion.attribute_rules": expect.stringMatching(/card.*email/),
-  });
+  expect(stored.overrides?.fields).toEqual({ "budget.amount": "200000000" });
+  expect(await readAttributeRules(takt, TENANT)).toMatchObject([{ name: "bodies" }, { name: "email" }]);
 });

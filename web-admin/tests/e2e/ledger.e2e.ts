@@ -36,6 +36,8 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
     "tenants/alder-bank/access": "No access policies yet",
     "tenants/alder-bank/history": "alder-bank is a",
     defaults: "rate_limit_bytes",
+    "default-rules": "No rule groups",
+    "tenants/alder-bank/rule-groups": "No rule groups",
     nodes: "1 node",
     usage: "Alder Bank",
     "usage?by=team": "discovery",

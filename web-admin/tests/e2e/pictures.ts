@@ -7,11 +7,11 @@ import { adminTransport } from "./admin";
 import { startAuditedTenant } from "./auditedTenant";
 import { createIncidents, createVendorKey } from "./incidents";
 import {
+  createAttributeRules,
   createLead,
   createToken,
   createTrouble,
   sendBatch,
-  setLimits,
   settleSettings,
   signIn,
   WITH_AUTHENTICATION,
@@ -277,7 +277,8 @@ test("pictures of a platform team", async ({ page, start }) => {
     { name: "bodies", action: "drop", keys: ["http.request.body", "http.response.body"] },
     { name: "sql", action: "truncate", keys: ["db.query.text"], max_bytes: 1024 },
   ];
-  await setLimits(takt, "alder-bank", { "ingestion.attribute_rules": JSON.stringify(rules) });
+  await createAttributeRules(takt, "alder-bank", ...rules);
+  await createAttributeRules(takt, undefined, { name: "card", action: "mask", detect: "card" });
   await signIn(page, takt, "tenants");
 
   const take = (name: string, path: string, then?: () => Promise<void>) =>
@@ -288,6 +289,8 @@ test("pictures of a platform team", async ({ page, start }) => {
   await take("overview", "tenants/delta-retail");
   await take("usage", "tenants/alder-bank/usage");
   await take("history", "history");
+  await take("undo", "tenants/alder-bank/history?about=rules", () => click("Undo this change"));
+  await take("default-rules", "default-rules");
   await take("delete", "tenants/delta-retail", () => click("Delete tenant"));
   await take("rules", "tenants/alder-bank/attribute-rules");
   await take("rule", "tenants/alder-bank/attribute-rules", () =>

@@ -2,6 +2,8 @@ import { createClient } from "@connectrpc/connect";
 import { expect, type Page } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { AttributeRuleService } from "takt-admin/gen/takt/admin/v1/rules_pb";
+import { scopeOf } from "../../src/api/scope";
 import { adminTransport } from "./admin";
 import type { Takt } from "./server";
 import { sendTraces } from "./spans";
@@ -46,8 +48,22 @@ export async function settleSettings(takt: Takt) {
 
 export async function setLimits(takt: Takt, tenant: string, set: Record<string, string>) {
   const overrides = createClient(OverridesService, adminTransport(takt.url, takt.token));
-  await overrides.changeOverrides({ scope: { scope: { case: "tenant", value: tenant } }, set });
+  await overrides.changeOverrides({ scope: scopeOf(tenant), set });
   await settleSettings(takt);
+}
+
+/** Creates attribute rules as an operator, for `tenant` or as defaults. */
+export async function createAttributeRules(takt: Takt, tenant: string | undefined, ...rules: object[]) {
+  const client = createClient(AttributeRuleService, adminTransport(takt.url, takt.token));
+  for (const rule of rules)
+    await client.createAttributeRule({ scope: scopeOf(tenant), definition: JSON.stringify(rule) });
+}
+
+/** Returns the definitions of the attribute rules that are set for `tenant`, sorted by name. */
+export async function readAttributeRules(takt: Takt, tenant: string): Promise<unknown[]> {
+  const client = createClient(AttributeRuleService, adminTransport(takt.url, takt.token));
+  const { rules } = await client.listAttributeRules({ scope: scopeOf(tenant) });
+  return rules.map(({ definition }) => JSON.parse(definition));
 }
 
 let lastTraceId = 0;

@@ -3,11 +3,17 @@ import { createClient } from "@connectrpc/connect";
 import { TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { JobService } from "takt-admin/gen/takt/admin/v1/jobs_pb";
 import { LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
-import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
-import { createToken, createTrouble, settleSettings, signIn, WITH_AUTHENTICATION } from "./platformTeam";
+import {
+  createToken,
+  createTrouble,
+  readAttributeRules,
+  settleSettings,
+  signIn,
+  WITH_AUTHENTICATION,
+} from "./platformTeam";
 import { seed } from "./seed";
 import { expect, test } from "./server";
 import { sendTrace } from "./spans";
@@ -193,14 +199,23 @@ test("attribute rules from the editor change the spans that arrive", async ({ pa
   const text = await stored.text();
   for (const value of ["[email]", "help@example.com", "password=[masked]&a=1"]) expect(text).toContain(value);
 
-  await test.step("removing the last rule clears the setting", async () => {
-    for (const opener of [emails, page.getByRole("button", { name: "Remove", exact: true })]) {
-      await opener.click();
-      await dialog.getByRole("button", { name: "Remove rule" }).click();
-      await expect(dialog).toBeHidden();
-    }
-    const scope = { scope: { case: "tenant", value: "shop" } } as const;
-    expect((await createClient(OverridesService, admin).getOverrides({ scope })).overrides?.fields).toEqual({});
+  await test.step("an edit and a deletion change only their rule", async () => {
+    const passwords = page.getByRole("row", { name: /^passwords/ });
+    await passwords.getByRole("button", { name: "Edit" }).click();
+    await dialog.getByLabel("Action").selectOption("hash");
+    await dialog.getByRole("button", { name: "Save rule" }).click();
+    await expect(passwords).toContainText("Hash group 1");
+
+    await emails.click();
+    await expect(dialog.getByRole("region", { name: "Warnings" })).toContainText("no longer masked");
+    await dialog.getByRole("button", { name: "Delete rule" }).click();
+    await expect(emails).not.toBeChecked();
+    expect(await readAttributeRules(takt, "shop")).toMatchObject([{ name: "passwords", action: "hash" }]);
+
+    await passwords.getByRole("button", { name: "Delete" }).click();
+    await dialog.getByRole("button", { name: "Delete rule" }).click();
+    await expect(dialog).toBeHidden();
+    expect(await readAttributeRules(takt, "shop")).toEqual([]);
   });
 });
 

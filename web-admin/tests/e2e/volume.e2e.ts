@@ -1,12 +1,11 @@
 import { createClient } from "@connectrpc/connect";
 import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
-import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
-import { createToken, settleSettings, signIn, WITH_AUTHENTICATION } from "./platformTeam";
+import { createToken, readAttributeRules, settleSettings, signIn, WITH_AUTHENTICATION } from "./platformTeam";
 import { seed } from "./seed";
 import { expect, type Takt, test } from "./server";
 import { sendGrowingTraffic } from "./volumeTraffic";
@@ -57,9 +56,7 @@ test("an admin goes from a jump in the bill to an applied remedy in three steps"
     await dialog.getByRole("button", { name: "Apply remedy" }).click();
     await expect(summary).toContainText("Remedy applied to new spans");
 
-    const scope = { scope: { case: "tenant", value: "shop" } } as const;
-    const { overrides } = await createClient(OverridesService, admin).getOverrides({ scope });
-    expect(JSON.parse(overrides?.fields["ingestion.attribute_rules"] ?? "")).toEqual([
+    expect(await readAttributeRules(takt, "shop")).toEqual([
       { name: "drop-http.request.body", action: "drop", keys: ["http.request.body"] },
     ]);
   });

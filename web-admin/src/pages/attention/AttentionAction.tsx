@@ -2,6 +2,7 @@ import { Link, type LinkProps } from "@tanstack/react-router";
 import type { Need } from "takt-admin/gen/takt/admin/v1/attention_pb";
 import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { ActionButton } from "../../ui/ActionButton";
+import { AcknowledgeButton } from "../attribute-rules/AcknowledgeButton";
 import { RetryJobForm } from "../cluster/Jobs";
 import { isRingSlug } from "../cluster/purposes";
 import css from "./Attention.module.css";
@@ -55,6 +56,19 @@ export function AttentionAction({ need: { subject, what, why } }: { need: Need }
         </ActionLink>
       ) : (
         <ActionLink to="/sampling">Policies</ActionLink>
+      );
+    case Resource.ATTRIBUTE_RULE:
+      return (
+        <span className={css.actions}>
+          {tenant ? (
+            <ActionLink to="/tenants/$tenant/attribute-rules" params={{ tenant }}>
+              View rules
+            </ActionLink>
+          ) : (
+            <ActionLink to="/default-rules">View rules</ActionLink>
+          )}
+          <AcknowledgeButton tenant={tenant} />
+        </span>
       );
     case Resource.LICENCE:
       return <ActionLink to="/licences">Licences</ActionLink>;

@@ -1,97 +1,122 @@
 import { type ReactNode, useState } from "react";
-import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
-import {
-  type AttributeRule,
-  describeAttributeRule,
-  type RuleAction,
-  type SensitiveValue,
-  sensitiveValues,
-} from "../../format/attributeRule";
+import { AttributeRuleService } from "takt-admin/gen/takt/admin/v1/rules_pb";
+import { scopeOf } from "../../api/scope";
+import { type AttributeRule, type RuleAction, type SensitiveValue, sensitiveValues } from "../../format/attributeRule";
 import { BYTES } from "../../format/units";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { FormField, TextField } from "../../ui/Dialog";
 import { QuantityField } from "../../ui/QuantityField";
-import { TextWithCode } from "../../ui/TextWithCode";
 import { useInitialValue } from "../../ui/useInitialValue";
 import { firstUsableName } from "../access/choosePolicy";
+import { RuleEffect } from "./RuleEffect";
 import { RulePreview } from "./RulePreview";
 import { fromRuleDraft, hasSeveralKeysInLine, type RuleDraft, toRuleDraft } from "./ruleDraft";
-import { findReadyMade, replaceRule, SENSITIVE_VALUES, toOverridesChange } from "./rules";
+import { effectiveRules, type ListedRule, type RuleSet, SENSITIVE_VALUES } from "./rules";
 
-/** A tenant's effective rules, and the version of the overrides that they were read from. */
-export type RuleSet = {
-  tenant: string;
-  rules: AttributeRule[];
-  version: bigint | undefined;
-  /** Undefined if the default rules could not be read. */
-  defaultRules: AttributeRule[] | undefined;
-};
+const { createAttributeRule, updateAttributeRule, deleteAttributeRule, createExemption, deleteExemption } =
+  AttributeRuleService.method;
 
 type FormProps = { set: RuleSet; onClose: () => void };
 
-const IRREVERSIBLE = "This cannot be undone. Takt never stores the original values, even if you remove the rule later.";
+const IRREVERSIBLE = "This cannot be undone. Takt never stores the original values, even if you delete the rule later.";
 
 type SaveProps = FormProps & {
   title: string;
   action: string;
-  /** The name of the rule to replace, or undefined to add one. */
-  replaces: string | undefined;
-  /** The new rule, null to remove the old one, or undefined while the form is incomplete. */
-  rule: AttributeRule | null | undefined;
+  /** The rule to change, or undefined to add one. */
+  existing: ListedRule | undefined;
+  /** The new definition, or undefined while the form is incomplete. */
+  rule: AttributeRule | undefined;
   children?: ReactNode;
 };
 
-/** The form that saves a tenant's list of rules with one rule added, changed or removed. */
-function SaveRulesForm({ set, title, action, replaces, rule, children, onClose }: SaveProps) {
-  const { tenant, rules, version, defaultRules } = useInitialValue(set);
-  const change = toOverridesChange(replaceRule(rules, replaces, rule ?? undefined), replaces, defaultRules);
-  const inherited = rule === null && change.clear ? (defaultRules ?? []) : [];
-  const removalWarning =
-    inherited.length > 0
-      ? `The tenant then has no rules of its own, so the default rules apply: ${inherited.map(({ name }) => name).join(", ")}. Takt never stores the values that they change.`
-      : "Takt will store these values as they arrive. Stored spans do not change.";
-  return (
-    <ChangeForm
-      title={title}
-      warning={rule === null ? removalWarning : IRREVERSIBLE}
-      method={OverridesService.method.changeOverrides}
-      request={rule === undefined ? undefined : { scope: { scope: { case: "tenant", value: tenant } }, ...change }}
-      ifMatch={version}
-      action={action}
-      onClose={onClose}
-    >
+/** The form that adds or changes one rule. */
+function SaveRuleForm({ set: { tenant }, title, action, existing, rule, children, onClose }: SaveProps) {
+  const version = useInitialValue(existing?.version);
+  const common = {
+    title,
+    warning: IRREVERSIBLE,
+    request: rule && { scope: scopeOf(tenant), definition: JSON.stringify(rule) },
+    action,
+    onClose,
+  };
+  const fields = (
+    <>
       {children}
-      {rule !== null && <RulePreview tenant={tenant} rules={rule && [rule]} />}
+      {tenant && <RulePreview tenant={tenant} rules={rule && [rule]} />}
+    </>
+  );
+  return existing ? (
+    <ChangeForm {...common} method={updateAttributeRule} ifMatch={version}>
+      {fields}
+    </ChangeForm>
+  ) : (
+    <ChangeForm {...common} method={createAttributeRule}>
+      {fields}
     </ChangeForm>
   );
 }
 
-export const RemoveRuleForm = ({ rule, ...props }: FormProps & { rule: AttributeRule }) => (
-  <SaveRulesForm {...props} title={`Remove rule ${rule.name}`} action="Remove rule" replaces={rule.name} rule={null}>
-    <p>
-      <TextWithCode>{describeAttributeRule(rule)}</TextWithCode>
-    </p>
-  </SaveRulesForm>
+export function DeleteRuleForm({ set, rule, onClose }: FormProps & { rule: ListedRule }) {
+  const opened = useInitialValue(rule);
+  return (
+    <ChangeForm
+      title={`Delete rule ${opened.name}`}
+      method={deleteAttributeRule}
+      request={{ scope: scopeOf(set.tenant), name: opened.name }}
+      ifMatch={opened.version}
+      action="Delete rule"
+      onClose={onClose}
+    >
+      <p>
+        <RuleEffect rule={opened} />
+      </p>
+      <p>Stored spans do not change.</p>
+    </ChangeForm>
+  );
+}
+
+/** `tenant` is undefined for an exemption of all tenants from a rule of the configuration file. */
+type ExemptionProps = { tenant: string | undefined; name: string; onClose: () => void };
+
+export const ExemptForm = ({ tenant, name, onClose }: ExemptionProps) => (
+  <ChangeForm
+    title={`Exempt ${tenant ?? "all tenants"} from rule ${name}`}
+    method={createExemption}
+    request={{ scope: scopeOf(tenant), name }}
+    action="Exempt"
+    onClose={onClose}
+  />
 );
 
-/** The form that turns on a ready-made rule, or changes its exempted keys. */
-export function ReadyMadeRuleForm({ kind, ...props }: FormProps & { kind: SensitiveValue }) {
-  const { rules } = props.set;
-  const existing = useInitialValue(findReadyMade(rules, kind));
+export const EndExemptionForm = ({ tenant, name, onClose }: ExemptionProps) => (
+  <ChangeForm
+    title={`End the exemption of ${tenant ?? "all tenants"} from rule ${name}`}
+    warning="Takt never stores the original values that the rule changes."
+    method={deleteExemption}
+    request={{ scope: scopeOf(tenant), name }}
+    action="End exemption"
+    onClose={onClose}
+  />
+);
+
+/** The form that turns on a ready-made rule, or changes the exempted keys of `rule`. */
+export function ReadyMadeRuleForm({ kind, rule, ...props }: FormProps & { kind: SensitiveValue; rule?: ListedRule }) {
   const [draft, setDraft] = useState(() => {
-    const name = firstUsableName(kind, (candidate) => rules.every((rule) => rule.name !== candidate));
-    return toRuleDraft(existing ?? { name, action: "mask", detect: kind });
+    const rules = effectiveRules(props.set);
+    const name = firstUsableName(kind, (candidate) => rules.every((one) => one.name !== candidate));
+    return toRuleDraft(rule?.parsed ?? { name, action: "mask", detect: kind });
   });
   return (
-    <SaveRulesForm
+    <SaveRuleForm
       {...props}
       title={`Mask ${sensitiveValues[kind].name}`}
-      action={existing ? "Save rule" : "Turn on masking"}
-      replaces={existing?.name}
+      action={rule ? "Save rule" : "Turn on masking"}
+      existing={rule}
       rule={fromRuleDraft(draft)}
     >
       <ExemptedKeysField value={draft.exceptKeys} onChange={(exceptKeys) => setDraft({ ...draft, exceptKeys })} />
-    </SaveRulesForm>
+    </SaveRuleForm>
   );
 }
 
@@ -103,24 +128,26 @@ const actions: Record<RuleAction, string> = {
 };
 
 /** The form that adds a rule, or edits `rule`. */
-export function OwnRuleForm({ rule, ...props }: FormProps & { rule?: AttributeRule }) {
-  const [draft, setDraft] = useState(() => toRuleDraft(rule));
+export function OwnRuleForm({ rule, ...props }: FormProps & { rule?: ListedRule }) {
+  const [draft, setDraft] = useState(() => toRuleDraft(rule?.parsed));
   const put = (part: Partial<RuleDraft>) => setDraft({ ...draft, ...part });
   return (
-    <SaveRulesForm
+    <SaveRuleForm
       {...props}
-      title={rule ? `Edit rule ${rule.name}` : `Add an attribute rule to ${props.set.tenant}`}
+      title={rule ? `Edit rule ${rule.name}` : `Add an attribute rule for ${props.set.tenant ?? "all tenants"}`}
       action={rule ? "Save rule" : "Add rule"}
-      replaces={rule?.name}
+      existing={rule}
       rule={fromRuleDraft(draft)}
     >
-      <TextField
-        label="Name"
-        autoFocus
-        spellCheck={false}
-        value={draft.name}
-        onValueChange={(name) => put({ name: name.trim() })}
-      />
+      {!rule && (
+        <TextField
+          label="Name"
+          autoFocus
+          spellCheck={false}
+          value={draft.name}
+          onValueChange={(name) => put({ name: name.trim() })}
+        />
+      )}
       <KeysField
         label="Keys"
         help={`One per line. \`*\` stands for any text, and \`span:name\` for the span's name.${draft.part === "whole" ? "" : " Leave empty to search everywhere."}`}
@@ -174,7 +201,7 @@ export function OwnRuleForm({ rule, ...props }: FormProps & { rule?: AttributeRu
         />
       )}
       <ExemptedKeysField value={draft.exceptKeys} onChange={(exceptKeys) => put({ exceptKeys })} />
-    </SaveRulesForm>
+    </SaveRuleForm>
   );
 }
 

@@ -62,7 +62,7 @@ function RedactionForm({ tenant, rules, onClose }: Props & { onClose: () => void
       <FormField label="Apply">
         <select value={choice} onChange={(event) => setChoice(event.target.value)}>
           {rules.length > 0 && <option value={ALL_RULES}>All rules of the tenant</option>}
-          {rules.map(({ name }) => (
+          {[...new Set(rules.map(({ name }) => name))].map((name) => (
             <option key={name} value={name}>
               The rule {name}
             </option>

@@ -1,52 +1,68 @@
-import type { GetOverridesResponse } from "takt-admin/gen/takt/admin/v1/overrides_pb";
-import { type AttributeRule, RULES_LIMIT, type SensitiveValue, sensitiveValues } from "../../format/attributeRule";
+import { OverrideSource } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import type { ListAttributeRulesResponse, AttributeRule as StoredRule } from "takt-admin/gen/takt/admin/v1/rules_pb";
+import {
+  type AttributeRule,
+  parseAttributeRule,
+  type SensitiveValue,
+  sensitiveValues,
+} from "../../format/attributeRule";
 
 export const SENSITIVE_VALUES = Object.keys(sensitiveValues) as SensitiveValue[];
 
-export const effectiveRules = ({ effective }: GetOverridesResponse) =>
-  effective.find(({ name }) => name === RULES_LIMIT);
+/** A rule with its parsed definition, which is undefined if only a newer version of Takt knows its options. */
+export type ListedRule = StoredRule & { parsed: AttributeRule | undefined };
 
-/** Returns the rules that apply, or an error if the server cannot show them. Saving would then overwrite them. */
-export function readRules(layer: GetOverridesResponse): AttributeRule[] | Error {
-  const unreadable = layer.ignored[RULES_LIMIT];
-  if (unreadable) return new Error(`This server cannot read the tenant's rules: ${unreadable}`);
+/** The attribute rules of a tenant, or the default ones. */
+export type RuleSet = {
+  /** Undefined for the defaults. */
+  tenant: string | undefined;
+  own: ListedRule[];
+  /** The inherited rules that apply. */
+  inherited: ListedRule[];
+  exemptions: string[];
+  /** Names of the default rules that the tenant gained in an upgrade, until an operator acknowledges them. */
+  gained: string[];
+};
 
-  const limit = effectiveRules(layer);
-  if (!limit) return new Error("The server's response lacks the tenant's rules.");
-  return JSON.parse(limit.value || "[]") as AttributeRule[];
+export const withParsedDefinition = (rule: StoredRule): ListedRule => ({
+  ...rule,
+  parsed: parseAttributeRule(rule.definition),
+});
+
+export function readRuleSet(tenant: string | undefined, list: ListAttributeRulesResponse): RuleSet {
+  const ownSource = tenant ? OverrideSource.TENANT : OverrideSource.DEFAULTS;
+  return {
+    tenant,
+    own: list.rules.map(withParsedDefinition),
+    inherited: list.effective.filter(({ source }) => source !== ownSource).map(withParsedDefinition),
+    exemptions: list.inheritance?.exemptions ?? [],
+    gained: list.inheritance?.gainedRules ?? [],
+  };
 }
 
-/** Returns the rule that masks one kind of value everywhere, whatever its name and exempted keys. */
-export const findReadyMade = (rules: readonly AttributeRule[], kind: SensitiveValue) =>
-  rules.find(({ action, detect, keys }) => action === "mask" && detect === kind && !keys?.length);
-
-/** Returns the rules that no switch stands for. */
-export function ownRules(rules: readonly AttributeRule[]): AttributeRule[] {
-  const readyMade = SENSITIVE_VALUES.map((kind) => findReadyMade(rules, kind));
-  return rules.filter((rule) => !readyMade.includes(rule));
-}
-
-/** Replaces the rule called `name` in place. Without `name` it adds `next`, and without `next` it removes the rule. */
-export function replaceRule(
-  rules: readonly AttributeRule[],
-  name: string | undefined,
-  next: AttributeRule | undefined,
-) {
-  const replacement = next ? [next] : [];
-  return name === undefined
-    ? [...rules, ...replacement]
-    : rules.flatMap((rule) => (rule.name === name ? replacement : rule));
-}
+/** Returns the rules that apply, starting with the inherited ones. Their names can repeat. */
+export const effectiveRules = ({ inherited, own }: RuleSet) => [...inherited, ...own];
 
 /**
- * Returns the change of overrides that saves `rules`. A tenant that is left without rules inherits the
- * default rules, unless they are unknown or would restore the rule named `removed`.
+ * Returns the rule that masks one kind of value everywhere, whatever its name and exempted keys. An inherited rule
+ * comes first, because the masking stays on without the scope's own.
  */
-export function toOverridesChange(
-  rules: readonly AttributeRule[],
-  removed: string | undefined,
-  defaultRules: readonly AttributeRule[] | undefined,
-) {
-  const inherits = rules.length === 0 && defaultRules?.every((rule) => rule.name !== removed);
-  return inherits ? { clear: [RULES_LIMIT] } : { set: { [RULES_LIMIT]: JSON.stringify(rules) } };
+export const findReadyMade = (set: RuleSet, kind: SensitiveValue) =>
+  effectiveRules(set).find(({ parsed }) => parsed?.action === "mask" && parsed.detect === kind && !parsed.keys?.length);
+
+/** Returns the scope's own rules that no switch stands for. */
+export function otherOwnRules(set: RuleSet): ListedRule[] {
+  const readyMade = SENSITIVE_VALUES.map((kind) => findReadyMade(set, kind));
+  return set.own.filter((rule) => !readyMade.includes(rule));
+}
+
+/** Returns the permission to add a rule, or to change `rule`. A team lead can change only what a lead has set. */
+export const permissionToChange = ({ tenant }: RuleSet, rule?: ListedRule) =>
+  tenant && (!rule || rule.setByLead) ? "team-limits" : "overrides:write";
+
+/** Names the place or the role that a rule comes from. */
+export function describeOrigin({ source, setByLead }: StoredRule): string {
+  if (source === OverrideSource.BUILT_IN) return "Configuration file";
+  if (source === OverrideSource.DEFAULTS) return "Default rules";
+  return setByLead ? "Team lead" : "Operator";
 }

@@ -4,6 +4,7 @@ import { BillingService, LedgerService } from "takt-admin/gen/takt/admin/v1/ledg
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { newCommandId } from "../../api/command";
+import { scopeOf } from "../../api/scope";
 import { readPages } from "../../api/useAllPages";
 import { lastMonths } from "../../format/period";
 import { toPolicySpec } from "../access/choosePolicy";
@@ -28,8 +29,6 @@ function ignoreNotFound(error: unknown): undefined {
   if (ConnectError.from(error).code !== Code.NotFound) throw error;
 }
 
-const tenantScope = (tenant: string) => ({ scope: { case: "tenant", value: tenant } }) as const;
-
 /** Reads what already exists for a team. If its tenant is new, fails unless the server would create it. */
 export async function readExistingSetup(
   transport: Transport,
@@ -52,7 +51,7 @@ export async function readExistingSetup(
 
   const [ledger, layer] = await Promise.all([
     createClient(LedgerService, transport).getAccount({ tenant }).catch(ignoreNotFound),
-    createClient(OverridesService, transport).getOverrides({ scope: tenantScope(tenant) }),
+    createClient(OverridesService, transport).getOverrides({ scope: scopeOf(tenant) }),
   ]);
   const card = ledger?.account?.terms.at(-1)?.terms?.card;
   return { ...access, tenant: found.tenant, card, limits: layer.overrides?.fields ?? {} };
@@ -100,7 +99,7 @@ function applyChange(transport: Transport, { tenant, displayName, labels }: Team
     }
     case "budget":
       return createClient(OverridesService, transport).changeOverrides({
-        scope: tenantScope(tenant),
+        scope: scopeOf(tenant),
         set: { [change.limit]: change.value },
       });
     case "policy":

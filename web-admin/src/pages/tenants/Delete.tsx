@@ -15,7 +15,7 @@ export function DeleteTenantForm({ tenant: { tenant, version }, onClose }: Props
   return (
     <ChangeForm
       title={`Delete ${tenant}`}
-      warning="The tenant loses access at once. After the grace period, its spans, limits and sampling policies are deleted, and its ID cannot be reused."
+      warning="The tenant loses access at once. After the grace period, its spans, limits, rules and sampling policies are deleted, and its ID cannot be reused."
       method={TenantService.method.deleteTenant}
       request={typed === tenant && gracePeriodNs !== undefined ? { tenant, gracePeriodNs } : undefined}
       ifMatch={version}
@@ -44,6 +44,6 @@ export const RestoreTenantForm = ({ tenant: { tenant, version }, onClose }: Prop
     action="Restore tenant"
     onClose={onClose}
   >
-    <p>The tenant keeps its limits and sampling policies. If it was suspended, it stays suspended.</p>
+    <p>The tenant keeps its limits, rules and sampling policies. If it was suspended, it stays suspended.</p>
   </ChangeForm>
 );

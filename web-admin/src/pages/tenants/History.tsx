@@ -3,9 +3,9 @@ import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { tenantHistory as route, type TenantHistorySearch } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { SegmentedControl } from "../../ui/controls";
-import page from "../../ui/Page.module.css";
 import { AuditLogTable } from "../history/AuditLog";
 import { PersonFilter } from "../history/PersonFilter";
+import { RULE_KINDS } from "../history/resourceKinds";
 import { RollBackPoliciesForm } from "../sampling/RollBack";
 import css from "./History.module.css";
 import { RollBackLimitsForm } from "./RollBack";
@@ -14,16 +14,20 @@ const { TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, JOB, ACCOUNT, CREDI
 
 // Hourly usage reports are omitted, because they are automatic and the Usage tab shows them.
 const kinds = {
-  all: [TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, ACCOUNT, CREDIT, INVOICE],
+  all: [TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, ACCOUNT, CREDIT, INVOICE, ...RULE_KINDS],
   limits: [OVERRIDES],
+  rules: RULE_KINDS,
   sampling: [POLICY_SET],
+  access: [ACCESS_POLICY, TOKEN],
   money: [ACCOUNT, CREDIT, INVOICE],
   jobs: [JOB],
 };
 const choices = [
   ["all", "All except jobs"],
   ["limits", "Limits"],
+  ["rules", "Rules"],
   ["sampling", "Sampling"],
+  ["access", "Access"],
   ["money", "Billing"],
   ["jobs", "Jobs"],
 ] as const;
@@ -33,7 +37,7 @@ const rollbackForms = {
   sampling: { what: "policies", permission: "sampling:write", Form: RollBackPoliciesForm },
 };
 
-/** Lists the changes to a tenant, and offers to roll back its limits or sampling policies. */
+/** Lists the changes to a tenant, and offers to undo one, or to roll back all its limits or sampling policies. */
 export function TenantHistoryTab() {
   const { tenant } = route.useParams();
   const { about = "all", by } = route.useSearch();
@@ -42,14 +46,12 @@ export function TenantHistoryTab() {
   const renderRollback =
     rollback &&
     (({ revision }: AuditEntry) => (
-      <span className={page.offer}>
-        <ActionButton
-          permission={rollback.permission}
-          form={(close) => <rollback.Form tenant={tenant} revision={revision} onClose={close} />}
-        >
-          Roll back to these {rollback.what}
-        </ActionButton>
-      </span>
+      <ActionButton
+        permission={rollback.permission}
+        form={(close) => <rollback.Form tenant={tenant} revision={revision} onClose={close} />}
+      >
+        Roll back to these {rollback.what}
+      </ActionButton>
     ));
   const toSearch = (next: keyof typeof kinds): TenantHistorySearch => (next === "all" ? { by } : { about: next, by });
   return (

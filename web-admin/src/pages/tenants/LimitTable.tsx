@@ -1,7 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import type { ReactNode } from "react";
 import { type GetOverridesResponse, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
-import { RULES_LIMIT } from "../../format/attributeRule";
 import { BUDGET_AMOUNT, formatLimit } from "../../format/limit";
 import type { LimitsSearch } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
@@ -14,7 +13,7 @@ import css from "./Limits.module.css";
 import { buildLimitRows, type LimitRow } from "./limitRows";
 
 /** The limits that a team lead may change. */
-const TEAM_LIMITS = [BUDGET_AMOUNT, "budget.received_bytes", RULES_LIMIT];
+const TEAM_LIMITS = [BUDGET_AMOUNT, "budget.received_bytes"];
 
 const layerLabels = ["Built-in", "All tenants", "This tenant", "Set by tenant"];
 

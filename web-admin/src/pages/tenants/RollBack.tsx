@@ -2,6 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
 import { useState } from "react";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { scopeOf } from "../../api/scope";
 import { formatCount } from "../../format/quantity";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { FormField } from "../../ui/Dialog";
@@ -17,9 +18,7 @@ type Props = {
 
 /** The form that restores one layer of limits to an earlier revision. */
 export function RollBackLimitsForm({ tenant, revision, onClose }: Props) {
-  const scope = {
-    scope: tenant ? { case: "tenant" as const, value: tenant } : { case: "defaults" as const, value: true },
-  };
+  const scope = scopeOf(tenant);
   const { data } = useQuery(OverridesService.method.getOverrides, { scope });
   const [typed, setTyped] = useState("");
   const targetRevision = revision ?? (/^\d{1,18}$/.test(typed.trim()) ? BigInt(typed) : undefined);

@@ -1,9 +1,10 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { type ReactNode, useState } from "react";
-import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { AttributeRuleService } from "takt-admin/gen/takt/admin/v1/rules_pb";
 import { type Remedy, type RemedySaving, VolumeService } from "takt-admin/gen/takt/admin/v1/volume_pb";
+import { scopeOf } from "../../api/scope";
 import { type RemedyTarget, useRemedies } from "../../api/volume";
-import { type AttributeRule, RULES_LIMIT } from "../../format/attributeRule";
+import type { AttributeRule } from "../../format/attributeRule";
 import { formatMoney } from "../../format/money";
 import { formatBytes, formatPercent } from "../../format/quantity";
 import { ActionButton } from "../../ui/ActionButton";
@@ -14,7 +15,6 @@ import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { firstUsableName } from "../access/choosePolicy";
-import { readRules } from "../attribute-rules/rules";
 import css from "./Volume.module.css";
 
 type TargetProps = { tenant: string; target: RemedyTarget };
@@ -136,25 +136,23 @@ const SamplingRemedyForm = ({ title, tenant, target, remedy, children, onDone, o
 );
 
 function AttributeRemedyForm({ title, tenant, remedy, children, onDone, onClose }: FormProps) {
-  const scope = { scope: { case: "tenant", value: tenant } } as const;
-  const { data, error } = useQuery(OverridesService.method.getOverrides, { scope });
-  const rules = data && readRules(data);
-  if (!data || !Array.isArray(rules)) {
+  const scope = scopeOf(tenant);
+  const { data, error } = useQuery(AttributeRuleService.method.listAttributeRules, { scope });
+  if (!data) {
     return (
-      <NoticeDialog title={title} error={error ?? rules} onClose={onClose}>
+      <NoticeDialog title={title} error={error} onClose={onClose}>
         {children}
       </NoticeDialog>
     );
   }
 
   const proposed = JSON.parse(remedy.attributeRule) as AttributeRule;
-  const name = firstUsableName(proposed.name, (candidate) => rules.every((rule) => rule.name !== candidate));
+  const name = firstUsableName(proposed.name, (candidate) => data.effective.every((rule) => rule.name !== candidate));
   return (
     <ChangeForm
       title={title}
-      method={OverridesService.method.changeOverrides}
-      request={{ scope, set: { [RULES_LIMIT]: JSON.stringify([...rules, { ...proposed, name }]) } }}
-      ifMatch={data.overrides?.version}
+      method={AttributeRuleService.method.createAttributeRule}
+      request={{ scope, definition: JSON.stringify({ ...proposed, name }) }}
       action="Apply remedy"
       onDone={onDone}
       onClose={onClose}
