@@ -32,6 +32,8 @@ type Props<I extends DescMessage, O extends DescMessage> = {
   children?: ReactNode;
   /** Renders further details of the dry run's response. */
   renderDetails?: (plan: MessageShape<O>) => ReactNode;
+  /** Explains a dry run that has no changes. */
+  renderNoChanges?: (plan: MessageShape<O>) => ReactNode;
   /** Called with the server's response after the change succeeds. */
   onDone?: (response: MessageShape<O>) => void;
   onClose: () => void;
@@ -40,7 +42,7 @@ type Props<I extends DescMessage, O extends DescMessage> = {
 /** A form for a change. It sends dry runs while the user types, so the server previews and validates the change. */
 export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: Props<I, O>) {
   const { title, warning, method, request, ifMatch, action, children } = props;
-  const { renderDetails, onDone, onClose } = props;
+  const { renderDetails, renderNoChanges = () => "No changes.", onDone, onClose } = props;
   const queries = useQueryClient();
   const [id] = useState(newCommandId);
   const deferredRequest = useDeferredValue(request);
@@ -108,7 +110,7 @@ export function ChangeForm<I extends DescMessage, O extends DescMessage>(props: 
             </ul>
           </>
         ) : (
-          plan.data && "No changes."
+          plan.data && renderNoChanges(plan.data)
         )}
         {request && !shownError && plan.data && renderDetails?.(plan.data)}
       </div>

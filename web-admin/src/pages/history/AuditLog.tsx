@@ -2,7 +2,7 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { useInfiniteQuery } from "@connectrpc/connect-query";
 import { keepPreviousData } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { type ReactNode, useEffect, useMemo } from "react";
+import { type ReactNode, useEffect } from "react";
 import {
   type AuditEntry,
   type ListHistoryRequestSchema,
@@ -13,10 +13,11 @@ import { formatDate, formatTime } from "../../format/time";
 import { Button } from "../../ui/controls";
 import { Loading } from "../../ui/EmptyState";
 import { ErrorMessage } from "../../ui/ErrorMessage";
+import page from "../../ui/Page.module.css";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
-import { TextWithCode } from "../../ui/TextWithCode";
 import css from "./AuditLog.module.css";
+import { Sentences, UndoButton, UndoNote } from "./Undo";
 
 type Props = {
   label: string;
@@ -26,7 +27,7 @@ type Props = {
   by?: string | undefined;
   /** Omits automatic changes, which have no network address. */
   onlyUsers?: boolean;
-  /** Renders the actions for an entry. */
+  /** Renders the actions for an entry, other than its undo. */
   renderActions?: (entry: AuditEntry) => ReactNode;
   empty: ReactNode;
 };
@@ -35,7 +36,7 @@ type Props = {
 const MIN_ROWS = 20;
 const MAX_AUTOMATIC_PAGES = 10;
 
-/** Lists control log entries with their author and time, newest first. Loads older entries on request. */
+/** Lists control log entries newest first, each with its author, time and undo. Loads older entries on request. */
 export function AuditLogTable({ label, filters, by = "", onlyUsers, renderActions, empty }: Props) {
   const { data, error, hasNextPage, isFetching, isFetchingNextPage, fetchNextPage } = useInfiniteQuery(
     ResourceService.method.listHistory,
@@ -55,13 +56,13 @@ export function AuditLogTable({ label, filters, by = "", onlyUsers, renderAction
     if (data && isSearching && !isFetching) void fetchNextPage();
   }, [data, isSearching, isFetching, fetchNextPage]);
 
-  const columns = useMemo(
-    () =>
-      renderActions
-        ? [...entryColumns, { name: "(Actions)", width: "1px", number: true, cell: renderActions }]
-        : entryColumns,
-    [renderActions],
+  const actions = (entry: AuditEntry) => (
+    <span className={`${page.offer} ${css.actions}`}>
+      {renderActions?.(entry)}
+      <UndoButton entry={entry} />
+    </span>
   );
+  const columns = [...entryColumns, { name: "(Actions)", width: "1px", number: true, cell: actions }];
   if (error) return <ErrorMessage error={error} />;
   if (!data) return <Loading />;
   return (
@@ -107,12 +108,12 @@ const entryColumns: readonly Column<AuditEntry>[] = [
   {
     name: "Change",
     width: "auto",
-    cell: ({ sentences }) =>
-      sentences.map((sentence) => (
-        <div key={sentence}>
-          <TextWithCode>{sentence}</TextWithCode>
-        </div>
-      )),
+    cell: (entry) => (
+      <>
+        <Sentences entry={entry} />
+        <UndoNote entry={entry} />
+      </>
+    ),
   },
   {
     name: "Revision",

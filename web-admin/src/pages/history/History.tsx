@@ -20,21 +20,19 @@ const choices = [
   ["reports", "Node reports"],
 ] as const;
 
-/** The History page, which lists the changes in the control log and compares two revisions. */
+/** The History page, which lists and undoes the changes in the control log, and compares two revisions. */
 export function HistoryPage() {
   const { about = "all", tenant = "", by, from, to } = route.useSearch();
   const navigate = route.useNavigate();
   const updateSearch = (change: HistoryPageSearch) =>
     navigate({ search: ({ at }) => ({ ...(at && { at }), about, tenant, by, ...change }), replace: true });
   const compare = ({ revision }: AuditEntry) => (
-    <span className={page.offer}>
-      <Button
-        title="Compare the state before this change with the current state"
-        onClick={() => navigate({ search: (was) => ({ ...was, from: Number(revision) - 1 }) })}
-      >
-        Compare
-      </Button>
-    </span>
+    <Button
+      title="Compare the state before this change with the current state"
+      onClick={() => navigate({ search: (was) => ({ ...was, from: Number(revision) - 1 }) })}
+    >
+      Compare
+    </Button>
   );
   return (
     <div className={page.page}>
