@@ -14,6 +14,8 @@ use crate::value::AttributeValue;
 
 pub(super) fn build_patch(base: &NormalizedTrace<'_>, compare: &NormalizedTrace<'_>) -> TracePatch {
     let partners = match_spans(base, compare);
+    let spans = base.spans.iter().chain(&compare.spans);
+    let longest = spans.filter_map(|span| span.duration).max().unwrap_or(0);
     let mut modified = Vec::new();
     let mut added = Vec::new();
     let mut unmatched = vec![true; base.spans.len()];
@@ -23,7 +25,7 @@ pub(super) fn build_patch(base: &NormalizedTrace<'_>, compare: &NormalizedTrace<
             continue;
         };
         unmatched[partner] = false;
-        let changes = span_changes(&base.spans[partner], span);
+        let changes = span_changes(&base.spans[partner], span, longest);
         if !changes.is_empty() {
             modified.push(ModifiedSpan {
                 span: compare.span_ref(at),
@@ -176,7 +178,12 @@ fn span_snapshot(trace: &NormalizedTrace<'_>, at: usize) -> SpanSnapshot {
     }
 }
 
-fn span_changes(base: &NormalizedSpan<'_>, compare: &NormalizedSpan<'_>) -> Vec<SpanChange> {
+/// Lists the changes between two matching spans. `longest` is the duration of the longest span of both traces.
+fn span_changes(
+    base: &NormalizedSpan<'_>,
+    compare: &NormalizedSpan<'_>,
+    longest: i64,
+) -> Vec<SpanChange> {
     let mut changes = Vec::new();
     if base.identity.name != compare.identity.name {
         changes.push(modified_value_change(
@@ -186,7 +193,7 @@ fn span_changes(base: &NormalizedSpan<'_>, compare: &NormalizedSpan<'_>) -> Vec<
         ));
     }
     let differs = match (base.duration, compare.duration) {
-        (Some(a), Some(b)) => tolerance::duration_differs(a, b),
+        (Some(a), Some(b)) => tolerance::duration_differs(a, b, longest),
         (a, b) => a != b,
     };
     if differs {

@@ -103,11 +103,27 @@ fn jitter_and_small_differences_of_sizes_are_no_change() {
     };
     let mut later = sized(104);
     later.end_time_unix_nano += 20 * MS;
-    assert_eq!(patch(vec![sized(100)], vec![later])["modified"], json!([]));
+    let in_long_trace = |span| vec![span, server_span(2, 0, "wait", 0, 5000)];
+    let jitter = patch(in_long_trace(sized(100)), in_long_trace(later));
+    assert_eq!(jitter["modified"], json!([]));
     assert_eq!(
         patch(vec![sized(100)], vec![sized(106)])["stats"]["attributeChanges"],
         1
     );
+}
+
+#[test]
+fn a_long_span_is_reported_if_its_change_matters_to_the_trace() {
+    let request = |ms, query_ms| {
+        vec![
+            server_span(1, 0, "root", 0, ms),
+            server_span(2, 1, "query", 10, query_ms),
+        ]
+    };
+    let document = patch(request(2000, 1800), request(2380, 2140));
+    let query = &document["modified"][1];
+    assert_eq!(query["span"]["name"], "query");
+    assert_eq!(query["changes"][0]["after"], 2140 * MS);
 }
 
 #[test]
@@ -277,7 +293,7 @@ fn a_summary_says_where_and_which_way() {
                 server_span(5, 3, "retry", 32, 2),
             ],
         ),
-        ("calm", vec![server_span(4, 1, "same", 50, 1)]),
+        ("calm", vec![server_span(4, 1, "same", 50, 2)]),
     ]);
     let summary = compared(&base, &compare, DiffFormat::Summary);
     assert_eq!(
@@ -285,18 +301,19 @@ fn a_summary_says_where_and_which_way() {
         json!({
             "version": "trace-summary-v0-native",
             "base": {"traceId": "01".repeat(16), "rootService": "gate", "rootName": "root", "spanCount": 4, "errorSpanCount": 1, "durationMs": 100, "sumSpanDurationMs": 121},
-            "compare": {"traceId": "01".repeat(16), "rootService": "gate", "rootName": "root", "spanCount": 5, "errorSpanCount": 1, "durationMs": 108, "sumSpanDurationMs": 161},
+            "compare": {"traceId": "01".repeat(16), "rootService": "gate", "rootName": "root", "spanCount": 5, "errorSpanCount": 1, "durationMs": 108, "sumSpanDurationMs": 162},
             "signals": {"traceLatency": "increased", "sumSpanDuration": "increased", "errors": "unchanged", "spanCount": "increased", "structure": "changed"},
             "trust": {"matchedSpanRatio": 0.8, "structureOverlap": 1.0},
             "stats": {
-                "traceLatencyDeltaMs": 8, "sumSpanDurationDeltaMs": 40, "spanCountDelta": 1, "errorSpanDelta": 0,
-                "matchedSpans": 4, "modifiedSpans": 2, "addedSpans": 1, "removedSpans": 0, "fieldChanges": 3, "attributeChanges": 0,
+                "traceLatencyDeltaMs": 8, "sumSpanDurationDeltaMs": 41, "spanCountDelta": 1, "errorSpanDelta": 0,
+                "matchedSpans": 4, "modifiedSpans": 3, "addedSpans": 1, "removedSpans": 0, "fieldChanges": 4, "attributeChanges": 0,
             },
-            "changedServices": ["cart", "gate"],
+            "changedServices": ["calm", "cart", "gate"],
             "services": [
                 {"name": "cart", "sumSpanDurationDeltaMs": 32, "modified": 2, "added": 1, "removed": 0, "newErrors": 1, "resolvedErrors": 1},
+                {"name": "gate", "sumSpanDurationDeltaMs": 8, "modified": 1, "added": 0, "removed": 0, "newErrors": 0, "resolvedErrors": 0},
                 // No span of it changed by itself; the sum drifted.
-                {"name": "gate", "sumSpanDurationDeltaMs": 8, "modified": 0, "added": 0, "removed": 0, "newErrors": 0, "resolvedErrors": 0},
+                {"name": "calm", "sumSpanDurationDeltaMs": 1, "modified": 0, "added": 0, "removed": 0, "newErrors": 0, "resolvedErrors": 0},
             ],
         })
     );

@@ -2,11 +2,15 @@
 
 use crate::value::AttributeValue;
 
-/// Returns whether two durations differ by more than 1 ms plus 20 % of the larger one.
-pub(super) fn duration_differs(a: i64, b: i64) -> bool {
+/// Returns whether the durations of two spans differ by more than 1 ms plus the smaller of 20 % of the longer one and
+/// 2 % of `longest`, which is the longest span of the two traces.
+///
+/// The second limit reports a long span whose change is small for that span, but matters to the whole trace.
+pub(super) fn duration_differs(a: i64, b: i64, longest: i64) -> bool {
     const FLOOR_NANOS: u64 = 1_000_000;
     let (a, b) = (a.unsigned_abs(), b.unsigned_abs());
-    a.abs_diff(b) > FLOOR_NANOS.saturating_add(a.max(b) / 5)
+    let noise = (a.max(b) / 5).min(longest.unsigned_abs() / 50);
+    a.abs_diff(b) > FLOOR_NANOS + noise
 }
 
 /// Returns whether two attribute values differ. Numbers of the attributes in [`MAGNITUDES`] have a tolerance of 5 %.
@@ -62,15 +66,17 @@ mod tests {
     #[test]
     fn a_duration_has_a_floor_and_a_share() {
         const MS: i64 = 1_000_000;
-        for (a, b, differs) in [
-            (0, MS, false),
-            (0, 2 * MS, true),
-            (100 * MS, 120 * MS, false),
-            (100 * MS, 126 * MS, false),
-            (100 * MS, 127 * MS, true),
+        for (a, b, longest, differs) in [
+            (0, MS, MS, false),
+            (0, 2 * MS, 5000 * MS, true),
+            (100 * MS, 120 * MS, 5000 * MS, false),
+            (100 * MS, 126 * MS, 5000 * MS, false),
+            (100 * MS, 127 * MS, 5000 * MS, true),
+            (2000 * MS, 2040 * MS, 2040 * MS, false),
+            (2000 * MS, 2050 * MS, 2050 * MS, true),
         ] {
-            assert_eq!(duration_differs(a, b), differs, "{a} {b}");
-            assert_eq!(duration_differs(b, a), differs, "{b} {a}");
+            assert_eq!(duration_differs(a, b, longest), differs, "{a} {b}");
+            assert_eq!(duration_differs(b, a, longest), differs, "{b} {a}");
         }
     }
 
