@@ -47,7 +47,7 @@ pub struct SpanHit {
     /// The span's name, if the query refers to it.
     pub name: Option<String>,
     /// The other fields that the query refers to, in query order. Each key is an attribute name
-    /// without its scope, or the name of an intrinsic.
+    /// (by default without its scope), or the name of an intrinsic.
     pub attributes: Vec<(String, Value)>,
 }
 

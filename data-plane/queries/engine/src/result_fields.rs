@@ -21,6 +21,8 @@ use crate::value::{FieldValue, Predicate, to_result_value};
 pub(crate) struct ResultFields {
     fields: Vec<ResultField>,
     same: Vec<EventOrLinkConditions>,
+    /// Whether the key of an attribute includes its scope.
+    pub(crate) has_scoped_keys: bool,
 }
 
 /// A field in the result. The result shows its first value that passes one of `tests`.
@@ -39,6 +41,7 @@ impl ResultFields {
         let mut shown = Self {
             fields: Vec::new(),
             same: Vec::new(),
+            has_scoped_keys: false,
         };
         shown.add_pipeline(pipeline);
         shown
@@ -198,6 +201,7 @@ impl ResultFields {
                 (name, Value::String(text)) if *name == Field::intrinsic(Intrinsic::Name) => {
                     hit.name = Some(text);
                 }
+                (field, value) if self.has_scoped_keys => add((field.to_string(), value)),
                 (field, value) => add((result_key(field), value)),
             }
         }

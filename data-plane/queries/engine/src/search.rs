@@ -68,6 +68,13 @@ impl SearchPlan {
         }
     }
 
+    /// Makes spans report their attributes under their names in TraceQL, such as `span.region`.
+    #[must_use]
+    pub fn with_scoped_keys(mut self) -> Self {
+        self.result_fields.has_scoped_keys = true;
+        self
+    }
+
     /// Returns the columns that [`top_traces`] reads.
     #[must_use]
     pub fn predicate_columns(&self) -> Projection {

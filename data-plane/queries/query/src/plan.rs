@@ -96,6 +96,9 @@ impl CompiledSearch {
         if query.hint(EXTRAPOLATE) == Some(&Static::Bool(true)) {
             plan = plan.with_sampling_probability();
         }
+        if query.hint(hints::SCOPED_KEYS) == Some(&Static::Bool(true)) {
+            plan = plan.with_scoped_keys();
+        }
         if let Some(refusal) = plan.validation_error() {
             return Err(
                 InvalidRequest::message(format!("invalid TraceQL query: {refusal}")).into(),

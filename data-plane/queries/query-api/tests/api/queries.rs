@@ -175,6 +175,30 @@ async fn spans_are_counted_once_wherever_they_are() {
 }
 
 #[tokio::test]
+async fn scoped_keys_distinguish_attributes_of_the_same_name() {
+    let only_resource = span("1", 1).at(100, 5).with_resource("region", "eu");
+    let both = span("1", 2).at(101, 5).with_resource("region", "eu");
+    let requests = [vec![only_resource, both.with("region", "us")]];
+    let attribute = |key: &str, text: &str| json!({"key": key, "value": {"stringValue": text}});
+    for place in [Where::Live, Where::Blocks] {
+        let fixture = Fixture::open(Settings::default());
+        fixture.fill(&requests, place).await;
+        for (hint, span_key, resource_key) in [
+            ("", "region", "region"),
+            ("with (scoped_keys=true)", "span.region", "resource.region"),
+        ] {
+            let query = format!("{{ }} | select(span.region, resource.region) {hint}");
+            let body = search(&fixture, &query).await.json();
+            let spans = &body["traces"][0]["spanSets"][0]["spans"];
+            let (us, eu) = (attribute(span_key, "us"), attribute(resource_key, "eu"));
+            assert_eq!(spans[0]["attributes"], json!([eu]), "{place:?} {hint}");
+            assert_eq!(spans[1]["attributes"], json!([us, eu]), "{place:?} {hint}");
+        }
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
 async fn any_attribute_finds_values_in_memory_and_in_blocks() {
     // Only one span has `order.id`, so a block stores it in the overflow column.
     let order = vec![

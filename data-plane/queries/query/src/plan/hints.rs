@@ -8,6 +8,8 @@ use takt_traceql::{Hint, Query, Static};
 pub(crate) const EXTRAPOLATE: &str = "extrapolate";
 /// Reads the traces that sampling dropped instead of the kept ones.
 pub(crate) const DROPPED: &str = "dropped";
+/// Includes the scope in the attribute keys of a search result. Tempo's format omits it.
+pub(crate) const SCOPED_KEYS: &str = "scoped_keys";
 /// Makes `compare()` collect the counts that are needed to rank attributes by how much they differ.
 pub(crate) const RANKING: &str = "takt_ranking";
 /// Marks the query of a service report. The value is the start of the current period, in minutes since the Unix epoch.
@@ -73,11 +75,10 @@ pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
 /// Returns a description of the valid values if `hint` has an invalid one. Checks only the hints that change the result.
 fn invalid_hint_help(hint: &Hint) -> Option<&'static str> {
     match (hint.name.as_str(), &hint.value) {
-        (DROPPED | EXTRAPOLATE | PRECISE | SAMPLE, Static::Bool(_)) | (SAMPLE, Static::Int(1)) => {
-            None
-        }
+        (DROPPED | EXTRAPOLATE | PRECISE | SAMPLE | SCOPED_KEYS, Static::Bool(_))
+        | (SAMPLE, Static::Int(1)) => None,
         (SAMPLE, Static::Float(fraction)) if *fraction > 0.0 && *fraction <= 1.0 => None,
-        (DROPPED | EXTRAPOLATE | PRECISE, _) => Some("true or false"),
+        (DROPPED | EXTRAPOLATE | PRECISE | SCOPED_KEYS, _) => Some("true or false"),
         (SAMPLE, _) => Some("true, false or a fraction between 0 and 1"),
         _ => None,
     }
