@@ -13,12 +13,15 @@ pub(super) fn render_matches(body: &Value, screen: &TerminalScreen) -> String {
     if let Some(id) = body["traceId"].as_str() {
         lines.push(format!("a trace has this ID: takt query trace {id}"));
     }
-    if body["dropped"] == true {
-        lines.push("sampling dropped these traces:".to_owned());
+    let (dropped, kept): (Vec<&Value>, Vec<&Value>) = array_field(body, "traces")
+        .iter()
+        .partition(|trace| body["dropped"] == true || trace["dropped"] == true);
+    if !kept.is_empty() {
+        lines.push(matches_table(&kept).draw(screen));
     }
-    let traces = array_field(body, "traces");
-    if !traces.is_empty() {
-        lines.push(matches_table(traces).draw(screen));
+    if !dropped.is_empty() {
+        lines.push("sampling dropped these traces:".to_owned());
+        lines.push(matches_table(&dropped).draw(screen));
     }
     if lines.is_empty() {
         return "no trace has this ID or attribute value".to_owned();
@@ -26,7 +29,7 @@ pub(super) fn render_matches(body: &Value, screen: &TerminalScreen) -> String {
     lines.join("\n")
 }
 
-fn matches_table(traces: &[Value]) -> TerminalTable {
+fn matches_table(traces: &[&Value]) -> TerminalTable {
     let headings = ["START", "TRACE", "SERVICE", "SPAN", "ATTRIBUTE"];
     let mut table = TerminalTable::new(headings.map(|name| (name, Alignment::Left)));
     for trace in traces {
@@ -72,6 +75,21 @@ mod tests {
         assert_eq!(
             render_matches(&json!({"traces": []}), &TerminalScreen::plain()),
             "no trace has this ID or attribute value"
+        );
+    }
+
+    #[test]
+    fn dropped_traces_follow_the_kept_ones() {
+        let spans = json!([{"service": "shop", "name": "pay"}]);
+        let dropped = json!({"traceId": "bad", "dropped": true, "spans": spans});
+        let kept = json!({"traceId": "f00", "spans": spans});
+        let body = json!({"dropped": false, "traces": [dropped, kept]});
+        let printed = render_matches(&body, &TerminalScreen::plain());
+        let (kept, dropped) = printed.split_once("sampling dropped these").unwrap();
+        assert!(kept.contains("f00") && !kept.contains("bad"), "{printed}");
+        assert!(
+            dropped.contains("bad") && !dropped.contains("f00"),
+            "{printed}"
         );
     }
 }

@@ -104,7 +104,7 @@ async fn the_time_range_and_the_limit_apply_only_to_attributes() {
 }
 
 #[tokio::test]
-async fn dropped_traces_are_searched_if_no_kept_trace_matches() {
+async fn kept_and_dropped_traces_are_found_together() {
     let fixture = Fixture::open(Settings::default());
     fixture.sample(TenantId::SINGLE).await;
     fixture.fill(&orders(), Where::Blocks).await;
@@ -112,9 +112,22 @@ async fn dropped_traces_are_searched_if_no_kept_trace_matches() {
     let dropped = [dropped.with("first.order", ORDER)];
     fixture.drop_spans(TenantId::SINGLE, &dropped).await;
 
-    let kept = fixture.get(&path(ORDER)).await;
-    assert_eq!(matches(&kept), ["1 order.id"]);
-    assert_eq!(kept.json()["dropped"], false);
+    let both = fixture.get(&path(ORDER)).await;
+    assert_eq!(matches(&both), ["5 first.order", "1 order.id"]);
+    let body = both.json();
+    assert_eq!(body["dropped"], false);
+    assert_eq!(body["traces"][0]["dropped"], true);
+    assert_eq!(body["traces"][1].get("dropped"), None);
+
+    let one = format!("{}&limit=1", path(ORDER));
+    let first = fixture.get(&one).await;
+    assert_eq!(matches(&first), ["5 first.order"]);
+    assert!(first.partial.unwrap().contains("limit of 1"));
+    let next = format!("{one}&page={}", first.next_page.unwrap());
+    let second = fixture.get(&next).await;
+    assert_eq!(matches(&second), ["1 order.id"]);
+    assert_eq!(second.next_page, None);
+
     let response = fixture.get(&path("A-1")).await;
     assert_eq!(matches(&response), ["5 order.id"]);
     let body = response.json();

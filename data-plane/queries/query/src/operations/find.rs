@@ -1,13 +1,18 @@
 //! Looks up one value, both as a trace ID and as the value of any attribute.
 
+use std::collections::BTreeSet;
+
 use futures::future::{OptionFuture, join};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use serde::Serialize;
+use takt_engine::NEWEST_FIRST;
 use takt_model::{TenantId, TraceId};
 use takt_traceql::Static;
 use takt_wire::tempopb::{SearchResponse, Span, TraceSearchMetadata};
 
+use super::cells::merge::merge_search_responses;
+use super::search::page::{self, PageCursor};
 use super::search::search;
 use super::trace_by_id::find_trace;
 use crate::base::error::QueryError;
@@ -38,9 +43,9 @@ pub struct FindResponse {
     trace_id: Option<String>,
     /// The traces that have the value in an attribute, newest first.
     traces: Vec<MatchingTrace>,
-    /// Whether `traces` were found among the traces that sampling dropped.
+    /// Whether sampling dropped all of `traces`.
     dropped: bool,
-    /// A TraceQL query that returns `traces`.
+    /// A TraceQL query that returns the kept ones of `traces`, or the dropped ones if `dropped` is true.
     query: String,
 }
 
@@ -53,6 +58,9 @@ struct MatchingTrace {
     /// The start time, as a string because JavaScript would round the number.
     start_time_unix_nano: String,
     duration_ms: u32,
+    /// Whether sampling dropped the trace.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    dropped: bool,
     /// The number of spans with the value. `spans` lists the first few.
     matched: u32,
     spans: Vec<MatchingSpan>,
@@ -91,7 +99,7 @@ pub async fn find_value(
         Ok(answer) => answer,
         // A search can exceed limits that a lookup does not. The trace is still a useful result.
         Err(failure) if lookup.is_found() => QueryResponse::new(
-            build_response(&request.value, SearchResponse::default(), false),
+            build_response(&request.value, SearchResponse::default(), &BTreeSet::new()),
             vec![format!("the search of attributes failed: {failure}")],
         ),
         Err(failure) => return Err(failure),
@@ -104,7 +112,7 @@ pub async fn find_value(
     Ok(answer)
 }
 
-/// Searches the kept traces. If none matches, searches the traces that sampling dropped.
+/// Searches the kept traces, and the traces that sampling dropped.
 async fn search_attributes(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -120,17 +128,57 @@ async fn search_attributes(
         spans_per_set: context.settings().search.default_spans_per_span_set,
         page: request.page.clone(),
     };
-    let mut found = search(context, tenants, &query).await?;
-    let mut dropped = false;
-    if found.message.traces.is_empty()
-        && let Some(context) = context.for_dropped_traces()
-    {
-        let kept = std::mem::replace(&mut found, search(&context, tenants, &query).await?);
-        extend_unique(&mut found.partial_reasons, kept.partial_reasons);
-        extend_unique(&mut found.warnings, kept.warnings);
-        dropped = !found.message.traces.is_empty();
+    let dropped = OptionFuture::from(context.for_dropped_traces().map(|context| {
+        let query = &query;
+        async move { Box::pin(search(&context, tenants, query)).await }
+    }));
+    let (kept, dropped) = join(Box::pin(search(context, tenants, &query)), dropped).await;
+    let mut found = kept?;
+    let kept_traces = found.message.traces.iter();
+    let kept_ids: BTreeSet<String> = kept_traces.map(|trace| trace.trace_id.clone()).collect();
+    match dropped {
+        Some(Ok(dropped)) => merge_pages(&mut found, dropped, &query),
+        Some(Err(failure)) if kept_ids.is_empty() => return Err(failure),
+        Some(Err(failure)) => {
+            let reason = format!("the search of dropped traces failed: {failure}");
+            found.partial_reasons.push(reason);
+        }
+        None => {}
     }
-    Ok(found.map(|found| build_response(&request.value, found, dropped)))
+    Ok(found.map(|found| build_response(&request.value, found, &kept_ids)))
+}
+
+/// Merges the same page of two searches for `query`. The token of the next page is valid for both.
+fn merge_pages(
+    found: &mut QueryResponse<SearchResponse>,
+    other: QueryResponse<SearchResponse>,
+    query: &TraceSearchRequest,
+) {
+    found.add_partial_reasons(other.partial_reasons);
+    found.add_warnings(other.warnings);
+    extend_unique(&mut found.limit_notices, other.limit_notices);
+    found.next_page = found.next_page.take().or(other.next_page);
+
+    // A restored trace is in both results, and must be listed once.
+    let has_copies = true;
+    let limit = query.limit as usize;
+    let is_truncated = merge_search_responses(
+        &mut found.message,
+        other.message,
+        (NEWEST_FIRST, limit),
+        has_copies,
+    );
+    if is_truncated && let Some(last) = found.message.traces.last() {
+        let cursor = PageCursor {
+            key: last.start_time_unix_nano,
+            trace: TraceId::parse(&last.trace_id).unwrap_or_default(),
+        };
+        found.next_page = Some(cursor.to_token(page::fingerprint(query)));
+        if found.limit_notices.is_empty() {
+            let notice = format!("the limit of {limit} traces was reached, and there are more");
+            found.limit_notices.push(notice);
+        }
+    }
 }
 
 /// Returns the spanset filter for a value. It contains only comparisons that the value index supports.
@@ -146,18 +194,26 @@ fn traceql_for_value(value: &str) -> String {
     }
 }
 
-fn build_response(value: &str, found: SearchResponse, dropped: bool) -> FindResponse {
+fn build_response(value: &str, found: SearchResponse, kept_ids: &BTreeSet<String>) -> FindResponse {
+    let traces: Vec<MatchingTrace> = found
+        .traces
+        .into_iter()
+        .map(|trace| {
+            let dropped = !kept_ids.contains(&trace.trace_id);
+            matching_trace(value, trace, dropped)
+        })
+        .collect();
+    let dropped = !traces.is_empty() && traces.iter().all(|trace| trace.dropped);
     let hint = if dropped { " with (dropped=true)" } else { "" };
-    let traces = found.traces.into_iter();
     FindResponse {
         trace_id: None,
-        traces: traces.map(|trace| matching_trace(value, trace)).collect(),
+        traces,
         dropped,
         query: traceql_for_value(value) + hint,
     }
 }
 
-fn matching_trace(value: &str, trace: TraceSearchMetadata) -> MatchingTrace {
+fn matching_trace(value: &str, trace: TraceSearchMetadata, dropped: bool) -> MatchingTrace {
     let matched = trace.span_sets.iter().map(|set| set.matched).sum();
     let spans = trace.span_sets.into_iter().flat_map(|set| set.spans);
     MatchingTrace {
@@ -166,6 +222,7 @@ fn matching_trace(value: &str, trace: TraceSearchMetadata) -> MatchingTrace {
         root_trace_name: trace.root_trace_name,
         start_time_unix_nano: trace.start_time_unix_nano.to_string(),
         duration_ms: trace.duration_ms,
+        dropped,
         matched,
         spans: spans.map(|span| matching_span(value, span)).collect(),
     }
