@@ -14,17 +14,6 @@ export const COMMON_FIELDS = new Map([
 ]);
 export const fieldLabel = (field: string) => COMMON_FIELDS.get(field) ?? field;
 
-const INTRINSICS = [
-  "duration",
-  "name",
-  "status",
-  "statusMessage",
-  "kind",
-  "rootName",
-  "rootServiceName",
-  "traceDuration",
-  "span:childCount",
-];
 const MAX_VALUES = 200;
 
 /** Lists the attributes of a time range, or of all stored traces, by their names in TraceQL. */
@@ -61,7 +50,7 @@ export async function fetchFieldValues(
 
 /** Returns the source of the editor's completions. The editor calls it on each keystroke, so it uses the cache. */
 export const createCompletionSource = (cache: QueryClient, tenant: string | undefined): CompletionProvider => ({
-  tags: async () => [...INTRINSICS, ...(await cache.fetchQuery(attributesQuery(tenant))).fields],
+  attributes: async () => (await cache.fetchQuery(attributesQuery(tenant))).fields,
   async values(field) {
     const queryFn = () => fetchFieldValues(field, {}, tenant);
     const { values } = await cache.fetchQuery({ queryKey: ["values", tenant, field], queryFn });

@@ -1,0 +1,90 @@
+// Decides from the tokens before the cursor what may come next in a query.
+
+import { isField, type Token } from "./tokens";
+
+export type Expectation =
+  | { kind: "stage"; stages: string[] }
+  /** An attribute, or one of `intrinsics`. `isAtStart` is false in the middle of a condition. */
+  | { kind: "field"; intrinsics: string[]; isAtStart: boolean }
+  | { kind: "value"; field: string; operator: string };
+
+const NUMERIC_INTRINSICS = ["duration", "traceDuration", "span:childCount"];
+export const INTRINSICS = [
+  ...NUMERIC_INTRINSICS,
+  "name",
+  "status",
+  "statusMessage",
+  "kind",
+  "rootName",
+  "rootServiceName",
+];
+
+const METRICS = [
+  "rate()",
+  "count_over_time()",
+  "quantile_over_time(duration, .5, .9, .99)",
+  "histogram_over_time(duration)",
+];
+const COMPARE = "compare({ status = error })";
+const SPANSET_STAGES = ["select(", "by(", "count()"];
+const SERIES_FILTERS = ["topk(10)", "bottomk(10)"];
+const ORDERS = ["order by duration", "order by start"];
+
+const COMPARISON = /^(?:[=!]~|[!<>]?=|[<>])$/;
+const ARITHMETIC = /^[-+*/%^]$/;
+const METRICS_FUNCTION = /^(?:rate|\w+_over_time)$/;
+const NUMERIC_FUNCTION = /^(?:sum|avg|min|max|(?:sum|avg|min|max|quantile|histogram)_over_time)$/;
+
+/** A bracket that is still open, with the token before it and the position of its first inner token. */
+type OpenBracket = { bracket: string; before: string; start: number };
+
+function openBrackets(texts: string[]): OpenBracket[] {
+  const open: OpenBracket[] = [];
+  for (const [at, text] of texts.entries()) {
+    if (text === "{" || text === "(") open.push({ bracket: text, before: texts[at - 1] ?? "", start: at + 1 });
+    if (text === "}" || text === ")") open.pop();
+  }
+  return open;
+}
+
+/** Returns what completion may offer after `tokens`, which must not include comments. */
+export function expectationAfter(tokens: Token[]): Expectation | undefined {
+  const texts = tokens.map(({ text }) => text);
+  const open = openBrackets(texts);
+  if (open.some(({ bracket }) => bracket === "{")) return expectationInFilter(tokens);
+
+  const previous = texts.at(-1);
+  if (previous === "|") return { kind: "stage", stages: stagesAfter(texts.slice(open.at(-1)?.start), open) };
+
+  const call = open.at(-1)?.before ?? "";
+  if ((call === "select" || call === "by") && (previous === "(" || previous === ","))
+    return { kind: "field", intrinsics: INTRINSICS, isAtStart: true };
+  if (NUMERIC_FUNCTION.test(call) && previous === "(")
+    return { kind: "field", intrinsics: NUMERIC_INTRINSICS, isAtStart: true };
+  return undefined;
+}
+
+function expectationInFilter(tokens: Token[]): Expectation | undefined {
+  const [left, previous = ""] = [tokens.at(-2), tokens.at(-1)?.text];
+  if (COMPARISON.test(previous))
+    return left && isField(left) ? { kind: "value", field: left.text, operator: previous } : undefined;
+  if (!ARITHMETIC.test(previous) && !["{", "(", "!", "&&", "||"].includes(previous)) return undefined;
+
+  // Each intrinsic has a fixed type, which an operator before it may not allow. An attribute can have any type.
+  const outer = tokens.findLast(({ text }) => text !== "(" && text !== "!")?.text ?? "";
+  const isAtStart = previous !== "!" && ["{", "&&", "||"].includes(outer);
+  return {
+    kind: "field",
+    intrinsics: isAtStart ? INTRINSICS : ARITHMETIC.test(previous) ? NUMERIC_INTRINSICS : [],
+    isAtStart,
+  };
+}
+
+/** Returns the stages that can follow `pipeline`, which is inside the parentheses `open`. */
+function stagesAfter(pipeline: string[], open: OpenBracket[]): string[] {
+  if (pipeline.includes("compare") || pipeline.includes("order")) return [];
+  if (pipeline.some((text) => METRICS_FUNCTION.test(text))) return SERIES_FILTERS;
+  if (open.length === 0) return [...METRICS, COMPARE, ...SPANSET_STAGES, ...ORDERS];
+  const mayBeSeries = open.every(({ before }) => before === "" || before === "(" || ARITHMETIC.test(before));
+  return mayBeSeries ? [...METRICS, ...SPANSET_STAGES] : SPANSET_STAGES;
+}
