@@ -8,12 +8,14 @@ export type MatchingTrace = {
   rootTraceName: string;
   startTimeUnixNano: string;
   durationMs: number;
+  /** Whether sampling dropped the trace. */
+  dropped?: boolean;
   /** The number of spans with the value. `spans` lists the first few. */
   matched: number;
   spans: { spanId: string; service: string; name: string; attributes: string[] }[];
 };
 
-/** The response of `/api/v2/find`. `traceId` is set if a trace has the value as its ID. */
+/** The response of `/api/v2/find`. `traceId` is set if a trace has the value as its ID, and `dropped` if sampling dropped all `traces`. */
 export type FindResponse = { traceId?: string; traces: MatchingTrace[]; dropped: boolean; query: string };
 
 const LIMIT = 100;

@@ -1,4 +1,5 @@
 import { escapeBidi } from "../format/text";
+import type { OtlpValue } from "../trace/span";
 import { session } from "./session";
 
 /** An error response of the query API. `message` is the server's text. */
@@ -100,13 +101,7 @@ export async function canReadTraces(token: string | null): Promise<boolean> {
 }
 
 /** An attribute value in OTLP's JSON form. One of the fields is set. */
-export type AttributeValue = {
-  stringValue?: string;
-  intValue?: string;
-  doubleValue?: number;
-  boolValue?: boolean;
-  arrayValue?: { values?: AttributeValue[] };
-};
+export type AttributeValue = OtlpValue;
 export type Attribute = { key: string; value: AttributeValue };
 
 export type MatchedSpan = {

@@ -21,6 +21,10 @@ export const formatDateTimeInZone = (moment: number, zone: TimeZone) =>
 
 export const zoneName = (zone: TimeZone) => (zone === "utc" ? "UTC" : "local time");
 
+/** `04 Sep 2026, 14:05:09 UTC` */
+export const formatMomentInZone = (moment: number, zone: TimeZone) =>
+  `${formatDate(wallClockNanos(moment, zone))}, ${formatTimeInZone(moment, zone)} ${zoneName(zone)}`;
+
 /** `04 Sep, 14:05:09 to 15:05:09 UTC`. The end has its own day only if that is another day. */
 export function formatRangeInZone(from: number, to: number, zone: TimeZone): string {
   const isOneDay = toDateTimeInput(from, zone).slice(0, 10) === toDateTimeInput(to, zone).slice(0, 10);

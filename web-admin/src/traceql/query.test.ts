@@ -16,7 +16,7 @@ import {
   withGrouping,
   withSelectedFields,
 } from "./query";
-import { fieldName, toTraceQlLiteral } from "./values";
+import { fieldName, toTraceQlLiteral, valueText } from "./values";
 
 test.each([
   "{ }",
@@ -93,4 +93,6 @@ test("names and values are quoted where TraceQL needs it", () => {
   expect(toTraceQlLiteral("span.a", { intValue: "500" })).toBe("500");
   expect(toTraceQlLiteral("span.a", { boolValue: false })).toBe("false");
   expect(toTraceQlLiteral("span.a", { arrayValue: {} })).toBeUndefined();
+  const map = { kvlistValue: { values: [{ key: "items", value: { intValue: "2" } }] } };
+  expect([valueText(map), toTraceQlLiteral("span.a", map)]).toEqual(['{"items":2}', undefined]);
 });

@@ -75,6 +75,19 @@ export function callArguments(name: string, text: string): string[] | undefined 
   return call && opening ? splitTopLevel(text.slice(opening.length, call.length - 1), /,/g) : undefined;
 }
 
+/** Returns the value of a hint. Like the server, it uses the first one of that name. */
+export const hintValue = ({ hints = "" }: Query, name: string) =>
+  callArguments("with", hints)
+    ?.map((hint) => splitTopLevel(hint, /=/g))
+    .find(([key]) => key === name)?.[1];
+
+/** Adds a hint such as `dropped=true`, and removes any other of the same name. */
+export function withHint(query: Query, hint: string): Query {
+  const name = hint.split("=")[0];
+  const others = callArguments("with", query.hints ?? "")?.filter((other) => other.split("=")[0]?.trim() !== name);
+  return { ...query, hints: `with (${[...(others ?? []), hint].join(", ")})` };
+}
+
 /** Keeps only the parts of a query that decide which spans match. */
 export function spanFilterOnly({ stages, hints = "" }: Query): Query {
   const kept = (callArguments("with", hints) ?? []).filter((hint) => !/^precise\s*=/.test(hint));

@@ -1,21 +1,20 @@
 import type { AttributeValue } from "../api/queryApi";
+import { formatOtlpValue } from "../trace/span";
 
 /** Returns the name of an attribute in TraceQL, in quotes if it needs them. */
 export const fieldName = (scope: string, key: string) =>
   `${scope}.${/^[^\s{}()=~!<>&|^,"`\\]+$/.test(key) ? key : `"${key.replace(/["\\]/g, "\\$&")}"`}`;
 
 /** Formats a value of the query API for display. */
-export function valueText(value: AttributeValue): string {
-  if (value.arrayValue) return (value.arrayValue.values ?? []).map(valueText).join(", ");
-  return String(value.stringValue ?? value.intValue ?? value.doubleValue ?? value.boolValue ?? "");
-}
+export const valueText = (value: AttributeValue): string => formatOtlpValue(value);
 
 /** The API returns the values of these fields as strings, but TraceQL writes them without quotes. */
 const UNQUOTED = /^(?:(?:span:|parent\.)?(?:status|kind|duration)|traceDuration|trace:duration|event:timeSinceStart)$/;
 
-/** Returns the TraceQL literal for a value of `field`. Arrays, NaN and the infinities have none. */
+/** Returns the TraceQL literal for a value of `field`. Arrays, maps, bytes, NaN and the infinities have none. */
 export function toTraceQlLiteral(field: string, value: AttributeValue): string | undefined {
-  if (value.arrayValue || !Number.isFinite(value.doubleValue ?? 0)) return undefined;
+  if (value.arrayValue || value.kvlistValue || value.bytesValue || !Number.isFinite(value.doubleValue ?? 0))
+    return undefined;
   const text = valueText(value);
   return value.stringValue === undefined || UNQUOTED.test(field) ? text || undefined : JSON.stringify(text);
 }

@@ -8,14 +8,14 @@ type Props<T> = {
   columns: readonly Column<T>[];
   rows: readonly T[];
   id: (row: T) => string;
-  /** The empty state. A string is shown as a plain paragraph, and other content as a page-wide `EmptyState`. */
   empty: ReactNode;
+  /** Shows `empty` as a plain paragraph instead of a page-wide `EmptyState`. This is the default for a string. */
+  isMinor?: boolean;
 };
 
 /** A simple table for short lists of items that have no page of their own. Rows grow to fit their content. */
-export function SimpleTable<T>({ label, columns, rows, id, empty }: Props<T>) {
-  if (rows.length === 0)
-    return typeof empty === "string" ? <p className={css.empty}>{empty}</p> : <EmptyState>{empty}</EmptyState>;
+export function SimpleTable<T>({ label, columns, rows, id, empty, isMinor = typeof empty === "string" }: Props<T>) {
+  if (rows.length === 0) return isMinor ? <p className={css.empty}>{empty}</p> : <EmptyState>{empty}</EmptyState>;
   return (
     <table className={css.table} aria-label={label}>
       <thead>

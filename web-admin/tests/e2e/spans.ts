@@ -18,6 +18,8 @@ const sendFile = (otlp: string, file: string, tenant: string | undefined) =>
     ...(tenant ? ["--tenant", tenant] : []),
   ]);
 
+type TestAttributes = { [key: string]: string | number | TestAttributes };
+
 export type TestSpan = {
   name: string;
   parent?: number;
@@ -29,7 +31,7 @@ export type TestSpan = {
   failed?: boolean;
   /** What its status says, if it failed. */
   says?: string;
-  attributes?: Record<string, string | number>;
+  attributes?: TestAttributes;
   /** Attributes of its resource, besides the name of the service. */
   resource?: Record<string, string>;
   /** The attributes of an `exception` event. */
@@ -42,11 +44,13 @@ export type TestSpan = {
 
 const hex = (value: number | bigint, digits: number) => value.toString(16).padStart(digits, "0");
 
-const otlpAttributes = (fields: Record<string, string | number>) =>
-  Object.entries(fields).map(([key, value]) => ({
-    key,
-    value: typeof value === "string" ? { stringValue: value } : { intValue: String(value) },
-  }));
+function otlpValue(value: TestAttributes[string]): object {
+  if (typeof value === "object") return { kvlistValue: { values: otlpAttributes(value) } };
+  return typeof value === "string" ? { stringValue: value } : { intValue: String(value) };
+}
+
+const otlpAttributes = (fields: TestAttributes) =>
+  Object.entries(fields).map(([key, value]) => ({ key, value: otlpValue(value) }));
 
 const truncationMarker = (keys: string[]) => ({
   key: "takt.truncated_attributes",

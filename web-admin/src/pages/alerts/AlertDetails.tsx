@@ -5,9 +5,11 @@ import { Section } from "../../ui/Section";
 import { CausesSection } from "../incidents/Causes";
 import { IncidentList } from "../incidents/IncidentList";
 import { SymptomChart } from "../incidents/Symptoms";
-import { formatNumber, lineColours, seriesName, stepEnds, valuesAt } from "../traces/explore/series";
+import { describeStep, formatNumber, lineColours, seriesName, stepEnds, valuesAt } from "../traces/explore/series";
 import { useSeries } from "../traces/explore/useSeries";
+import { NoResults } from "../traces/NoResults";
 import { ReportMessage } from "../traces/ScopedPage";
+import { searchedByQuery, searchedByReport } from "../traces/searchedData";
 import { chartSearch, type FiringAlert } from "./firing";
 import { useAlertIncident } from "./useAlerts";
 
@@ -18,7 +20,11 @@ type Props = { alert: FiringAlert; tenant: string | undefined };
 /** The chart of an alert's rule, and the incident that overlaps the alert. An incident rule has the incident's chart. */
 export function AlertDetails({ alert, tenant }: Props) {
   const { incident, search, report, error } = useAlertIncident(alert, tenant);
-  const absence = report ? "No incident overlaps this alert." : "Looking for incidents…";
+  const absence = report ? (
+    <NoResults isMinor title="No incident overlaps this alert." searched={searchedByReport(search)} />
+  ) : (
+    "Looking for incidents…"
+  );
   return (
     <>
       {alert.query && <AlertChart alert={alert} query={alert.query} tenant={tenant} />}
@@ -53,13 +59,23 @@ function AlertChart({ alert, query, tenant }: Props & { query: string }) {
     };
   }, [data, activeAt]);
   if (error) return <p className={page.faint}>The chart is not available: {error.message}</p>;
-  if (data?.series.length === 0) return <p className={page.faint}>The rule's query has no values around that time.</p>;
+  if (data?.series.length === 0)
+    return (
+      <p className={page.faint}>
+        <NoResults
+          isMinor
+          title="The rule's query has no values."
+          searched={searchedByQuery({ ...search, q: query })}
+        />
+      </p>
+    );
   const total = data?.series.length ?? 0;
   const omitted = total > MAX_LINES && `The chart shows ${MAX_LINES} of ${total} series.`;
+  const title = [query, data && describeStep(query, data.steps.step)].filter(Boolean).join(" ");
   const note = [omitted, data?.message].filter(Boolean).join(" ");
   return (
     <div>
-      <LineChart title={query} note={note} format={formatNumber} height={160} {...series} />
+      <LineChart title={title} note={note} format={formatNumber} height={160} {...series} />
     </div>
   );
 }

@@ -7,16 +7,17 @@ import { differences as route } from "../../routes";
 import { Button, IconButton } from "../../ui/controls";
 import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
-import { QueryError } from "../../ui/QueryError";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { FilterField } from "../traces/FilterField";
 import { ScopeBar } from "../traces/ScopeBar";
 import { NO_TENANT, TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
+import { TypedQueryError } from "../traces/TypedQueryError";
 import { useEnvironments } from "../traces/useEnvironments";
 import css from "./Differences.module.css";
 import { DifferenceRanking } from "./Ranking";
+import { SelectionError } from "./SelectionError";
 import type { DifferencesSearch } from "./search";
-import { comparesRootSpans, type SpanSelection, selectErrors, selectSlowestRequests } from "./selections";
+import { comparesRootSpans, NoSpansError, type SpanSelection, selectErrors, selectSlowestRequests } from "./selections";
 
 type SearchUpdater = (change: DifferencesSearch) => void;
 
@@ -49,7 +50,13 @@ export function DifferencesPage() {
       </ScopeBar>
       <SelectionForm key={key} search={search} onChange={change} />
       <div className={`${page.body} ${css.body}`}>
-        <QueryError error={error} />
+        {error instanceof NoSpansError ? (
+          <p className={page.remark}>
+            <SelectionError error={error} search={search} />
+          </p>
+        ) : (
+          <TypedQueryError error={error} typed={[search.q]} tenant={tenant} />
+        )}
         {hasSelection ? (
           <DifferenceRanking
             key={key}

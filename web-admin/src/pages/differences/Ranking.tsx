@@ -4,10 +4,12 @@ import { formatCount, formatPercent, pluralize } from "../../format/quantity";
 import { capitalize } from "../../format/text";
 import { Button } from "../../ui/controls";
 import { EmptyState } from "../../ui/EmptyState";
-import { QueryError } from "../../ui/QueryError";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
+import { NoResults } from "../traces/NoResults";
+import { searchedByQuery } from "../traces/searchedData";
 import { TenantPicker } from "../traces/TenantPicker";
+import { TypedQueryError } from "../traces/TypedQueryError";
 import css from "./Differences.module.css";
 import type { DifferencesSearch } from "./search";
 import { dominantOperation, searchWithCondition, selectionSearchWithCondition } from "./selections";
@@ -32,7 +34,7 @@ type Props = {
 export function DifferenceRanking({ search, onTenant, onQueryChange }: Props) {
   const { ranked, error, isRefining, stop, readAll } = useProgressiveRanking(search);
   if (error instanceof QueryApiError && error.needsTenant) return <TenantPicker onChoose={onTenant} />;
-  const alert = error && <QueryError error={error} />;
+  const alert = error && <TypedQueryError error={error} typed={[search.q]} tenant={search.tenant} />;
   if (!ranked) return alert || <EmptyState>Comparing spans…</EmptyState>;
   const { differences, selectionSpans, baselineSpans, sample, remarks } = ranked;
   const operation = dominantOperation(differences);
@@ -79,13 +81,14 @@ export function DifferenceRanking({ search, onTenant, onQueryChange }: Props) {
         columns={rankingColumns(search)}
         rows={differences}
         id={(difference) => `${difference.query ?? difference.condition} ${difference.value}`}
-        empty={<EmptyRankingMessage ranked={ranked} />}
+        empty={<EmptyRankingMessage ranked={ranked} search={search} />}
       />
     </>
   );
 }
 
-function EmptyRankingMessage({ ranked: { selectionSpans, baselineSpans, sample } }: { ranked: DifferencesResponse }) {
+function EmptyRankingMessage({ ranked, search }: { ranked: DifferencesResponse; search: DifferencesSearch }) {
+  const { selectionSpans, baselineSpans, sample } = ranked;
   const [title, advice] =
     selectionSpans === 0
       ? ["No spans are selected.", "Widen the time range or change the selection."]
@@ -97,9 +100,9 @@ function EmptyRankingMessage({ ranked: { selectionSpans, baselineSpans, sample }
             ? ["Too few spans to compare.", "Widen the time range or change the selection."]
             : ["Nothing stands out.", "No attribute value is clearly more frequent in the selection."];
   return (
-    <>
-      <b>{title}</b> {advice}
-    </>
+    <NoResults title={title} searched={searchedByQuery(search)}>
+      {advice}
+    </NoResults>
   );
 }
 

@@ -18,6 +18,9 @@ const BELOW_ESTIMATE = 0.97;
 const IS_ROOT = "nestedSetParent < 0";
 const NEARLY_ALL = 0.9;
 
+/** The query matches no spans from which to select. */
+export class NoSpansError extends Error {}
+
 export type SpanSelection = { q: string; selection: string };
 
 /** Returns the part of the page's query that matches spans. */
@@ -47,7 +50,7 @@ export async function selectSlowestRequests(search: DifferencesSearch): Promise<
     if (!seconds) continue;
     return { q: printQuery(requests), selection: `{ duration > ${durationLiteral(seconds * BELOW_ESTIMATE)} }` };
   }
-  throw new Error("No spans match. Widen the time range or remove a filter.");
+  throw new NoSpansError();
 }
 
 /**

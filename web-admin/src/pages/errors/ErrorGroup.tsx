@@ -16,8 +16,10 @@ import { searchWithConditions } from "../services/report";
 import css from "../services/Services.module.css";
 import { useVersionMarks } from "../services/versionMarks";
 import { formatNumber } from "../traces/explore/series";
+import { NoResults } from "../traces/NoResults";
 import type { TracesSearch } from "../traces/range";
 import { ScopedPage } from "../traces/ScopedPage";
+import { searchedByReport } from "../traces/searchedData";
 import { useEnvironments } from "../traces/useEnvironments";
 import { useReport } from "../traces/useReport";
 import { CountsSection } from "./Counts";
@@ -48,8 +50,9 @@ export function ErrorGroupPage() {
           <GroupDetails group={group} report={report} search={search} />
         ) : (
           <EmptyState>
-            <b>This error was not found in this time range.</b> Widen the time range, or change the filter or the
-            environment.
+            <NoResults title="This error was not found." searched={searchedByReport(search)}>
+              Widen the time range, or change the filter or the environment.
+            </NoResults>
           </EmptyState>
         )
       }

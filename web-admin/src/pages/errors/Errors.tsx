@@ -10,7 +10,9 @@ import { useTimeZone } from "../../ui/useTimeZone";
 import { NodeLink } from "../services/NodeLink";
 import css from "../services/Services.module.css";
 import { Sparkline } from "../services/Sparkline";
+import { NoResults } from "../traces/NoResults";
 import { ScopedPage } from "../traces/ScopedPage";
+import { searchedByReport } from "../traces/searchedData";
 import { useEnvironments } from "../traces/useEnvironments";
 import { useReport } from "../traces/useReport";
 import { ErrorLink } from "./ErrorLink";
@@ -62,7 +64,7 @@ export function ErrorsPage() {
             rows={groups}
             id={errorGroupId}
             columns={columns}
-            empty={<b>No errors in this time range.</b>}
+            empty={<NoResults title="No errors in this time range." searched={searchedByReport(search)} />}
           />
           {groups.length > 0 && (
             <p className={page.faint}>

@@ -8,7 +8,9 @@ import { Section } from "../../ui/Section";
 import css from "../services/Services.module.css";
 import { ExampleTraces } from "../traces/ExampleTraces";
 import { inEnvironment } from "../traces/environment";
+import { NoResults } from "../traces/NoResults";
 import { rangeBounds, rangeFromSearch, type TracesSearch } from "../traces/range";
+import { searchedByQuery } from "../traces/searchedData";
 import traceCss from "../traces/Trace.module.css";
 import { CountsSection } from "./Counts";
 
@@ -49,7 +51,15 @@ export function ErrorExamples({ failures }: { failures: TracesSearch }) {
         {traces.length > 0 ? (
           <ExampleTraces ids={traces.slice(0, MAX_EXAMPLES).map(({ traceID }) => traceID)} search={failures} />
         ) : (
-          !failureReason && <p className={page.faint}>{data ? "No stored trace has this error." : "Searching…"}</p>
+          !failureReason && (
+            <p className={page.faint}>
+              {data ? (
+                <NoResults isMinor title="No trace has this error." searched={searchedByQuery(failures)} />
+              ) : (
+                "Searching…"
+              )}
+            </p>
+          )
         )}
         {/* A full page of results always has a remark about the limit. */}
         {traces.length < MAX_TRACES &&

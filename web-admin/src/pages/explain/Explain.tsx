@@ -4,7 +4,8 @@ import { QueryApiError } from "../../api/queryApi";
 import { decisionQueryKey, restoreTrace, type SamplingDecision, useSamplingDecision } from "../../api/sampling";
 import { useTraceTenant } from "../../api/traceTenant";
 import { formatCount } from "../../format/quantity";
-import { formatDateTime, formatMillis, secondsToNanos } from "../../format/time";
+import { formatMillis } from "../../format/time";
+import { formatMomentInZone } from "../../format/timeZone";
 import { explain as route } from "../../routes";
 import { fullTraceId } from "../../trace/traceId";
 import { Breadcrumb } from "../../ui/Breadcrumb";
@@ -14,6 +15,7 @@ import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, Section, SectionList } from "../../ui/Section";
 import { TextWithCode } from "../../ui/TextWithCode";
+import { useTimeZone } from "../../ui/useTimeZone";
 import { TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
 import { describeMissingSpans, describeOutcome, describeRejection, describeSampleRate } from "./describeDecision";
 import css from "./Explain.module.css";
@@ -70,6 +72,7 @@ type Props = { decision: SamplingDecision; id: string; tenant: string | undefine
 function DecisionSummary({ decision, id, tenant }: Props) {
   const { outcome, decidedAt, keptUntil, version } = decision;
   const traceTenant = useTraceTenant(tenant);
+  const zone = useTimeZone();
   const missing = describeMissingSpans(decision.trace);
   return (
     <section className={css.answer} aria-label="Sampling decision">
@@ -87,7 +90,7 @@ function DecisionSummary({ decision, id, tenant }: Props) {
             {describeSampleRate(decision)}{" "}
             {decidedAt !== undefined && (
               <>
-                The decision was made on {formatDateTime(secondsToNanos(decidedAt))}
+                The decision was made on {formatMomentInZone(decidedAt, zone)}
                 {!!version && traceTenant && (
                   <>
                     , using{" "}
@@ -104,7 +107,7 @@ function DecisionSummary({ decision, id, tenant }: Props) {
       )}
       {decision.refused && (
         <p>
-          {describeRejection(decision)}{" "}
+          {describeRejection(decision, zone)}{" "}
           {traceTenant && (
             <Link to="/tenants/$tenant" params={{ tenant: traceTenant }}>
               See all rejections for this tenant
@@ -114,10 +117,7 @@ function DecisionSummary({ decision, id, tenant }: Props) {
       )}
       {missing && <p>{missing}</p>}
       {keptUntil !== undefined && (
-        <p>
-          You can view or restore this trace until {formatDateTime(secondsToNanos(keptUntil))}. After that it is
-          deleted.
-        </p>
+        <p>You can view or restore this trace until {formatMomentInZone(keptUntil, zone)}. After that it is deleted.</p>
       )}
       {outcome === "dropped" && <RestoreTraceButton id={id} tenant={tenant} />}
     </section>
@@ -147,10 +147,11 @@ function RestoreTraceButton({ id, tenant }: Omit<Props, "decision">) {
 
 function TraceSummary({ trace }: { trace: NonNullable<SamplingDecision["trace"]> }) {
   const { startTimeUnixNano, durationMs, spanCount, errorCount = 0 } = trace;
+  const zone = useTimeZone();
   return (
     <KeyValueList
       of={[
-        ["Start", formatDateTime(BigInt(startTimeUnixNano ?? 0))],
+        ["Start", formatMomentInZone(Number(startTimeUnixNano ?? 0) / 1e9, zone)],
         ["Duration", formatMillis(durationMs)],
         ["Spans", formatCount(spanCount)],
         ["Errors", errorCount ? <StatusBadge tone="bad">{formatCount(errorCount)}</StatusBadge> : 0],

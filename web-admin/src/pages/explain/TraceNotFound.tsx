@@ -4,6 +4,7 @@ import { useSamplingDecision } from "../../api/sampling";
 import { useTraceTenant } from "../../api/traceTenant";
 import { capitalize } from "../../format/text";
 import { Button } from "../../ui/controls";
+import { NoResults } from "../traces/NoResults";
 import { RetentionNote } from "../traces/RetentionNote";
 import { TenantSwitcher } from "../traces/TenantPicker";
 import { describeOutcome } from "./describeDecision";
@@ -41,6 +42,9 @@ export function TraceNotFound({ id, tenant, remarks = [], onRetry, onSwitchTenan
         </p>
       ) : (
         <>
+          <p>
+            <NoResults isMinor title="No trace has this ID." searched={{ traces: "both" }} />
+          </p>
           <p>{warnings.length ? "Other possible causes:" : "Possible causes:"}</p>
           <NotFoundReasons tenant={tenant} onSwitchTenant={onSwitchTenant} />
         </>

@@ -53,10 +53,10 @@ test("a late span brings a trace back, by a policy that may be gone", () => {
 
 test("what is missing of a trace is said, and nothing of a whole one", () => {
   const refused = { at: 60, reason: "rate_limited" };
-  expect(describeRejection({ outcome: "refused", refused })).toBe(
+  expect(describeRejection({ outcome: "refused", refused }, "utc")).toBe(
     "The trace's spans were rejected on 01 Jan 1970, 00:01:00 UTC: rate limited.",
   );
-  expect(describeRejection({ outcome: "kept", refused })).toMatch(/^Some of/);
+  expect(describeRejection({ outcome: "kept", refused }, "utc")).toMatch(/^Some of/);
   expect(describeMissingSpans({ lateSpans: 0, missingParents: 0, hasRoot: true })).toBe("");
   expect(describeMissingSpans({ lateSpans: 1, missingParents: 2, hasRoot: false })).toBe(
     "1 span arrived after the decision. The root span has not arrived. The parents of 2 spans never arrived.",

@@ -1,7 +1,7 @@
 import type { PolicyEffect, SamplingDecision } from "../../api/sampling";
 import { formatPercent, pluralize } from "../../format/quantity";
 import { underscoresToSpaces } from "../../format/text";
-import { formatDateTime, secondsToNanos } from "../../format/time";
+import { formatMomentInZone, type TimeZone } from "../../format/timeZone";
 
 /** Returns a policy's name, or a label with its ID if the policy was deleted. */
 export const policyLabel = ({ id, name }: NonNullable<SamplingDecision["policy"]>) => name ?? `policy ${id}`;
@@ -60,14 +60,14 @@ export function describePolicyEffect({ effect, share = 1, isShadow }: Omit<Polic
 }
 
 /** Describes when and why spans of a trace were rejected. Returns undefined if none were. */
-export function describeRejection({
-  outcome,
-  refused,
-}: Pick<SamplingDecision, "outcome" | "refused">): string | undefined {
+export function describeRejection(
+  { outcome, refused }: Pick<SamplingDecision, "outcome" | "refused">,
+  zone: TimeZone,
+): string | undefined {
   const which = outcome === "refused" ? "The trace's spans" : "Some of the trace's spans";
   return (
     refused &&
-    `${which} were rejected on ${formatDateTime(secondsToNanos(refused.at))}: ${underscoresToSpaces(refused.reason)}.`
+    `${which} were rejected on ${formatMomentInZone(refused.at, zone)}: ${underscoresToSpaces(refused.reason)}.`
   );
 }
 

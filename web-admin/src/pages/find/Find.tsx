@@ -1,5 +1,5 @@
 import { Link, Navigate, useNavigate } from "@tanstack/react-router";
-import { type FormEvent, useCallback, useMemo, useRef } from "react";
+import { type FormEvent, type ReactNode, useCallback, useMemo, useRef } from "react";
 import { type FindResponse, type MatchingTrace, useFindValue } from "../../api/find";
 import { QueryApiError } from "../../api/queryApi";
 import { pluralize } from "../../format/quantity";
@@ -13,6 +13,7 @@ import { QueryError } from "../../ui/QueryError";
 import { VirtualTable } from "../../ui/Table";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { TraceNotFound } from "../explain/TraceNotFound";
+import { NoResults } from "../traces/NoResults";
 import { TimeRangePicker } from "../traces/RangePicker";
 import { ALL_ENVIRONMENTS, rangeFromSearch, type TimeRange, type TracesSearch } from "../traces/range";
 import { TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
@@ -42,10 +43,19 @@ export function FindPage() {
   if (error instanceof QueryApiError && error.needsTenant) return <TenantPicker onChoose={setTenant} />;
   if (data?.traceId && data.traces.length === 0)
     return <Navigate to="/traces/$trace" params={{ trace: data.traceId }} search={search} replace />;
-  if (data?.traces.length === 0 && !range && looksLikeTraceId(value))
+  const nothingFound = (title: string, isMinor: boolean) => (
+    <NoResults title={title} searched={{ range, traces: "both" }} isMinor={isMinor}>
+      {range && (
+        <Link to="/find" search={{ value, tenant }}>
+          Search all stored traces
+        </Link>
+      )}
+    </NoResults>
+  );
+  if (data?.traces.length === 0 && looksLikeTraceId(value))
     return (
       <>
-        <p className={css.note}>This value was not found in any attribute, or as a trace ID.</p>
+        <p className={css.note}>{nothingFound("No attribute has this value.", true)}</p>
         <TraceNotFound id={value} tenant={tenant} remarks={data.remarks} onRetry={refetch} onSwitchTenant={setTenant} />
       </>
     );
@@ -84,7 +94,14 @@ export function FindPage() {
           {capitalize(remark)}
         </p>
       ))}
-      {data && <FindResults found={data} value={value} search={search} />}
+      {data && (
+        <FindResults
+          found={data}
+          value={value}
+          search={search}
+          empty={nothingFound("No matches for this value.", false)}
+        />
+      )}
       {!data && !error && (
         <EmptyState>
           {value ? "Searching…" : "Paste a trace ID, an order ID, an e-mail address or any other value."}
@@ -94,11 +111,15 @@ export function FindPage() {
   );
 }
 
-function FindResults({ found, value, search }: { found: FindResponse; value: string; search: TracesSearch }) {
-  const { traceId, traces, dropped, query } = found;
+type ResultsProps = { found: FindResponse; value: string; search: TracesSearch; empty: ReactNode };
+
+function FindResults({ found, value, search, empty }: ResultsProps) {
+  const { traceId, traces, query } = found;
+  const dropped = traces.filter((trace) => trace.dropped).length;
+  const isMixed = dropped > 0 && dropped < traces.length;
   const scroller = useRef<HTMLDivElement>(null);
   const zone = useTimeZone();
-  const columns = useMemo(() => findResultColumns(zone), [zone]);
+  const columns = useMemo(() => findResultColumns(zone, dropped > 0), [zone, dropped]);
   const to = useCallback(
     ({ traceId, spans }: MatchingTrace) => ({
       to: "/traces/$trace" as const,
@@ -114,6 +135,11 @@ function FindResults({ found, value, search }: { found: FindResponse; value: str
     const starts = traces.map((trace) => Math.floor(Number(trace.startTimeUnixNano) / 1e9));
     return { from: Math.max(1, Math.min(...starts) - 900), to: Math.max(...starts) + 900 };
   }, [search, traces]);
+  const searchLink = (q: string, label: string) => (
+    <Link to="/traces" search={{ ...search, ...range, environment: ALL_ENVIRONMENTS, q }}>
+      {label}
+    </Link>
+  );
   return (
     <>
       {traceId && (
@@ -127,10 +153,9 @@ function FindResults({ found, value, search }: { found: FindResponse; value: str
       {traces.length > 0 && (
         <p className={css.note}>
           Found in the attributes of {pluralize(traces.length, "trace")}
-          {dropped && " that sampling dropped"}.{" "}
-          <Link to="/traces" search={{ ...search, ...range, environment: ALL_ENVIRONMENTS, q: query }}>
-            Open as a query
-          </Link>
+          {isMixed ? `, of which sampling dropped ${dropped}` : found.dropped && " that sampling dropped"}.{" "}
+          {searchLink(query, isMixed ? "Open the kept ones as a query" : "Open as a query")}{" "}
+          {isMixed && searchLink(`${query} with (dropped=true)`, "Open the dropped ones as a query")}
         </p>
       )}
       <div ref={scroller} className={page.body}>
@@ -143,13 +168,8 @@ function FindResults({ found, value, search }: { found: FindResponse; value: str
           to={to}
           empty={
             <>
-              <b>No trace has this value.</b> The whole value must match, in the same case.{" "}
-              <Link
-                to="/traces"
-                search={{ ...search, ...range, environment: ALL_ENVIRONMENTS, q: containsFilter(value) }}
-              >
-                Search for names and attributes that contain it
-              </Link>
+              {empty} <br /> The whole value must match, in the same case.{" "}
+              {searchLink(containsFilter(value), "Search for names and attributes that contain it")}
             </>
           }
         />

@@ -6,13 +6,20 @@ import { OperationName } from "../../trace/Name";
 import page from "../../ui/Page.module.css";
 import type { Column } from "../../ui/Table";
 
-export const findResultColumns = (zone: TimeZone): Column<MatchingTrace>[] => [
+const sampling: Column<MatchingTrace> = {
+  name: "Sampling",
+  width: "64px",
+  cell: ({ dropped }) => (dropped ? "Dropped" : "Kept"),
+};
+
+export const findResultColumns = (zone: TimeZone, hasDropped: boolean): Column<MatchingTrace>[] => [
   {
     name: "Trace",
     width: "minmax(160px, 3fr)",
     small: "minmax(0, 1fr)",
     cell: (trace) => <OperationName service={trace.rootServiceName} name={trace.rootTraceName} />,
   },
+  ...(hasDropped ? [sampling] : []),
   {
     name: "Matched attribute",
     width: "minmax(120px, 2fr)",

@@ -4,8 +4,10 @@ import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { useTimeZone } from "../../ui/useTimeZone";
 import type { ServiceNode } from "../services/report";
+import { NoResults } from "../traces/NoResults";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
 import { ReportMessage } from "../traces/ScopedPage";
+import { searchedByReport } from "../traces/searchedData";
 import { useReport } from "../traces/useReport";
 import { describeHarm } from "./harm";
 import css from "./Incidents.module.css";
@@ -19,7 +21,12 @@ type ListProps = { incidents: readonly Incident[]; search: TracesSearch; empty?:
 
 /** Shows each incident as one sentence that links to its page. */
 export function IncidentList({ incidents, search, empty = "No incidents in this time range." }: ListProps) {
-  if (incidents.length === 0) return <p className={page.faint}>{empty}</p>;
+  if (incidents.length === 0)
+    return (
+      <p className={page.faint}>
+        <NoResults isMinor title={empty} searched={searchedByReport(search)} />
+      </p>
+    );
   return (
     <ul className={css.incidents} aria-label="Incidents">
       {incidents.map((incident) => (

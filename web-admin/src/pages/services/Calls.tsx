@@ -2,7 +2,9 @@ import { Link } from "@tanstack/react-router";
 import { LabelChip } from "../../ui/controls";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
+import { NoResults } from "../traces/NoResults";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
+import { searchedByReport } from "../traces/searchedData";
 import { ErrorRate, formatLatency, LatencyPercentile, RequestRate } from "./metrics";
 import { NodeLink } from "./NodeLink";
 import { nodeId, type ServiceEdge, type ServiceNode } from "./report";
@@ -37,7 +39,8 @@ export function CallersAndCallees({
         label={title}
         rows={edges.filter((edge) => nodeId(edge[own]) === of)}
         id={(edge) => nodeId(edge[other])}
-        empty={empty}
+        isMinor
+        empty={<NoResults isMinor title={empty} searched={searchedByReport(search)} />}
         columns={[
           { name: "Name", width: "auto", cell: (edge) => <Peer edge={edge} node={edge[other]} search={search} /> },
           { name: "Rate", width: "20%", number: true, cell: (edge) => <RequestRate of={edge} /> },

@@ -1,6 +1,7 @@
 import { useMutation } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { Button } from "../../ui/controls";
+import { SelectionError } from "../differences/SelectionError";
 import { selectSlowestRequests } from "../differences/selections";
 import type { TracesSearch } from "../traces/range";
 
@@ -17,7 +18,7 @@ export function ExplainSlowButton({ search }: { search: TracesSearch }) {
       <Button aria-busy={slowest.isPending} onClick={explain}>
         Explain slow requests
       </Button>
-      {slowest.error && <span role="alert">{slowest.error.message}</span>}
+      {slowest.error && <SelectionError error={slowest.error} search={search} />}
     </>
   );
 }

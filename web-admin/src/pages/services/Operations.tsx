@@ -4,7 +4,9 @@ import { equalsCondition } from "../../trace/filters";
 import { EllipsizedName } from "../../trace/Name";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
+import { NoResults } from "../traces/NoResults";
 import type { TracesSearch } from "../traces/range";
+import { searchedByReport } from "../traces/searchedData";
 import { metricColumns } from "./metrics";
 import { type OperationStats, type ServiceReport, searchWithConditions } from "./report";
 import css from "./Services.module.css";
@@ -31,7 +33,8 @@ export function OperationsSection({ report, spans }: { report: ServiceReport; sp
           label="Operations"
           rows={operations}
           id={({ name, kind }) => `${kind} ${name}`}
-          empty="No operations."
+          isMinor
+          empty={<NoResults isMinor title="No operations." searched={searchedByReport(spans)} />}
           columns={[
             { name: "Operation", width: "auto", cell: traces },
             { name: "Kind", width: "96px", cell: ({ kind }) => kind },

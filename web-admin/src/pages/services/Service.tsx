@@ -8,7 +8,9 @@ import { EmptyState } from "../../ui/EmptyState";
 import { KeyValueList, SectionList } from "../../ui/Section";
 import { TopIncidents, useTopIncidents } from "../incidents/IncidentList";
 import { PERCENTILE_COLOURS } from "../traces/explore/series";
+import { NoResults } from "../traces/NoResults";
 import type { TracesSearch } from "../traces/range";
+import { searchedByReport } from "../traces/searchedData";
 import { CallersAndCallees } from "./Calls";
 import { ErrorGroupsSection } from "./ErrorGroups";
 import { ExplainSlowButton } from "./ExplainSlow";
@@ -63,8 +65,9 @@ export function ServicePage() {
     if (!service)
       return (
         <EmptyState>
-          <b>This service has no spans in this time range.</b> Widen the time range, or change the filter or the
-          environment.
+          <NoResults title="This service has no matching spans." searched={searchedByReport(search)}>
+            Widen the time range, or change the filter or the environment.
+          </NoResults>
         </EmptyState>
       );
     // A URL without a namespace matches the name in all namespaces. The service without one takes precedence.

@@ -5,6 +5,8 @@ import { serviceMap as route } from "../../routes";
 import { SearchField, SegmentedControl } from "../../ui/controls";
 import { EmptyState } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
+import { NoResults, NoSpansMatch } from "../traces/NoResults";
+import { searchedByReport } from "../traces/searchedData";
 import { CallersAndCallees } from "./Calls";
 import { ServiceDiagram } from "./Diagram";
 import { buildServiceGraph, type ServiceGraph, subgraph } from "./graph";
@@ -57,7 +59,7 @@ function MapExplorer({ report }: { report: ServiceReport }) {
   if (whole.nodes.length === 0)
     return (
       <EmptyState>
-        <b>No spans in this time range.</b> Widen the time range.
+        <NoSpansMatch searched={searchedByReport(search)} />
       </EmptyState>
     );
   return (
@@ -107,7 +109,7 @@ function MapExplorer({ report }: { report: ServiceReport }) {
         <ServiceDiagram graph={shown} selected={selected?.id} onSelect={(focus) => set({ focus })} />
       ) : (
         <EmptyState>
-          <b>No service matches.</b>
+          <NoResults title="No service matches." searched={searchedByReport(search)} />
         </EmptyState>
       )}
       {selected && (

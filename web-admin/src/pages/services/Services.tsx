@@ -9,7 +9,9 @@ import { type Column, VirtualTable } from "../../ui/Table";
 import { TopAlerts } from "../alerts/AlertList";
 import { AttentionNotice } from "../attention/AttentionNotice";
 import { TopIncidents, useTopIncidents } from "../incidents/IncidentList";
+import { NoResults, NoSpansMatch } from "../traces/NoResults";
 import { readTracesSearch } from "../traces/range";
+import { searchedByReport } from "../traces/searchedData";
 import { FailureSummary } from "./FailureSummary";
 import { ModelsSection } from "./Models";
 import { HealthStatus, metricColumns } from "./metrics";
@@ -94,11 +96,9 @@ function ServiceList({ report }: { report: ServiceReport }) {
           onOrder={(order) => navigate({ search: { ...search, order }, replace: true })}
           empty={
             services.length > 0 ? (
-              <b>No service has this name.</b>
+              <NoResults title="No service has this name." searched={searchedByReport(search)} />
             ) : (
-              <>
-                <b>No spans in this time range.</b> Widen the time range.
-              </>
+              <NoSpansMatch searched={searchedByReport(search)} />
             )
           }
         />

@@ -3,6 +3,8 @@ import { formatDuration } from "../../format/time";
 import { KeyValueList, Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
+import { NoResults } from "../traces/NoResults";
+import { searchedByQuery } from "../traces/searchedData";
 import { CauseDetails } from "./CauseDetails";
 import {
   causeName,
@@ -53,7 +55,9 @@ export function ComparisonResult({ comparison, search }: { comparison: LatencyCo
       <div className={css.verdict}>
         <div role="status">
           <h2>{heading}</h2>
-          <p>{detail}</p>
+          <p>
+            {causes.length === 0 ? <NoResults isMinor title={detail} searched={searchedByQuery(search)} /> : detail}
+          </p>
         </div>
         {verdict !== "insufficientData" && (
           <KeyValueList

@@ -8,12 +8,12 @@ import { TraceQlEditor } from "../../traceql/Editor";
 import { spanFilterText } from "../../traceql/query";
 import { EmptyState, Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
-import { QueryError } from "../../ui/QueryError";
 import { inEnvironment } from "../traces/environment";
 import { createCompletionSource } from "../traces/explore/fields";
 import { rangeParams } from "../traces/range";
 import { ScopeBar } from "../traces/ScopeBar";
 import { NO_TENANT, TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
+import { TypedQueryError } from "../traces/TypedQueryError";
 import { useEnvironments } from "../traces/useEnvironments";
 import { BaselinePicker } from "./Baseline";
 import type { LatencyComparison } from "./comparison";
@@ -71,7 +71,7 @@ export function SlowdownPage() {
       <BaselinePicker search={search} period={periods.baseline} completion={completion} onChange={update} />
       <section className={`${page.body} ${css.body}`} aria-label="Comparison" tabIndex={0}>
         {failureReason ? (
-          <QueryError error={failureReason} />
+          <TypedQueryError error={failureReason} typed={[search.q, search.baselineQ]} tenant={tenant} />
         ) : (
           <LatencyTimeline q={q} periods={periods} tenant={tenant} onSelect={select} />
         )}

@@ -1,12 +1,16 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link, useNavigate } from "@tanstack/react-router";
+import type { ComponentProps } from "react";
 import { QueryApiError, queryApi } from "../../api/queryApi";
+import { useTrace } from "../../api/trace";
 import { pluralize } from "../../format/quantity";
+import { capitalize } from "../../format/text";
 import { formatDuration, formatMillis } from "../../format/time";
 import { compareTraces as route } from "../../routes";
 import { fullTraceId } from "../../trace/traceId";
 import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
+import { TraceNotFound } from "../explain/TraceNotFound";
 import css from "./Compare.module.css";
 import { TenantPicker, TenantSwitcher } from "./TenantPicker";
 import {
@@ -24,7 +28,11 @@ export function CompareTracesPage() {
   const { tenant } = search;
   const navigate = useNavigate({ from: "/traces/$trace/against/$other" });
   const setTenant = (tenant?: string) => navigate({ search: (was) => ({ ...was, tenant }) });
-  const { data, failureReason: error } = useQuery({
+  const {
+    data,
+    failureReason: error,
+    refetch,
+  } = useQuery({
     queryKey: ["diff", trace, other, tenant],
     queryFn: () => {
       const body = { base: { traceId: other }, compare: { traceId: trace }, format: "trace-summary-v0-composed" };
@@ -33,15 +41,19 @@ export function CompareTracesPage() {
     staleTime: Number.POSITIVE_INFINITY,
   });
   if (error instanceof QueryApiError && error.needsTenant) return <TenantPicker onChoose={setTenant} />;
+  if (error instanceof QueryApiError && error.status === 404)
+    return <MissingTrace trace={trace} other={other} tenant={tenant} onRetry={refetch} onSwitchTenant={setTenant} />;
   if (error)
     return (
       <div className={css.alone}>
+        <h1>Cannot compare these traces</h1>
         <p role="alert">{error.message}</p>
         <TenantSwitcher label="Searched in tenant" tenant={tenant} onSwitchTenant={setTenant} />
       </div>
     );
   if (!data) return <Loading />;
   const { summary, patch, patchOmitted } = data;
+  const remarks = new Set([...data.remarks, ...(summary.warnings ?? []).map(({ message }) => message)]);
   const side = (name: string, side: ComparedTrace) => (
     <Link to="/traces/$trace" params={{ trace: side.traceId }} search={search} className={css.side}>
       <small>
@@ -66,10 +78,15 @@ export function CompareTracesPage() {
         {side("Compared with", summary.base)}
         {side("This trace", summary.compare)}
       </div>
+      {[...remarks].map((remark) => (
+        <p key={remark} role="status" className={page.remark}>
+          {capitalize(remark)}
+        </p>
+      ))}
       <section className={page.body} aria-label="Differences" tabIndex={0}>
         {patchOmitted && <p className={css.alone}>The traces differ too much to list the differences by span.</p>}
         {patch && listSpanDiffs(patch).length === 0 && (
-          <p className={css.alone}>The spans of the two traces do not differ.</p>
+          <p className={css.alone}>No span differs notably in its duration, status or attributes.</p>
         )}
         {patch && listSpanDiffs(patch).length > 0 && (
           <table className={css.changes}>
@@ -91,6 +108,15 @@ export function CompareTracesPage() {
       </section>
     </div>
   );
+}
+
+type MissingProps = Omit<ComponentProps<typeof TraceNotFound>, "id"> & { trace: string; other: string };
+
+/** Explains a trace that the comparison did not find. The server does not say which of the two it is. */
+function MissingTrace({ trace, other, ...props }: MissingProps) {
+  const { data, isPending } = useTrace(fullTraceId(trace), props.tenant);
+  if (isPending) return <Loading />;
+  return <TraceNotFound id={fullTraceId(data?.trace.length === 0 ? trace : other)} {...props} />;
 }
 
 const formatSpanDuration = (nanos: number | null | undefined) =>

@@ -2,13 +2,16 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type FormEvent, useState } from "react";
 import { queryApi, type SearchResponse } from "../../api/queryApi";
-import { formatDateTime, formatMillis } from "../../format/time";
+import { formatMillis } from "../../format/time";
+import { formatMomentInZone } from "../../format/timeZone";
 import type { Trace } from "../../trace/columns";
 import { fullTraceId } from "../../trace/traceId";
 import { Button } from "../../ui/controls";
 import { Dialog, TextField } from "../../ui/Dialog";
+import { useTimeZone } from "../../ui/useTimeZone";
 import css from "./ComparePicker.module.css";
-import type { TracesSearch } from "./range";
+import { NoResults } from "./NoResults";
+import { rangeBounds, type TracesSearch } from "./range";
 
 const SEARCH_MARGIN_SECONDS = 3600;
 
@@ -27,15 +30,13 @@ export function CompareTracePicker({
   const service = trace.bareServices[trace.service[0]!]!;
   const name = trace.names[trace.name[0]!]!;
   const began = Number(trace.startUnixNanos / 1_000_000_000n);
+  const range = { from: Math.max(1, began - SEARCH_MARGIN_SECONDS), to: began + SEARCH_MARGIN_SECONDS };
+  const zone = useTimeZone();
   const { data, error } = useQuery({
     queryKey: ["like", trace.id, tenant],
     queryFn: () => {
       const q = `{ trace:rootService = ${JSON.stringify(service)} && trace:rootName = ${JSON.stringify(name)} }`;
-      return queryApi<SearchResponse>(
-        "search",
-        { q, start: began - SEARCH_MARGIN_SECONDS, end: began + SEARCH_MARGIN_SECONDS, limit: 50 },
-        tenant,
-      );
+      return queryApi<SearchResponse>("search", { q, ...rangeBounds(range), limit: 50 }, tenant);
     },
     retry: false,
   });
@@ -54,13 +55,18 @@ export function CompareTracePicker({
     <Dialog label="Compare" onClose={onClose} onSubmit={(event?: FormEvent) => event?.preventDefault()}>
       <h2>Compare with</h2>
       {error && <p role="alert">Could not search for similar traces: {error.message}</p>}
+      {data && shown.length === 0 && (
+        <p>
+          <NoResults isMinor title="No other trace has this root span." searched={{ range, traces: "kept" }} />
+        </p>
+      )}
       {shown.length > 0 && (
         <ul className={css.others}>
           {shown.map((hit) => (
             <li key={hit.traceID}>
               <Link {...to(hit.traceID)}>
                 <b>{formatMillis(hit.durationMs)}</b> {service} {name}
-                <small>{formatDateTime(BigInt(hit.startTimeUnixNano ?? 0))}</small>
+                <small>{formatMomentInZone(Number(hit.startTimeUnixNano ?? 0) / 1e9, zone)}</small>
               </Link>
             </li>
           ))}

@@ -6,6 +6,7 @@ import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { queryApi, type SearchResponse } from "../../api/queryApi";
 import { Loading } from "../../ui/EmptyState";
 import { ExporterSnippets, MisdirectedSpansNotice, useRequiresToken } from "./ExporterSnippets";
+import { NoResults } from "./NoResults";
 import css from "./Onboarding.module.css";
 
 const WEEK = 7 * 86_400;
@@ -54,7 +55,13 @@ export function SendSpansGuide({ tenant, tenantSwitcher }: { tenant: string | un
     <div className={css.first}>
       <h1>No spans yet</h1>
       {tenantSwitcher}
-      <p role="status">This page updates when the first span arrives.</p>
+      <p role="status">
+        <NoResults
+          isMinor
+          title="This page updates when the first span arrives."
+          searched={{ range: { since: String(WEEK) }, traces: "both" }}
+        />
+      </p>
       {requiresToken && <TokenNote tenant={tenant} />}
       <MisdirectedSpansNotice />
       <ExporterSnippets tenant={tenant} token={requiresToken ? TOKEN_PLACEHOLDER : undefined} withDemo />

@@ -1,24 +1,14 @@
 import { useRef, useState } from "react";
-import { formatExactDuration } from "../../format/duration";
-import { secondsToNanos } from "../../format/time";
 import { formatRangeInZone, fromDateTimeInput, type TimeZone, toDateTimeInput } from "../../format/timeZone";
 import { Button, IconButton, SegmentedControl } from "../../ui/controls";
 import { Dialog, TextField } from "../../ui/Dialog";
 import { setTimeZone, useTimeZone } from "../../ui/useTimeZone";
 import css from "./RangePicker.module.css";
 import { RetentionNote } from "./RetentionNote";
-import { MAX_UNIX_SECONDS, RANGE_PRESETS, rangeBounds, type TimeRange } from "./range";
+import { formatSince, MAX_UNIX_SECONDS, MORE_PRESETS, RANGE_PRESETS, rangeBounds, type TimeRange } from "./range";
 
 type Props = { range: TimeRange; onChange: (range: TimeRange) => void; tenant: string | undefined };
 
-const MORE_PRESETS = [
-  ["300", "5 min"],
-  ["1800", "30 min"],
-  ["10800", "3 hours"],
-  ["43200", "12 hours"],
-  ["259200", "3 days"],
-  ["604800", "7 days"],
-] as const;
 const ZONES = [
   ["utc", "UTC"],
   ["local", "Local time"],
@@ -59,7 +49,7 @@ export function TimeRangePicker({ range, onChange, tenant }: Props) {
 function rangeButtonLabel(range: TimeRange, zone: TimeZone): string {
   if ("from" in range) return formatRangeInZone(range.from, range.to, zone);
   if (RANGE_PRESETS.some(([since]) => since === range.since)) return "Custom range";
-  return `Last ${MORE_PRESETS.find(([since]) => since === range.since)?.[1] ?? formatExactDuration(secondsToNanos(Number(range.since)))}`;
+  return `Last ${formatSince(range.since)}`;
 }
 
 function CustomRangeDialog({ range, onChange, tenant, onClose }: Props & { onClose: () => void }) {

@@ -4,12 +4,12 @@ import { QueryApiError } from "../../api/queryApi";
 import { capitalize } from "../../format/text";
 import { Loading } from "../../ui/EmptyState";
 import page from "../../ui/Page.module.css";
-import { QueryError } from "../../ui/QueryError";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { FilterField } from "./FilterField";
 import type { TracesSearch } from "./range";
 import { ScopeBar } from "./ScopeBar";
 import { NO_TENANT, TenantPicker, TenantSwitcher } from "./TenantPicker";
+import { TypedQueryError } from "./TypedQueryError";
 import type { ReportStatus } from "./useReport";
 
 type Props<T> = {
@@ -51,7 +51,7 @@ export function ScopedPage<T extends ReportStatus>(props: Props<T>) {
       <ScopeBar search={search} environments={environments}>
         <FilterField q={search.q} />
       </ScopeBar>
-      <QueryError error={error} />
+      <TypedQueryError error={error} typed={[search.q]} tenant={search.tenant} />
       <ReportMessage of={report} className={page.remark} />
       {report ? children(report) : !error && <Loading />}
     </div>

@@ -35,7 +35,7 @@ export function TraceConversation({ trace, search }: { trace: Trace; search: Tra
 
 function ConversationTurnView({ turn, trace, search }: { turn: ConversationTurn; trace: Trace; search: TracesSearch }) {
   const { spanId, target, inputTokens, outputTokens, input, output, repeated } = turn;
-  const row = findSpanRow(trace, spanId);
+  const row = findSpanRow(trace, spanId) ?? 0;
   const facts = [
     target,
     inputTokens !== undefined && `${formatCount(inputTokens)} input tokens`,

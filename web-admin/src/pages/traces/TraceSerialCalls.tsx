@@ -21,7 +21,7 @@ export function SerialCallsHint({ trace, calls, onChoose }: Props) {
           {formatCount(call.count)} times in sequence, for {formatDuration(call.totalNanos)} (
           {formatPercent(call.totalNanos / trace.duration)} of the trace). If they are independent, batch them or run
           them concurrently.{" "}
-          <button type="button" onClick={() => onChoose(findSpanRow(trace, call.spanIds[0]))}>
+          <button type="button" onClick={() => onChoose(findSpanRow(trace, call.spanIds[0]) ?? 0)}>
             Go to the first call
           </button>
         </p>

@@ -3,8 +3,8 @@ import { type ReactNode, useMemo } from "react";
 import { useSamplingDecision } from "../../api/sampling";
 import { linkSearchRange, useIncomingLinks } from "../../api/trace";
 import { formatCount, pluralize } from "../../format/quantity";
-import { formatDate, formatDateTime, formatDuration, secondsToNanos } from "../../format/time";
-import { formatTimeInZone, utcOffsetSeconds, zoneName } from "../../format/timeZone";
+import { formatDuration } from "../../format/time";
+import { formatMomentInZone } from "../../format/timeZone";
 import type { TraceAnalysis } from "../../trace/analysis";
 import type { Trace } from "../../trace/columns";
 import { linksToFilter } from "../../trace/filters";
@@ -19,13 +19,14 @@ type SummaryItem = readonly [name: string, value: ReactNode];
 /** Returns the sampling decision, if a policy made one. */
 function useSamplingSummary(id: string, tenant: string | undefined): SummaryItem[] {
   const { outcome, policy, share, keptUntil, restored } = useSamplingDecision(id, tenant).data ?? {};
+  const zone = useTimeZone();
   const why = (text: string) => (
     <Link to="/explain/$trace" params={{ trace: id }} search={{ tenant }} className={css.why}>
       {text}
     </Link>
   );
   if (outcome === "dropped")
-    return [["Dropped", why(keptUntil ? `available until ${formatDateTime(secondsToNanos(keptUntil))}` : "see why")]];
+    return [["Dropped", why(keptUntil ? `available until ${formatMomentInZone(keptUntil, zone)}` : "see why")]];
   if (restored) return [["Dropped", why("then restored")]];
   if (outcome !== "kept" || !policy) return [];
   const part = share !== undefined && share > 0 && share < 1;
@@ -68,9 +69,8 @@ export function TraceSummaryLine({ trace, tokens, search: { tenant } }: Props) {
   const failed = useMemo(() => trace.failed.reduce((sum, one) => sum + one, 0), [trace]);
   const zone = useTimeZone();
   const began = Number(trace.startUnixNanos / 1_000_000_000n);
-  const start = `${formatDate(secondsToNanos(began + utcOffsetSeconds(began, zone)))}, ${formatTimeInZone(began, zone)} ${zoneName(zone)}`;
   const facts: SummaryItem[] = [
-    ["Start", start],
+    ["Start", formatMomentInZone(began, zone)],
     ["Duration", formatDuration(trace.duration)],
     ["Spans", formatCount(trace.length)],
     ["Services", trace.services.length],

@@ -1,3 +1,5 @@
+import { formatExactDuration } from "../../format/duration";
+import { secondsToNanos } from "../../format/time";
 import { integerParam, searchParser, textParam } from "../searchParams";
 
 /** A time range: the last `since` seconds, or a fixed range in Unix seconds. */
@@ -12,6 +14,14 @@ export const RANGE_PRESETS = [
   ["3600", "1 hour"],
   ["21600", "6 hours"],
   ["86400", "1 day"],
+] as const;
+export const MORE_PRESETS = [
+  ["300", "5 min"],
+  ["1800", "30 min"],
+  ["10800", "3 hours"],
+  ["43200", "12 hours"],
+  ["259200", "3 days"],
+  ["604800", "7 days"],
 ] as const;
 const STEPS = 90;
 const ROLLUP_CELL_SECONDS = [3600, 600, 60];
@@ -39,6 +49,11 @@ export function readTracesSearch(search: Record<string, unknown>): TracesSearch 
 
 export const rangeFromSearch = ({ since = "3600", from, to }: TracesSearch): TimeRange =>
   from !== undefined && to !== undefined ? { from, to } : { since };
+
+/** Formats the length of a relative range: `15 min`, `3 days`. */
+export const formatSince = (seconds: string): string =>
+  [...RANGE_PRESETS, ...MORE_PRESETS].find(([since]) => since === seconds)?.[1] ??
+  formatExactDuration(secondsToNanos(Number(seconds)));
 
 /** Returns the search parameters for a range. Spread them over the current ones to replace the range. */
 export const rangeParams = (range: TimeRange) => ({ since: undefined, from: undefined, to: undefined, ...range });

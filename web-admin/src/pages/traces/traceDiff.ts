@@ -10,6 +10,7 @@ export type ComparedTrace = {
   durationMs: number;
 };
 type DiffSummary = {
+  warnings?: { message: string }[];
   base: ComparedTrace;
   compare: ComparedTrace;
   stats: { traceLatencyDeltaMs: number; spanCountDelta: number; errorSpanDelta: number };
@@ -94,4 +95,5 @@ const spanIdentity = (span: SpanReference, sign: string) => ({
 });
 const describeFieldChange = ({ target, before, after }: FieldChange) =>
   `${target.type === "field" ? target.name : target.key}: ${formatValue(before)} → ${formatValue(after)}`;
-const formatValue = (value: unknown) => (value === null || value === undefined ? "not set" : String(value));
+const formatValue = (value: unknown) =>
+  value === null || value === undefined ? "not set" : typeof value === "object" ? JSON.stringify(value) : String(value);

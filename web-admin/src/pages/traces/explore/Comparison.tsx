@@ -8,9 +8,11 @@ import { toTraceQlLiteral, valueText } from "../../../traceql/values";
 import { LegendLabel } from "../../../ui/Chart";
 import { EmptyState } from "../../../ui/EmptyState";
 import page from "../../../ui/Page.module.css";
-import { QueryError } from "../../../ui/QueryError";
 import { inEnvironment } from "../environment";
+import { NoSpansMatch } from "../NoResults";
 import { rangeBounds } from "../range";
+import { searchedByQuery } from "../searchedData";
+import { TypedQueryError } from "../TypedQueryError";
 import css from "./Comparison.module.css";
 import { compareFields, GROUPS } from "./compare";
 import { FilterCell } from "./FilterCell";
@@ -42,11 +44,11 @@ export function AttributeComparison({ scope, selection }: { scope: SearchScope; 
   });
   return (
     <>
-      <QueryError error={failureReason} />
+      <TypedQueryError error={failureReason} typed={[scope.q]} tenant={tenant} />
       <ResultNotes notes={[data?.message]} />
       {data?.fields.length === 0 && (
         <EmptyState>
-          <b>No spans match.</b> Widen the time range or remove a filter.
+          <NoSpansMatch searched={searchedByQuery(search)} />
         </EmptyState>
       )}
       {data && data.fields.length > 0 && (

@@ -8,6 +8,7 @@ import { isNil, toTraceQlLiteral, valueText } from "../../../traceql/values";
 import { IconButton } from "../../../ui/controls";
 import { inEnvironment } from "../environment";
 import { rangeBounds } from "../range";
+import { isInvalidQuery } from "../TypedQueryError";
 import css from "./Facets.module.css";
 import { fetchFieldValues } from "./fields";
 import { ResultNotes } from "./Notes";
@@ -67,6 +68,8 @@ export function FacetValues({ scope, field }: { scope: SearchScope; field: strin
       }),
     placeholderData: (previous) => previous,
   });
+  // The results say what is wrong with the query.
+  if (isInvalidQuery(error)) return null;
   if (error) return <ResultNotes notes={[error.message.split("\n")[0]]} />;
   if (!data) return <p className={css.note}>Loading…</p>;
 

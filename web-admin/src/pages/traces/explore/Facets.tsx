@@ -2,6 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { SearchField } from "../../../ui/controls";
 import { Icon } from "../../../ui/icons";
+import { NoResults } from "../NoResults";
 import css from "./Facets.module.css";
 import { FacetValues } from "./FacetValues";
 import { attributesQuery, COMMON_FIELDS, fieldLabel, SERVICE_FIELD } from "./fields";
@@ -48,9 +49,13 @@ export function FacetPanel({ scope }: { scope: SearchScope }) {
           </div>
         );
       })}
+      {fields.length === 0 && (
+        <p className={css.note}>
+          <NoResults isMinor title="No attribute has this name." searched={{ range: scope.range, traces: "kept" }} />
+        </p>
+      )}
       <ResultNotes
         notes={[
-          fields.length === 0 && "No attribute has this name.",
           fields.length > MAX_FACETS &&
             `Showing ${MAX_FACETS} of ${fields.length} attributes. Type to find the others.`,
           error ? `Cannot list the attributes: ${error.message}` : undefined,

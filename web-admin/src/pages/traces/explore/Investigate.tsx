@@ -3,6 +3,7 @@ import { Link, useNavigate } from "@tanstack/react-router";
 import { printQuery, spanFilterOnly } from "../../../traceql/query";
 import { Button } from "../../../ui/controls";
 import controls from "../../../ui/controls.module.css";
+import { SelectionError } from "../../differences/SelectionError";
 import { selectErrors, selectSlowestRequests } from "../../differences/selections";
 import css from "../Search.module.css";
 import type { SearchScope } from "./scope";
@@ -18,7 +19,7 @@ export function InvestigationLinks({ scope }: { scope: SearchScope }) {
     });
   return (
     <div className={css.investigate}>
-      {slowest.error && slowest.variables === search && <span role="alert">{slowest.error.message}</span>}
+      {slowest.error && slowest.variables === search && <SelectionError error={slowest.error} search={search} />}
       <Link
         className={controls.button}
         title="Compare the failed spans with the others"

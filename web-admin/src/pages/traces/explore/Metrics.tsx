@@ -3,8 +3,10 @@ import type { TimeSeries } from "../../../api/queryApi";
 import { callArguments } from "../../../traceql/query";
 import { EmptyState } from "../../../ui/EmptyState";
 import page from "../../../ui/Page.module.css";
-import { QueryError } from "../../../ui/QueryError";
+import { NoSpansMatch } from "../NoResults";
 import css from "../Search.module.css";
+import { searchedByQuery } from "../searchedData";
+import { TypedQueryError } from "../TypedQueryError";
 import { AttributeComparison } from "./Comparison";
 import { NarrowRangePrompt } from "./NarrowRange";
 import { ResultNotes } from "./Notes";
@@ -29,13 +31,13 @@ function RangeQueryResults({ scope, metric }: { scope: SearchScope; metric: stri
   const field = callArguments("histogram_over_time", metric)?.[0];
   return (
     <>
-      <QueryError error={failureReason} />
+      <TypedQueryError error={failureReason} typed={[scope.q]} tenant={scope.tenant} />
       <NarrowRangePrompt scope={scope} error={failureReason} />
       <ResultNotes notes={[data?.message]} />
       {data &&
         (data.series.length === 0 ? (
           <EmptyState>
-            <b>No spans match.</b> Widen the time range or remove a filter.
+            <NoSpansMatch searched={searchedByQuery(scope.search)} />
           </EmptyState>
         ) : field ? (
           <Histograms scope={scope} result={data} field={field} />

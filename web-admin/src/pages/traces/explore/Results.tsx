@@ -1,12 +1,15 @@
 import { Link } from "@tanstack/react-router";
 import { useCallback, useMemo, useRef } from "react";
 import { pluralize } from "../../../format/quantity";
+import { printQuery, withHint } from "../../../traceql/query";
 import { Button } from "../../../ui/controls";
 import { Loading } from "../../../ui/EmptyState";
 import page from "../../../ui/Page.module.css";
 import { VirtualTable } from "../../../ui/Table";
 import { useTimeZone } from "../../../ui/useTimeZone";
+import { NoResults } from "../NoResults";
 import css from "../Search.module.css";
+import { searchedByQuery } from "../searchedData";
 import { searchResultColumns } from "./columns";
 import { ResultNotes } from "./Notes";
 import { type ResultRow, spanSetKeys, toResultRows } from "./rows";
@@ -17,26 +20,28 @@ type Props = { scope: SearchScope; found: ReturnType<typeof useSearchHits>; hasD
 
 /** The table of a search: one row per trace, per spanset or per span, depending on the query. */
 export function SearchResults({ scope, found, hasDropped }: Props) {
-  const { q, query, search, onQuery } = scope;
+  const { query, search, onQuery } = scope;
+  const searched = searchedByQuery(search);
   const zone = useTimeZone();
   const scroller = useRef<HTMLDivElement>(null);
   const pages = found.data?.pages;
-  const { hits, fields, keys, rows } = useMemo(() => {
+  const { hits, fields, ambiguous, keys, rows } = useMemo(() => {
     // A trace that grows between two requests can appear on both pages.
     const hits = [...new Map(pages?.flatMap(({ hits }) => hits).map((hit) => [hit.traceID, hit])).values()];
-    const fields = pages?.[0]?.fields ?? [];
+    const { fields = [], ambiguous = [] } = pages?.[0] ?? {};
     const keys = spanSetKeys(hits);
     return {
       hits,
       fields,
+      ambiguous,
       keys,
       rows: toResultRows(hits, fields.length > 0 ? "span" : keys.length > 0 ? "spanset" : "trace"),
     };
   }, [pages]);
   const failuresOf = useErrorOrigins(fields.length + keys.length === 0 ? (pages ?? []) : [], scope);
   const columns = useMemo(
-    () => searchResultColumns({ scope, hits, fields, keys, failuresOf, zone }),
-    [scope, hits, fields, keys, failuresOf, zone],
+    () => searchResultColumns({ scope, hits, fields, ambiguous, keys, failuresOf, zone }),
+    [scope, hits, fields, ambiguous, keys, failuresOf, zone],
   );
   const to = useCallback(
     ({ hit, spanSet, span = spanSet?.spans?.[0] }: ResultRow) => ({
@@ -70,14 +75,18 @@ export function SearchResults({ scope, found, hasDropped }: Props) {
               order={direction === "asc" ? `-${key}` : key}
               onOrder={sort}
               empty={
-                <>
-                  <b>No traces match.</b> Widen the time range or remove a filter.{" "}
-                  {hasDropped && !query.hints && (
-                    <Link to="/traces" search={{ ...search, q: `${q} with (dropped=true)` }}>
-                      Search dropped traces
-                    </Link>
-                  )}
-                </>
+                found.isPlaceholderData ? (
+                  "Loading…"
+                ) : (
+                  <NoResults title="No traces match." searched={searched}>
+                    Widen the time range or remove a filter.{" "}
+                    {hasDropped && searched.traces === "kept" && (
+                      <Link to="/traces" search={{ ...search, q: printQuery(withHint(query, "dropped=true")) }}>
+                        Search dropped traces
+                      </Link>
+                    )}
+                  </NoResults>
+                )
               }
             />
           </div>

@@ -10,12 +10,15 @@ import { hideIncompleteSteps } from "../../../ui/incompleteSteps";
 import page from "../../../ui/Page.module.css";
 import { sortRows } from "../../../ui/sorting";
 import { type Column, VirtualTable } from "../../../ui/Table";
+import { NoResults } from "../NoResults";
 import css from "../Search.module.css";
+import { searchedByQuery } from "../searchedData";
 import { fieldLabel } from "./fields";
 import { ResultNotes } from "./Notes";
 import { metricLabel } from "./QueryBuilder";
 import type { SearchScope } from "./scope";
 import {
+  describeStep,
   formatNumber,
   formatSeconds,
   groupLabels,
@@ -116,6 +119,7 @@ export function SeriesChart({ scope, result, metric }: { scope: SearchScope; res
     return { times, rows, lines, markers };
   }, [result, isPerSpan, format, open]);
 
+  const perStep = describeStep(metric, result.steps.step);
   const columns: Column<SeriesRow>[] = [
     {
       name: "Series",
@@ -125,10 +129,10 @@ export function SeriesChart({ scope, result, metric }: { scope: SearchScope; res
     },
     ...STATISTICS.map(
       ([key, name]): Column<SeriesRow> => ({
-        name,
+        name: perStep ? `${name} ${perStep}` : name,
         hint: `${name} of the values in the chart`,
-        width: "80px",
-        small: key === "average" && "64px",
+        width: perStep ? "144px" : "80px",
+        small: key === "average" && (perStep ? "128px" : "64px"),
         number: true,
         order: [key, (row) => row[key]],
         cell: (row) => format(row[key]),
@@ -156,7 +160,7 @@ export function SeriesChart({ scope, result, metric }: { scope: SearchScope; res
     <>
       <div className={css.series}>
         <LineChart
-          title={label ? `${label}${grouping && ` by ${grouping}`}` : metric}
+          title={[label ?? metric, perStep, label && grouping && `by ${grouping}`].filter(Boolean).join(" ")}
           times={times}
           lines={lines}
           markers={markers}
@@ -178,7 +182,7 @@ export function SeriesChart({ scope, result, metric }: { scope: SearchScope; res
           scroller={scroller}
           order={order}
           onOrder={setOrder}
-          empty="No series has a value in this time range."
+          empty={<NoResults title="No series has a value." searched={searchedByQuery(search)} />}
         />
       </div>
     </>

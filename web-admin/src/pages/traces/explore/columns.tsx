@@ -22,6 +22,8 @@ type ColumnOptions = {
   hits: SearchHit[];
   /** The fields of `select()`. */
   fields: string[];
+  /** The fields that share their key with another one. */
+  ambiguous: string[];
   /** The `by()` expressions and aggregates. */
   keys: string[];
   failuresOf: (hit: SearchHit) => ErrorOrigin[];
@@ -36,6 +38,7 @@ export function searchResultColumns({
   scope,
   hits,
   fields,
+  ambiguous,
   keys,
   failuresOf,
   zone,
@@ -63,7 +66,7 @@ export function searchResultColumns({
       name: fieldLabel(field),
       hint: field,
       width: /^(?:status|kind)$/.test(field) ? "80px" : "minmax(96px, 2fr)",
-      cell: (row) => valueCell(field, selectedFieldValue(row, field)),
+      cell: (row) => valueCell(field, selectedFieldValue(row, field, ambiguous)),
     }),
   );
   const failedIn: Column<ResultRow> = {
@@ -116,7 +119,7 @@ export function searchResultColumns({
     ),
   };
   return [
-    lacksSpanName(fields) ? spanName : trace,
+    lacksSpanName(fields) ? spanName(ambiguous) : trace,
     ...(isPerTrace && hasErrors ? [failedIn] : []),
     ...spanSetColumns,
     ...selectColumns,
@@ -140,14 +143,17 @@ const trace: Column<ResultRow> = {
   ),
 };
 
-const spanName: Column<ResultRow> = {
+const spanName = (ambiguous: string[]): Column<ResultRow> => ({
   ...trace,
   name: "Span",
   width: "minmax(112px, 4fr)",
-  cell: ({ span }) => (
-    <OperationName service={valueText(findAttribute(span, "service.name") ?? {})} name={span?.name ?? ""} />
+  cell: (row) => (
+    <OperationName
+      service={valueText(selectedFieldValue(row, SERVICE_FIELD, ambiguous) ?? {})}
+      name={row.span?.name ?? ""}
+    />
   ),
-};
+});
 
 const spanDuration: Column<ResultRow> = {
   name: "Span duration",

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { ambiguousFields } from "../../../traceql/resultKeys";
 import { regionBetween } from "../../../ui/heatMapGrid";
 import { compareFields } from "./compare";
 import { selectedFieldValue, toResultRows } from "./rows";
@@ -56,7 +57,7 @@ test("selected fields are found under the keys that the server uses", () => {
   const spanSets = [{ matched: 1, spans: [{ spanID: "1", name: "GET", attributes }] }];
   const [row] = toResultRows([{ traceID: "a", rootTraceName: "root", spanSets }], "span");
   const fields = ["resource.service.name", "span:status", 'span."a b"', "span:name", "rootName", "span.name"];
-  expect(fields.map((field) => selectedFieldValue(row!, field)?.stringValue)).toEqual([
+  expect(fields.map((field) => selectedFieldValue(row!, field, [])?.stringValue)).toEqual([
     "cart",
     "error",
     "quoted",
@@ -64,6 +65,21 @@ test("selected fields are found under the keys that the server uses", () => {
     "root",
     undefined,
   ]);
+});
+
+test("a field that shares its key never shows the value of another one", () => {
+  const fields = ["span.region", "resource.region", "span:status", "span.other"];
+  const ambiguous = ambiguousFields(`{ span.status = "a" && status = ok } | select(${fields})`, fields);
+  expect(ambiguous).toEqual(["span.region", "resource.region", "span:status"]);
+  expect(ambiguousFields("{ status = ok } | select(span:status)", ["span:status"])).toEqual([]);
+  const values = (...attributes: ReturnType<typeof label>[]) => {
+    const row = { id: "a", hit: { traceID: "a" }, span: { spanID: "1", attributes } };
+    return fields.map((field) => selectedFieldValue(row, field, ambiguous)?.stringValue);
+  };
+  const scoped = [label("span.status", "a"), label("status", "ok"), label("resource.region", "eu")];
+  expect(values(...scoped)).toEqual([undefined, "eu", "ok", undefined]);
+  // A cell that runs Tempo ignores the hint.
+  expect(values(label("region", "eu"), label("other", "b"))).toEqual([undefined, undefined, undefined, "b"]);
 });
 
 test("a comparison does not take a value that the server left out for an absent one", () => {

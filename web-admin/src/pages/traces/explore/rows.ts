@@ -3,6 +3,7 @@
 import type { Attribute, AttributeValue, MatchedSpan, SearchResponse, SpanSet } from "../../../api/queryApi";
 import { formatDuration } from "../../../format/time";
 import { fullTraceId } from "../../../trace/traceId";
+import { isSameField, unscopedKey } from "../../../traceql/resultKeys";
 
 export type SearchHit = NonNullable<SearchResponse["traces"]>[number];
 /** A trace, one of its spansets (with `by()` or an aggregate), or one of its spans (with `select()`). */
@@ -39,8 +40,15 @@ export const findAttribute = (of: { attributes?: Attribute[] } | undefined, key:
 const toStringValue = (stringValue: string | undefined) => (stringValue === undefined ? undefined : { stringValue });
 const toDurationValue = (value: number) => toStringValue(formatDuration(value).replaceAll(" ", ""));
 
-/** Returns the value of a selected field. The server omits scopes, and reports some intrinsics outside the attributes. */
-export function selectedFieldValue({ hit, span }: ResultRow, field: string): AttributeValue | undefined {
+/**
+ * Returns the value of a selected field. The server reports some intrinsics outside the attributes. The fields in
+ * `ambiguous` are only looked up with their scope, because the key without it may belong to another field.
+ */
+export function selectedFieldValue(
+  { hit, span }: ResultRow,
+  field: string,
+  ambiguous: string[],
+): AttributeValue | undefined {
   switch (field.replace(/^span:/, "")) {
     case "name":
       return toStringValue(span?.name);
@@ -60,8 +68,6 @@ export function selectedFieldValue({ hit, span }: ResultRow, field: string): Att
     case "trace:duration":
       return toDurationValue((hit.durationMs ?? 0) * 1e6);
   }
-  const key = field
-    .replace(/^(?:span:|(?:span|resource|event|link|instrumentation)?\.)/, "")
-    .replace(/"((?:[^"\\]|\\.)*)"/g, (_, quoted: string) => quoted.replace(/\\(.)/g, "$1"));
-  return findAttribute(span, key) ?? findAttribute(span, field);
+  const scoped = span?.attributes?.find(({ key }) => isSameField(key, field))?.value;
+  return scoped ?? (ambiguous.includes(field) ? undefined : findAttribute(span, unscopedKey(field)));
 }

@@ -3,6 +3,7 @@
 import type { Attribute, TimeSeries } from "../../../api/queryApi";
 import { formatCount } from "../../../format/quantity";
 import { formatDuration } from "../../../format/time";
+import { codeTokens } from "../../../traceql/tokens";
 import { valueText } from "../../../traceql/values";
 import type { HeatMapGrid } from "../../../ui/heatMapGrid";
 
@@ -17,6 +18,12 @@ export const formatNumber = (value: number) =>
       : String(Number(value.toPrecision(3)));
 
 export const formatSeconds = (value: number) => (value === 0 ? "0" : formatDuration(value * 1e9).replace(/\.0+ /, " "));
+
+/** Returns `per 5 min` if the values of a metrics query grow with the length of a step, as counts and sums do. */
+export const describeStep = (metric: string, seconds: number) =>
+  codeTokens(metric).some(({ text }) => /^(?:count|sum|histogram)_over_time$/.test(text))
+    ? `per ${seconds % 60 === 0 ? `${seconds / 60} min` : `${seconds} s`}`
+    : undefined;
 
 export const isDurationField = (field: string | undefined) =>
   /^(?:(?:span:|trace:|parent\.)?duration|traceDuration|event:timeSinceStart)$/.test(field ?? "");

@@ -1,7 +1,8 @@
 import { keepPreviousData, useInfiniteQuery, useQueries } from "@tanstack/react-query";
 import { useMemo } from "react";
 import { queryApi, type SearchResponse } from "../../../api/queryApi";
-import { printQuery, selectedFields, withSelectedFields } from "../../../traceql/query";
+import { parseQuery, printQuery, selectedFields, withHint, withSelectedFields } from "../../../traceql/query";
+import { ambiguousFields } from "../../../traceql/resultKeys";
 import { valueText } from "../../../traceql/values";
 import { inEnvironment } from "../environment";
 import { rangeBounds } from "../range";
@@ -19,27 +20,34 @@ type ResultPage = { hits: SearchHit[]; remarks: string[]; start: number; end: nu
 /** Matches the server's remark about more results, which the "Load more" button makes redundant. */
 const LIMIT_REMARK = /the limit of \d+ traces was reached, and there may be more[;,.]? ?/;
 
+/** Returns the query to send, and those of its columns that the result must identify by their scope. */
+function buildSearch({ q, query, search }: SearchScope, fields: string[]) {
+  const columns = lacksSpanName(fields) ? [...fields, SERVICE_FIELD, "name"] : fields;
+  const text = inEnvironment(columns === fields ? q : printQuery(withSelectedFields(query, columns)), search);
+  const ambiguous = ambiguousFields(text, columns);
+  return { text: ambiguous.length > 0 ? printQuery(withHint(parseQuery(text), "scoped_keys=true")) : text, ambiguous };
+}
+
 /** Runs a search, one page at a time. */
-export function useSearchHits({ q, query, range, tenant, search }: SearchScope) {
-  const fields = selectedFields(query);
-  const withSpanNames = lacksSpanName(fields)
-    ? printQuery(withSelectedFields(query, [...fields, SERVICE_FIELD, "name"]))
-    : q;
+export function useSearchHits(scope: SearchScope) {
+  const { q, query, range, tenant, search } = scope;
   return useInfiniteQuery({
     queryKey: ["search", q, range, tenant, search.environment],
     enabled: !query.metric,
     initialPageParam: undefined as PageParams | undefined,
-    queryFn: async ({ pageParam, signal }): Promise<ResultPage & { fields: string[] }> => {
+    queryFn: async ({ pageParam, signal }): Promise<ResultPage & { fields: string[]; ambiguous: string[] }> => {
+      const fields = selectedFields(query);
+      const { text, ambiguous } = buildSearch(scope, fields);
       const when = pageParam ?? rangeBounds(range);
       const params = {
-        q: inEnvironment(withSpanNames, search),
+        q: text,
         ...when,
         limit: PAGE_SIZE,
         spss: fields.length > 0 ? SPANS_PER_TRACE : 1,
       };
       const { traces = [], remarks, nextPage } = await queryApi<SearchResponse>("search", params, tenant, { signal });
       const shown = nextPage ? remarks.map((remark) => remark.replace(LIMIT_REMARK, "")) : remarks;
-      return { hits: traces, remarks: shown, start: when.start, end: when.end, nextPage, fields };
+      return { hits: traces, remarks: shown, start: when.start, end: when.end, nextPage, fields, ambiguous };
     },
     getNextPageParam: ({ start, end, nextPage }) => (nextPage ? { start, end, page: nextPage } : undefined),
     placeholderData: keepPreviousData,
@@ -69,7 +77,7 @@ async function findErrorOrigins(
   return traces.map(({ traceID, spanSet }): [string, ErrorOrigin[]] => [
     traceID,
     (spanSet?.spans ?? []).map((span) => ({
-      service: valueText(findAttribute(span, "service.name") ?? {}),
+      service: valueText(findAttribute(span, "service.name") ?? findAttribute(span, SERVICE_FIELD) ?? {}),
       name: span.name,
       message: findAttribute(span, "statusMessage")?.stringValue,
     })),
