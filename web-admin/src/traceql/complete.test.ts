@@ -28,6 +28,8 @@ test.each([
   ["{ span.u‸x = 1 }", "{ span.user = 1 }"],
   ["{ nothing", null],
   ["{ span.user ", null],
+  ["{ span.user !us", null],
+  ["{ !us", "{ !span.user"],
   ["order", "span.app.order_id"],
   ['{ span.user = "a', '{ span.user = "a b (c)"'],
   ['{ span.user = "a ‸"}', '{ span.user = "a b (c)"}'],

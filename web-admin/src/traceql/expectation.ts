@@ -30,6 +30,7 @@ const SPANSET_STAGES = ["select(", "by(", "count()"];
 const SERIES_FILTERS = ["topk(10)", "bottomk(10)"];
 const ORDERS = ["order by duration", "order by start"];
 
+const BEFORE_CONDITION = ["{", "&&", "||"];
 const COMPARISON = /^(?:[=!]~|[!<>]?=|[<>])$/;
 const ARITHMETIC = /^[-+*/%^]$/;
 const METRICS_FUNCTION = /^(?:rate|\w+_over_time)$/;
@@ -68,16 +69,22 @@ function expectationInFilter(tokens: Token[]): Expectation | undefined {
   const [left, previous = ""] = [tokens.at(-2), tokens.at(-1)?.text];
   if (COMPARISON.test(previous))
     return left && isField(left) ? { kind: "value", field: left.text, operator: previous } : undefined;
-  if (!ARITHMETIC.test(previous) && !["{", "(", "!", "&&", "||"].includes(previous)) return undefined;
+  if (!startsOperand(previous, left)) return undefined;
 
   // Each intrinsic has a fixed type, which an operator before it may not allow. An attribute can have any type.
   const outer = tokens.findLast(({ text }) => text !== "(" && text !== "!")?.text ?? "";
-  const isAtStart = previous !== "!" && ["{", "&&", "||"].includes(outer);
-  return {
-    kind: "field",
-    intrinsics: isAtStart ? INTRINSICS : ARITHMETIC.test(previous) ? NUMERIC_INTRINSICS : [],
-    isAtStart,
-  };
+  const isAtStart = previous !== "!" && BEFORE_CONDITION.includes(outer);
+  return { kind: "field", intrinsics: isAtStart ? INTRINSICS : [], isAtStart };
+}
+
+/** Whether an operand can follow the token `previous`, which follows `left`. */
+function startsOperand(previous: string, left: Token | undefined): boolean {
+  const leftText = left?.text ?? "";
+  // After an operand, `!` is the first half of `!=`.
+  if (previous === "!") return leftText === "(" || BEFORE_CONDITION.includes(leftText);
+  if (ARITHMETIC.test(previous))
+    return left?.kind === "number" || left?.kind === "attribute" || NUMERIC_INTRINSICS.includes(leftText);
+  return previous === "(" || BEFORE_CONDITION.includes(previous);
 }
 
 /** Returns the stages that can follow `pipeline`, which is inside the parentheses `open`. */

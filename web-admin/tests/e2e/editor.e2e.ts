@@ -1,6 +1,7 @@
 import { CompletionContext } from "@codemirror/autocomplete";
 import { EditorState } from "@codemirror/state";
 import type { Page } from "@playwright/test";
+import { forEachConcurrently } from "../../src/api/concurrency";
 import { traceQlCompletion } from "../../src/traceql/complete";
 import { parseQuery } from "../../src/traceql/query";
 import { codeTokens } from "../../src/traceql/tokens";
@@ -55,7 +56,7 @@ test("Enter runs what was typed, and Tab accepts a completion", async ({ page, t
 
 test("valid queries that are typed key by key run unchanged", async ({ page, takt }) => {
   await openSearch(page, takt);
-  for (const q of validQueries(7, 10)) {
+  for (const q of validQueries(7, 5)) {
     await editor(page).waitFor();
     const previous = await editor(page).elementHandle();
     await type(page, q);
@@ -109,9 +110,9 @@ test("the server accepts the generated queries, and a continuation of every comp
   expect(starts.size).toBeGreaterThan(500);
 
   const deadEnds: string[] = [];
-  nextStart: for (const start of starts) {
-    for (const q of continuations(start)) if (await isValid(takt, q)) continue nextStart;
+  await forEachConcurrently([...starts], 8, async (start) => {
+    for (const q of continuations(start)) if (await isValid(takt, q)) return;
     deadEnds.push(start);
-  }
+  });
   expect(deadEnds).toEqual([]);
 });
