@@ -9,6 +9,7 @@ mod attribute_rules;
 mod backup;
 mod billing_update;
 mod call;
+mod change_report;
 mod connection;
 mod currency;
 mod explain;
@@ -20,6 +21,7 @@ mod licence;
 mod money;
 mod policies;
 mod queries;
+mod rule_definitions;
 mod rules;
 mod schema;
 mod show;
@@ -202,11 +204,12 @@ async fn run_command(
         apply::run(schema, &client, inner, emit).await
     } else if noun == "rules" {
         let command = rules::RulesCommand::from_arg_matches(inner)?;
-        command.run(client).await.and_then(|text| emit(&text))
+        let text = Box::pin(command.run(&client));
+        text.await.and_then(|text| emit(&text))
     } else if noun == attribute_rules::NOUN {
         let command = attribute_rules::AttributeRulesCommand::from_arg_matches(inner)?;
         let output = inner.get_one("output").copied();
-        let text = command.run(&client, output.unwrap_or(CtlOutputFormat::Table));
+        let text = Box::pin(command.run(&client, output.unwrap_or(CtlOutputFormat::Table)));
         text.await.and_then(|text| emit(&text))
     } else if noun == invoices::NOUN
         && inner

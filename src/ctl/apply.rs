@@ -19,6 +19,7 @@ use serde_json::{Map, Value};
 use documents::ResourceDocument;
 
 use super::call::{AdminClient, reason_code};
+use super::rule_definitions::ATTRIBUTE_RULE;
 use super::schema::{AdminSchema, CHANGE, MethodCommand, ServiceCommand};
 use super::{currency, flags, money, show, warnings};
 
@@ -49,6 +50,11 @@ pub(super) fn command() -> Command {
              \x20   fields: { ingestion.rate_limit_bytes: 5MB }\n    ---\n\
              \x20   kind: policy\n    tenant: shop\n\
              \x20   spec: { name: slow, rule: { latency: { above_ns: 500ms } } }\n    ---\n\
+             \x20   kind: rule-group\n    scope: { tenant: shop }\n\
+             \x20   definition: { name: errors, rules: [{ alert: Errors, expr: '{ status = error } | rate() > 1' }] }\n    ---\n\
+             \x20   kind: attribute-rule\n    scope: { defaults: true }\n\
+             \x20   definition: { name: email, action: mask, detect: email }\n    ---\n\
+             \x20   kind: exemption\n    scope: { tenant: shop }\n    name: email\n    ---\n\
              \x20   kind: rate-card\n    card: standard\n    currency: EUR\n    from: 2027-01\n\
              \x20   list: { minimum: 4.50 }\n    ---\n\
              \x20   kind: terms\n    tenant: shop\n    from: 2027-01\n\
@@ -82,7 +88,8 @@ pub(super) async fn run(
         .get_one::<String>("file")
         .context("`--file` is required")?;
     let kinds = kinds::supported_kinds(schema)?;
-    let documents = documents::read_documents(&kinds, file)?;
+    let mut documents = documents::read_documents(&kinds, file)?;
+    documents.sort_by_key(|document| kinds::phase(document.noun));
     let mut steps = plan_steps(client, &documents, emit).await?;
     if matches.get_flag("prune") {
         steps.extend(prune::plan_deletions(client, &documents).await?);
@@ -234,7 +241,7 @@ fn build_step<'a>(
 struct FetchedResource {
     /// Identifies the resource within its kind. Documents that refer to the same resource get the same key.
     key: Value,
-    /// The resource on the server, or `None` if it does not exist.
+    /// The resource on the server, or `None` if it does not exist or its kind cannot be read.
     current: Option<DynamicMessage>,
 }
 
@@ -244,10 +251,8 @@ async fn fetch_resource(
     fields: &Map<String, Value>,
 ) -> Result<FetchedResource> {
     let Some(get) = noun.find_method("get") else {
-        bail!(
-            "cannot read the current state of a `{}`: it has no `get` command",
-            noun.name
-        );
+        let key = Value::Object(documents::identifying_field_values(noun, fields));
+        return Ok(FetchedResource { key, current: None });
     };
     let asked = build_request(get, fields, None);
     let message = flags::message_from_json(get.method.input(), Value::Object(asked))?;
@@ -372,12 +377,17 @@ fn format_identifier(value: &Value) -> String {
     pairs.collect::<Vec<_>>().join(" ")
 }
 
+/// Returns the names of the fields that select one resource of a kind.
 fn identity_fields(noun: &ServiceCommand) -> Vec<String> {
-    let fields = noun
+    let Some(method) = noun
         .find_method("get")
-        .map(|get| get.method.input().fields().collect::<Vec<_>>());
-    let fields = fields.unwrap_or_default();
-    fields.iter().map(|field| field.name().to_owned()).collect()
+        .or_else(|| noun.find_method("delete"))
+    else {
+        return Vec::new();
+    };
+    let input = method.method.input();
+    let names = input.fields().map(|field| field.name().to_owned());
+    names.filter(|name| name != "change").collect()
 }
 
 /// Sends a step as a dry run, and returns the lines that describe its effect. Returns no lines if the step deletes a
@@ -436,6 +446,10 @@ fn find_missing_dependency<'a>(
             return ["is unknown", "has no prices"]
                 .iter()
                 .any(|cause| message.contains(&format!("rate card `{card}` {cause}")));
+        }
+        if kind == ATTRIBUTE_RULE && step.json["scope"]["defaults"] == true {
+            let rule = name.rsplit(' ').next().unwrap_or_default();
+            return message.contains(&format!("inherits no attribute rule `{rule}`"));
         }
         let missed = format!("{} `{name}` is unknown", kind.replace('-', " "));
         step.verb.name == "create" && message.contains(&missed)

@@ -1,33 +1,30 @@
-//! `takt ctl attribute-rules`: edits the list of rules in the override `ingestion.attribute_rules`.
+//! `takt ctl attribute-rules`: lists and edits attribute rules and the exemptions from them.
 
 mod preview;
+mod scope;
 
-use std::collections::BTreeMap;
-
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::Result;
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use takt_model::ByteSize;
-use takt_model::attribute_rules::{
-    AttributeAction, AttributeRule, AttributeRules, RULES_FIELD, SensitiveValue,
-};
+use takt_model::attribute_rules::{AttributeAction, AttributeRule, SensitiveValue};
 use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
-use takt_wire::takt::admin::v1::resource_service_client::ResourceServiceClient;
-use takt_wire::takt::admin::v1::row::Row;
-use takt_wire::takt::admin::v1::scope::Scope;
+use takt_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
 
-use super::CtlError;
-use super::call::{AdminClient, reason_code};
+use scope::{ListedRule, RuleEdit, RuleScope};
+
+use super::call::AdminClient;
+use super::change_report::ChangeReport;
 use super::show::CtlOutputFormat;
 use super::table::format_table;
+use super::warnings;
 use crate::terminal::{LAYOUT_CHARACTERS, escape_for_terminal, json_escape_controls};
 
 pub(super) const NOUN: &str = "attribute-rules";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AttributeRulesCommand {
-    /// List the rules that apply to a tenant's new spans.
+    /// List the rules that apply to a tenant's new spans, including the default rules.
     List {
         #[command(flatten)]
         owner: Owner,
@@ -42,7 +39,7 @@ pub(super) enum AttributeRulesCommand {
         /// Turn on only these rules.
         #[arg(long, value_delimiter = ',', value_parser = kind_parser())]
         only: Vec<SensitiveValue>,
-        /// Leave these attributes alone; `*` stands for any text. Replaces the earlier exemptions of
+        /// Leave these attributes alone; `*` stands for any text. Replaces the earlier exceptions of
         /// these rules.
         #[arg(long, value_delimiter = ',')]
         except_keys: Vec<String>,
@@ -54,14 +51,43 @@ pub(super) enum AttributeRulesCommand {
         #[command(flatten)]
         rule: RuleArgs,
     },
-    /// Remove rules. Stored spans stay as they are. A tenant that is left without rules inherits the
-    /// default rules, unless you remove one of those.
+    /// Delete rules. Stored spans stay as they are.
     Remove {
         #[command(flatten)]
         target: ChangeTarget,
         /// Name of the rule. Can be repeated.
         #[arg(long, required = true, value_delimiter = ',')]
         name: Vec<String>,
+    },
+    /// Turn off a default rule for one tenant. With `--defaults`, turn off a rule of the
+    /// configuration file. Only an operator may do this.
+    Exempt {
+        #[command(flatten)]
+        target: ChangeTarget,
+        /// Name of the inherited rule.
+        #[arg(long)]
+        name: String,
+    },
+    /// End an exemption, so that the inherited rule applies again.
+    Unexempt {
+        #[command(flatten)]
+        target: ChangeTarget,
+        /// Name of the inherited rule.
+        #[arg(long)]
+        name: String,
+    },
+    /// Dismiss the notice that tenants gained default rules in the upgrade to 0.4.0.
+    Acknowledge {
+        /// ID of the tenant. By default, the notice is dismissed for all tenants.
+        tenant: Option<String>,
+        /// Show the changes without making them.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Print a tenant's own rules and its exemptions as documents for `takt ctl apply`.
+    Export {
+        #[command(flatten)]
+        owner: Owner,
     },
 }
 
@@ -71,7 +97,7 @@ pub(super) struct Owner {
     /// ID of the tenant.
     #[arg(required_unless_present = "defaults", conflicts_with = "defaults")]
     tenant: Option<String>,
-    /// Use the default rules, which apply to every tenant that has no rules of its own.
+    /// Use the default rules, which apply to every tenant in addition to its own.
     #[arg(long)]
     defaults: bool,
 }
@@ -80,7 +106,7 @@ pub(super) struct Owner {
 pub(super) struct ChangeTarget {
     #[command(flatten)]
     owner: Owner,
-    /// Validate the change and print the resulting rules, without storing them.
+    /// Show the changes and their effects, without making them.
     #[arg(long)]
     dry_run: bool,
 }
@@ -142,59 +168,64 @@ fn named_parser<T: Copy + Send + Sync + 'static, const N: usize>(
     })
 }
 
-impl Owner {
-    fn scope(self) -> Scope {
-        self.tenant.map_or(Scope::Defaults(true), Scope::Tenant)
-    }
-}
-
-/// The rules that apply to a tenant or to the defaults.
-struct EffectiveRules {
-    rules: Vec<AttributeRule>,
-    /// Whether a tenant has these rules from the defaults.
-    is_inherited: bool,
-    /// Version of the layer of overrides.
-    version: u64,
-}
-
 impl AttributeRulesCommand {
     pub(super) async fn run(self, client: &AdminClient, output: CtlOutputFormat) -> Result<String> {
-        let (rules, note) = match self {
+        let scope_of = |owner: Owner| RuleScope::new(client, owner.tenant);
+        let (target, edit) = match self {
             Self::Preview(args) => return args.run(client, output).await,
+            Self::Export { owner } => return scope_of(owner).export().await,
             Self::List { owner } => {
-                let scope = owner.scope();
-                let current = read_rules(client, scope.clone()).await?;
-                let note = match current.is_inherited {
-                    true => inheritance_note(&current.rules),
-                    false => missed_defaults_note(client, &scope, &current.rules).await?,
-                };
-                (current.rules, note)
+                let (rules, notes) = scope_of(owner).list_effective().await?;
+                return format_rules(&rules, &notes, output);
+            }
+            Self::Exempt { target, name } => {
+                let report = scope_of(target.owner).exempt(&name, target.dry_run).await?;
+                return format_report(&report, output);
+            }
+            Self::Unexempt { target, name } => {
+                let scope = scope_of(target.owner);
+                let report = scope.end_exemption(&name, target.dry_run).await?;
+                return format_report(&report, output);
+            }
+            Self::Acknowledge { tenant, dry_run } => {
+                let report = acknowledge(client, tenant.unwrap_or_default(), dry_run).await?;
+                return format_report(&report, output);
             }
             Self::Enable {
                 target,
                 only,
                 except_keys,
-            } => {
-                let edit = |rules: &mut _| {
-                    enable_ready_made(rules, &only, &except_keys);
-                    Ok(())
-                };
-                edit_rules(client, target, edit).await?
-            }
-            Self::Set { target, rule } => {
-                let edit = |rules: &mut _| {
-                    insert_rule(rules, rule.into());
-                    Ok(())
-                };
-                edit_rules(client, target, edit).await?
-            }
-            Self::Remove { target, name } => {
-                edit_rules(client, target, |rules| remove_rules(rules, &name)).await?
-            }
+            } => (target, RuleEdit::Enable { only, except_keys }),
+            Self::Set { target, rule } => (target, RuleEdit::Set(rule.into())),
+            Self::Remove { target, name } => (target, RuleEdit::Remove(name)),
         };
 
-        format_output(&rules, output, || format_rules(&rules) + note.as_str())
+        let edited = scope_of(target.owner).edit(&edit, target.dry_run).await?;
+        if output != CtlOutputFormat::Table {
+            warnings::print_to_stderr(&edited.report.format_warnings());
+        }
+        let notes = format!("{}{}", edited.notes, edited.report);
+        format_rules(&edited.rules, &notes, output)
     }
+}
+
+/// Dismisses the notice of gained rules for `tenant`, or for all tenants if it is empty.
+async fn acknowledge(client: &AdminClient, tenant: String, dry_run: bool) -> Result<ChangeReport> {
+    ChangeReport::collect(dry_run, async |change| {
+        let request = wire::AcknowledgeGainedRulesRequest {
+            change: Some(change),
+            tenant: tenant.clone(),
+        };
+        let response = AttributeRuleServiceClient::new(client.channel())
+            .acknowledge_gained_rules(client.request_with_auth_header(request))
+            .await?;
+        Ok(Vec::from_iter(response.into_inner().outcome))
+    })
+    .await
+}
+
+fn format_report(report: &ChangeReport, output: CtlOutputFormat) -> Result<String> {
+    format_output(report, output, || report.to_string())
 }
 
 /// Prints `value` as JSON or YAML, or returns the result of `table`.
@@ -214,219 +245,29 @@ fn format_output(
     })
 }
 
-fn enable_ready_made(rules: &mut Vec<AttributeRule>, only: &[SensitiveValue], exempt: &[String]) {
-    let kinds = SensitiveValue::ALL.into_iter();
-    for kind in kinds.filter(|kind| only.is_empty() || only.contains(kind)) {
-        let mut rule = AttributeRule::ready_made(kind);
-        rule.except_keys = match rules.iter().find(|old| old.name == rule.name) {
-            Some(old) if exempt.is_empty() => old.except_keys.clone(),
-            _ => exempt.to_vec(),
-        };
-        insert_rule(rules, rule);
-    }
-}
-
-fn insert_rule(rules: &mut Vec<AttributeRule>, rule: AttributeRule) {
-    match rules.iter_mut().find(|old| old.name == rule.name) {
-        Some(old) => *old = rule,
-        None => rules.push(rule),
-    }
-}
-
-fn remove_rules(rules: &mut Vec<AttributeRule>, names: &[String]) -> Result<()> {
-    if let Some(unknown) = names.iter().find(|name| !has_rule(rules, name)) {
-        bail!("there is no rule `{unknown}`; see `takt ctl attribute-rules list`");
-    }
-    rules.retain(|rule| !names.contains(&rule.name));
-    Ok(())
-}
-
-/// Reads the rules, applies `edit`, and stores the result unless the overrides have changed
-/// meanwhile. Returns the new rules and a note for the user.
-async fn edit_rules(
-    client: &AdminClient,
-    target: ChangeTarget,
-    edit: impl FnOnce(&mut Vec<AttributeRule>) -> Result<()>,
-) -> Result<(Vec<AttributeRule>, String)> {
-    let scope = target.owner.scope();
-    let is_tenant = matches!(scope, Scope::Tenant(_));
-    let defaults = read_rules(client, Scope::Defaults(true)).await?;
-    let current = match read_rules(client, scope.clone()).await {
-        // Without multi-tenancy, the change creates the only tenant. Otherwise, it fails too.
-        Err(error) if reason_code(&error).as_deref() == Some("TENANT_UNKNOWN") => EffectiveRules {
-            rules: defaults.rules.clone(),
-            is_inherited: true,
-            version: 0,
-        },
-        result => result?,
-    };
-
-    let mut rules = current.rules.clone();
-    edit(&mut rules).map_err(CtlError::Arguments)?;
-    let valid = AttributeRules::new(&rules).map_err(|why| CtlError::Arguments(anyhow!(why)))?;
-
-    // An empty list of its own would keep a tenant from inheriting the defaults. It gets one only
-    // if inheriting would restore a rule that the user has just removed.
-    let had_default_rule = defaults
-        .rules
-        .iter()
-        .any(|it| has_rule(&current.rules, &it.name));
-    let inherits = is_tenant && rules.is_empty() && !had_default_rule;
-    let (rules, coverage) = match inherits {
-        true => (defaults.rules.clone(), inheritance_note(&defaults.rules)),
-        false => {
-            let note = missed_defaults_note(client, &scope, &rules).await?;
-            (rules, note)
-        }
-    };
-
-    let (set, clear) = match inherits {
-        true => (BTreeMap::new(), vec![RULES_FIELD.to_owned()]),
-        false => ([(RULES_FIELD.to_owned(), valid.to_string())].into(), vec![]),
-    };
-    let request = wire::ChangeOverridesRequest {
-        change: Some(wire::Change {
-            dry_run: target.dry_run,
-            if_match: Some(current.version),
-            ..wire::Change::default()
-        }),
-        scope: Some(wire::Scope { scope: Some(scope) }),
-        set,
-        clear,
-    };
-    let response = OverridesServiceClient::new(client.channel())
-        .change_overrides(client.request_with_auth_header(request))
-        .await?;
-
-    let outcome = response.into_inner().outcome.unwrap_or_default();
-    let mut note = match (target.dry_run, outcome.events.is_empty()) {
-        (true, _) => "Dry run: nothing was changed.\n".to_owned(),
-        (false, true) => "Nothing had to change.\n".to_owned(),
-        (false, false) => format!(
-            "Saved as revision {}. The change applies to new spans.\n",
-            outcome.revision
-        ),
-    };
-    if current.is_inherited && !defaults.rules.is_empty() {
-        note += "The tenant's own list starts as a copy of the default rules, and replaces them.\n";
-    }
-    Ok((rules, note + coverage.as_str()))
-}
-
-fn has_rule(rules: &[AttributeRule], name: &str) -> bool {
-    rules.iter().any(|rule| rule.name == name)
-}
-
-fn inheritance_note(defaults: &[AttributeRule]) -> String {
-    match defaults {
-        [] => String::new(),
-        _ => "The tenant inherits these rules from the defaults.\n".to_owned(),
-    }
-}
-
-/// Returns a note on where default rules do not apply, if `scope` has its own list of `rules`.
-async fn missed_defaults_note(
-    client: &AdminClient,
-    scope: &Scope,
-    rules: &[AttributeRule],
-) -> Result<String> {
-    let Scope::Tenant(tenant) = scope else {
-        let tenants = tenants_with_own_rules(client).await?;
-        if tenants.is_empty() {
-            return Ok(String::new());
-        }
-        return Ok(format!(
-            "The default rules do not apply to these tenants, which have their own list: {}.\n",
-            escape_for_terminal(&tenants.join(", "), "")
-        ));
-    };
-
-    let defaults = match read_rules(client, Scope::Defaults(true)).await {
-        // A token that is limited to this tenant cannot read the defaults.
-        Err(error) if reason_code(&error).as_deref() == Some("NOT_ALLOWED") => Vec::new(),
-        result => result?.rules,
-    };
-    let names = defaults.iter().map(|rule| rule.name.as_str());
-    let missing: Vec<_> = names.filter(|name| !has_rule(rules, name)).collect();
-    if missing.is_empty() {
-        return Ok(String::new());
-    }
-    Ok(format!(
-        "These default rules do not apply to the tenant: {}. To use the defaults instead of its own \
-         list, run `takt ctl overrides change --tenant {tenant} --clear {RULES_FIELD}`.\n",
-        missing.join(", ")
-    ))
-}
-
-async fn tenants_with_own_rules(client: &AdminClient) -> Result<Vec<String>> {
-    let request = wire::WatchRequest {
-        resources: vec![wire::Resource::Overrides.into()],
-        ..wire::WatchRequest::default()
-    };
-    let mut snapshot = ResourceServiceClient::new(client.channel())
-        .watch(client.request_with_auth_header(request))
-        .await?
-        .into_inner();
-
-    let mut tenants = Vec::new();
-    loop {
-        let part = snapshot.message().await?;
-        let part = part.context("the server ended the list of overrides early; try again")?;
-        for change in part.changes {
-            let tenant = change.subject.unwrap_or_default().tenant;
-            if let Some(Row::Overrides(layer)) = change.row.and_then(|row| row.row)
-                && layer.values.contains_key(RULES_FIELD)
-                && !tenant.is_empty()
-            {
-                tenants.push(tenant);
-            }
-        }
-        if !part.more {
-            return Ok(tenants);
+/// Formats rules as a list of their definitions, or as a table that is followed by `notes`.
+fn format_rules(rules: &[ListedRule], notes: &str, output: CtlOutputFormat) -> Result<String> {
+    // A tenant can have a copy of a default rule, which has no further effect.
+    let mut definitions: Vec<&AttributeRule> = Vec::new();
+    for listed in rules {
+        if !definitions.contains(&&listed.rule) {
+            definitions.push(&listed.rule);
         }
     }
-}
 
-async fn read_rules(client: &AdminClient, scope: Scope) -> Result<EffectiveRules> {
-    let is_tenant = matches!(scope, Scope::Tenant(_));
-    let request = wire::GetOverridesRequest {
-        scope: Some(wire::Scope { scope: Some(scope) }),
-    };
-    let response = OverridesServiceClient::new(client.channel())
-        .get_overrides(client.request_with_auth_header(request))
-        .await?
-        .into_inner();
-
-    if let Some(reason) = response.ignored.get(RULES_FIELD) {
-        bail!("the server cannot read the stored rules; upgrade it: {reason}");
-    }
-    let mut fields = response.effective.iter();
-    let field = fields
-        .find(|field| field.name == RULES_FIELD)
-        .context("the token lacks permission to read the attribute rules")?;
-    let rules: AttributeRules = field.value.parse().map_err(|why| {
-        anyhow!("this `takt` binary cannot read the stored rules; upgrade it: {why}")
-    })?;
-    Ok(EffectiveRules {
-        rules: rules.to_vec(),
-        is_inherited: is_tenant && field.source() != wire::OverrideSource::Tenant,
-        version: response.overrides.as_ref().map_or(0, |it| it.version),
+    format_output(&definitions, output, || {
+        if rules.is_empty() {
+            return format!("There are no attribute rules.\n{notes}");
+        }
+        let header = ["NAME", "ACTION", "MATCHES", "KEYS", "EXCEPT", "FROM"].map(str::to_owned);
+        let mut rows = vec![header];
+        rows.extend(rules.iter().map(table_row));
+        format_table(&rows) + notes
     })
 }
 
-fn format_rules(rules: &[AttributeRule]) -> String {
-    if rules.is_empty() {
-        return "There are no attribute rules.\n".to_owned();
-    }
-    let header = ["NAME", "ACTION", "MATCHES", "KEYS", "EXCEPT"].map(str::to_owned);
-    let rows: Vec<_> = [header]
-        .into_iter()
-        .chain(rules.iter().map(table_row))
-        .collect();
-    format_table(&rows)
-}
-
-fn table_row(rule: &AttributeRule) -> [String; 5] {
+fn table_row(listed: &ListedRule) -> [String; 6] {
+    let rule = &listed.rule;
     let action = match rule.max_bytes {
         Some(max_bytes) => format!("truncate to {max_bytes} bytes"),
         None => rule.action.name().to_owned(),
@@ -449,6 +290,7 @@ fn table_row(rule: &AttributeRule) -> [String; 5] {
         matches,
         keys,
         rule.except_keys.join(", "),
+        listed.origin.to_owned(),
     ];
     cells.map(|cell| escape_for_terminal(&cell, "").into_owned())
 }

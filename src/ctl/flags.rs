@@ -6,8 +6,9 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use super::schema::{AdminSchema, MethodCommand, ServiceCommand, is_recursive};
-use super::{from_yaml, money, policies, text, warnings};
+use super::{from_yaml, money, policies, rule_definitions, text, warnings};
 use crate::input::amount::BillingValueKind;
+use crate::input::yaml;
 
 /// Maximum nesting depth at which the fields of a message become separate flags.
 const DEPTH_MAX: usize = 2;
@@ -277,9 +278,7 @@ fn parse_flag_values(field: &FieldDescriptor, values: &[&str]) -> Result<Value> 
         return Ok(Value::Object(map));
     }
     if field.is_list() {
-        let items = values
-            .iter()
-            .map(|text| parse_single_value(&field.kind(), text));
+        let items = values.iter().map(|text| parse_field_value(field, text));
         return Ok(Value::Array(items.collect::<Result<_>>()?));
     }
     let text = values.last().copied().unwrap_or_default();
@@ -292,6 +291,17 @@ fn parse_flag_values(field: &FieldDescriptor, values: &[&str]) -> Result<Value> 
     match money::kind_of_field(field, None) {
         // Keep the value as written, so that the check for ambiguous numbers can tell `5` from `0.000005`.
         Some(unit) => unit.parse(text).map(|_| text.into()),
+        None => parse_field_value(field, text),
+    }
+}
+
+/// Parses the value of a field, or one item of a list.
+fn parse_field_value(field: &FieldDescriptor, text: &str) -> Result<Value> {
+    match rule_definitions::rule_type_of(field) {
+        Some(rule_type) => {
+            let node = yaml::parse(text)?;
+            Ok(rule_definitions::read_definition(rule_type, &node)?.into())
+        }
         None => parse_single_value(&field.kind(), text),
     }
 }

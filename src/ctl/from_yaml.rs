@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind as FieldKind, MessageDescriptor};
 use serde_json::{Map, Value};
 
-use super::{money, policies, text};
+use super::{money, policies, rule_definitions, text};
 use crate::input::encoding::read_file_or_stdin;
 use crate::input::scalar;
 use crate::input::yaml::{self, Error, YamlEntry, YamlNode, YamlValue};
@@ -138,6 +138,9 @@ pub(super) fn convert_field(field: &FieldDescriptor, node: &YamlNode) -> Result<
 
 /// Converts a single value of a field: one item of a list or a map, or else the whole value.
 fn convert_single_value(field: &FieldDescriptor, node: &YamlNode) -> Result<Value, Error> {
+    if let Some(rule_type) = rule_definitions::rule_type_of(field) {
+        return rule_definitions::read_definition(rule_type, node).map(Value::String);
+    }
     match (text::value_kind(field), &node.kind) {
         (FieldKind::Message(inner), _) => {
             convert_message(&inner, policies::select_spec_for_lint(field, node))
@@ -172,6 +175,9 @@ fn flatten_overrides(
 ) -> Result<(), Error> {
     for pair in pairs {
         let name = format!("{prefix}{}", pair.key);
+        if takt_model::is_rule_field(&name) {
+            return Err(pair.key_position.error(moved_rules_message(&name)));
+        }
         let known = takt_model::all_overrides().find(|known| known.field.name == name);
         let text = match (&pair.value.kind, known.map(|known| known.field.unit)) {
             (YamlValue::Empty, _) => {
@@ -194,6 +200,18 @@ fn flatten_overrides(
         entries.insert(name, text.into());
     }
     Ok(())
+}
+
+/// Explains where the rules belong that a file lists among its overrides, under the key `name`.
+fn moved_rules_message(name: &str) -> String {
+    let (command, kind) = match name == takt_model::rules::RULES_FIELD {
+        true => ("rules", rule_definitions::RULE_GROUP),
+        false => ("attribute-rules", rule_definitions::ATTRIBUTE_RULE),
+    };
+    format!(
+        "`{name}` is not an override; use `takt ctl {command} set`, or documents of the kind `{kind}`, \
+         which `takt ctl {command} export` prints"
+    )
 }
 
 fn join_scalars(name: &str, items: &[YamlNode], separator: &str) -> Result<String, Error> {

@@ -1,25 +1,24 @@
-//! `takt ctl rules`: manages rule files in Prometheus's format, and validates them before it sends them.
+//! `takt ctl rules`: manages rule groups with rule files, and validates them before it sends them.
 
-use std::collections::BTreeMap;
+pub(super) mod file;
+
 use std::fmt::Write as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result};
 use clap::Subcommand;
-use serde::{Deserialize, Serialize};
 use takt_model::RuleGroups;
-use takt_model::rules::{Rule, RuleGroup, RuleKind};
-use takt_rules::IncidentQuery;
-use takt_traceql::{MetricsExpr, MetricsSecondStage, QueryBody};
+use takt_model::rules::RuleGroup;
 use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
+use takt_wire::takt::admin::v1::rule_group_service_client::RuleGroupServiceClient;
+use takt_wire::takt::admin::v1::scope::Scope;
+use tonic::transport::Channel;
 
-use super::call::AdminClient;
-use crate::input::encoding;
-use crate::input::yaml::{self, YamlNode, YamlValue};
-
-/// Name of the override that stores the rules.
-const FIELD: &str = "rules.groups";
+use super::call::{AdminClient, reason_code};
+use super::change_report::ChangeReport;
+use super::rule_definitions::{RULE_GROUP, RuleExport, source_name};
+use crate::terminal::escape_for_terminal;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RulesCommand {
@@ -28,489 +27,290 @@ pub(super) enum RulesCommand {
         #[arg(required = true)]
         file: Vec<PathBuf>,
     },
-    /// Validate rule files and replace all of a tenant's rules, in every namespace, with them.
-    Set {
+    /// Create or update the groups of rule files. The tenant's other groups stay unchanged.
+    Load {
         #[command(flatten)]
-        layer: OverrideScopeArgs,
+        target: ChangeTarget,
         /// Rule file in Prometheus format. Can be repeated.
         #[arg(long, short, required = true)]
         file: Vec<PathBuf>,
-        /// Apply only if the overrides still have this version (shown by `get`).
+    },
+    /// Replace all of a tenant's groups, in every namespace, with those of rule files. This deletes
+    /// its other groups, and turns off the inherited ones.
+    Set {
+        #[command(flatten)]
+        target: ChangeTarget,
+        /// Rule file in Prometheus format. Can be repeated.
+        #[arg(long, short, required = true)]
+        file: Vec<PathBuf>,
+        /// Apply only if the list of groups still has this version (shown by `get`).
         #[arg(long)]
         if_match: Option<u64>,
     },
-    /// Print the rules of a tenant as a rule file.
+    /// Delete one group, which resolves its alerts.
+    Delete {
+        #[command(flatten)]
+        target: ChangeTarget,
+        /// Name of the group, or `namespace/name`.
+        #[arg(long)]
+        name: String,
+    },
+    /// Delete all of a tenant's own groups, so that the inherited ones apply again.
+    Inherit {
+        #[command(flatten)]
+        target: ChangeTarget,
+    },
+    /// Print the groups that apply to a tenant, including inherited ones, as a rule file.
     Get {
         #[command(flatten)]
-        layer: OverrideScopeArgs,
+        owner: Owner,
+    },
+    /// Print a tenant's own groups as documents for `takt ctl apply`.
+    Export {
+        #[command(flatten)]
+        owner: Owner,
     },
 }
 
+/// A tenant, or the defaults.
 #[derive(Debug, clap::Args)]
-pub(super) struct OverrideScopeArgs {
+pub(super) struct Owner {
+    /// ID of the tenant.
     #[arg(required_unless_present = "defaults", conflicts_with = "defaults")]
     tenant: Option<String>,
-    /// Use the default overrides, which every tenant inherits.
+    /// Use the default groups, which every tenant inherits.
     #[arg(long)]
     defaults: bool,
-    /// Use the tenant's user-configurable overrides, which the tenant's admin can change. They take precedence over the overrides that an operator sets.
+    /// Use the groups that the tenant sets for itself. They take precedence over those that an
+    /// operator sets.
     #[arg(long, conflicts_with = "defaults")]
     user_configurable: bool,
 }
 
-/// One YAML document of a rule file.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RuleFile {
-    /// The namespace of the groups that do not set their own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    namespace: Option<String>,
-    groups: RuleGroups,
-}
-
-impl OverrideScopeArgs {
-    fn scope(self) -> wire::Scope {
-        use wire::scope::Scope;
-        let scope = match self.tenant {
-            None => Scope::Defaults(true),
-            Some(tenant) if self.user_configurable => Scope::UserConfigurable(tenant),
-            Some(tenant) => Scope::Tenant(tenant),
-        };
-        wire::Scope { scope: Some(scope) }
-    }
+#[derive(Debug, clap::Args)]
+pub(super) struct ChangeTarget {
+    #[command(flatten)]
+    owner: Owner,
+    /// Show the changes and their effects, without making them.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 impl RulesCommand {
-    pub(super) async fn run(self, client: AdminClient) -> Result<String> {
-        let mut service = OverridesServiceClient::new(client.channel());
+    pub(super) async fn run(self, client: &AdminClient) -> Result<String> {
         match self {
-            Self::Check { file } => Ok(read_rule_files(&file)?.1),
+            Self::Check { file } => Ok(file::read_rule_files(&file)?.1),
+            Self::Load { target, file } => {
+                let (groups, summary) = file::read_rule_files(&file)?;
+                let scope = GroupScope::new(client, target.owner);
+                let report = scope.load(&groups, target.dry_run).await?;
+                let hidden = scope.hidden_groups_warning().await;
+                Ok(format!("{summary}{report}{hidden}"))
+            }
             Self::Set {
-                layer,
+                target,
                 file,
                 if_match,
             } => {
-                let (groups, mut output) = read_rule_files(&file)?;
-                let is_operators = layer.tenant.is_some() && !layer.user_configurable;
-                let scope = Some(layer.scope());
-                let request = wire::ChangeOverridesRequest {
-                    change: Some(wire::Change {
-                        if_match,
-                        ..wire::Change::default()
-                    }),
-                    scope: scope.clone(),
-                    set: BTreeMap::from([(FIELD.to_owned(), groups.to_string())]),
-                    clear: Vec::new(),
+                let (groups, summary) = file::read_rule_files(&file)?;
+                let request = wire::ReplaceRuleGroupsRequest {
+                    definitions: groups.iter().map(|group| group.to_json()).collect(),
+                    inherit: false,
+                    ..wire::ReplaceRuleGroupsRequest::default()
                 };
-                let response = service
-                    .change_overrides(client.request_with_auth_header(request))
-                    .await?
-                    .into_inner();
-                output.push_str(&format!(
-                    "version {}\n",
-                    response.overrides.as_ref().map_or(0, |layer| layer.version)
-                ));
-                // The rules are already stored, so the command must succeed even if the caller may not read them back.
-                let request = client.request_with_auth_header(wire::GetOverridesRequest { scope });
-                if is_operators
-                    && let Ok(stored) = service.get_overrides(request).await
-                    && has_user_configurable_rules(stored.get_ref())
-                {
-                    output.push_str("warning: these rules have no effect, because the tenant's user-configurable rules replace them\n");
-                }
-                Ok(output)
+                let scope = GroupScope::new(client, target.owner);
+                let report = scope.replace(request, if_match, target.dry_run).await?;
+                let hidden = scope.hidden_groups_warning().await;
+                Ok(format!("{summary}{report}{hidden}"))
             }
-            Self::Get { layer } => {
-                let scope = Some(layer.scope());
-                let request = wire::GetOverridesRequest { scope };
-                format_rules(
-                    &service
-                        .get_overrides(client.request_with_auth_header(request))
-                        .await?
-                        .into_inner(),
-                )
+            Self::Delete { target, name } => {
+                let scope = GroupScope::new(client, target.owner);
+                Ok(scope.delete(&name, target.dry_run).await?.to_string())
             }
+            Self::Inherit { target } => {
+                let request = wire::ReplaceRuleGroupsRequest {
+                    inherit: true,
+                    ..wire::ReplaceRuleGroupsRequest::default()
+                };
+                let scope = GroupScope::new(client, target.owner);
+                scope.replace(request, None, target.dry_run).await
+            }
+            Self::Get { owner } => format_groups(&GroupScope::new(client, owner).list().await?),
+            Self::Export { owner } => GroupScope::new(client, owner).export().await,
         }
     }
 }
 
-/// Reads and validates rule files. Returns their rules, and the warnings and summaries to print.
-fn read_rule_files(files: &[PathBuf]) -> Result<(RuleGroups, String)> {
-    let mut all = Vec::new();
-    let mut output = String::new();
-    for file in files {
-        let text = encoding::read(file)
-            .with_context(|| format!("cannot read the rule file `{}`", file.display()))?;
-        let (groups, summary) =
-            validate_rules(&text).map_err(|error| anyhow!("`{}`: {error:#}", file.display()))?;
-        all.extend(groups.iter().map(|group| RuleGroup::clone(group)));
-        output.push_str(&summary);
-    }
-    Ok((RuleGroups::new(&all)?, output))
+/// The rule groups of one scope on the server.
+struct GroupScope<'a> {
+    client: &'a AdminClient,
+    scope: Scope,
 }
 
-/// Parses the groups of all documents of a rule file.
-fn parse_rule_file(text: &str) -> Result<RuleGroups> {
-    // Syntax errors get the same messages as in all other files.
-    let roots = yaml::parse_documents(text)?;
-    if let Some(delay) = group_nodes(&roots).find_map(|group| group.get("evaluation_delay")) {
-        let line = delay.position.line;
-        bail!("line {line}: `evaluation_delay` is not supported; rename it to `query_offset`");
-    }
-    let text = rewrite_limits_as_digits(text, &roots);
-    // Templates often put numbers in quotes.
-    let options = serde_saphyr::options! {
-        coerce_quoted_scalars: true,
-        reject_tagged_field_names: false,
-    };
-    let documents: Vec<RuleFile> = serde_saphyr::from_multiple_with_options(&text, options)?;
-    if documents.is_empty() {
-        bail!("the file is empty; to remove all rules, write `groups: []`");
+impl<'a> GroupScope<'a> {
+    fn new(client: &'a AdminClient, owner: Owner) -> Self {
+        let scope = match owner.tenant {
+            None => Scope::Defaults(true),
+            Some(tenant) if owner.user_configurable => Scope::UserConfigurable(tenant),
+            Some(tenant) => Scope::Tenant(tenant),
+        };
+        Self { client, scope }
     }
 
-    let mut all = Vec::new();
-    for document in documents {
-        let namespace = document.namespace.filter(|name| !name.is_empty());
-        for group in document.groups.iter() {
-            let mut group = RuleGroup::clone(group);
-            group.namespace = group.namespace.or_else(|| namespace.clone());
-            all.push(group);
+    fn service(&self) -> RuleGroupServiceClient<Channel> {
+        RuleGroupServiceClient::new(self.client.channel())
+    }
+
+    fn wire_scope(&self) -> wire::Scope {
+        let scope = Some(self.scope.clone());
+        wire::Scope { scope }
+    }
+
+    async fn list(&self) -> Result<wire::ListRuleGroupsResponse> {
+        let scope = Some(self.wire_scope());
+        let request = wire::ListRuleGroupsRequest { scope };
+        let request = self.client.request_with_auth_header(request);
+        Ok(self.service().list_rule_groups(request).await?.into_inner())
+    }
+
+    async fn export(&self) -> Result<String> {
+        let listed = self.list().await?;
+        let mut export = RuleExport::new(&self.scope);
+        for group in &listed.groups {
+            export.add_rule(RULE_GROUP, &group.definition)?;
         }
-    }
-    Ok(RuleGroups::new(&all)?)
-}
 
-/// Formats rules as a file with one document for each run of groups in the same namespace.
-fn format_rule_file(groups: &RuleGroups) -> Result<String> {
-    if groups.is_empty() {
-        return Ok("groups: []\n".to_owned());
+        let mut text = String::new();
+        if listed.inheritance.is_some_and(|it| it.replaces_groups) {
+            text += "# This scope inherits no groups. `takt ctl apply` does not change that.\n";
+        }
+        Ok(text + export.finish().as_str())
     }
-    let mut documents = Vec::new();
-    for run in groups.chunk_by(|one, next| one.namespace == next.namespace) {
-        let without_namespace = run.iter().map(|group| RuleGroup {
-            namespace: None,
-            ..RuleGroup::clone(group)
+
+    /// Creates or updates each group. A dry run of all of them comes first.
+    async fn load(&self, groups: &RuleGroups, dry_run: bool) -> Result<ChangeReport> {
+        ChangeReport::collect(dry_run, async |change| {
+            let mut outcomes = Vec::new();
+            for group in groups.iter() {
+                outcomes.extend(self.write_group(group.to_json(), &change).await?);
+            }
+            Ok(outcomes)
+        })
+        .await
+    }
+
+    /// Creates a group, or else updates it. The caller needs no permission to read groups.
+    async fn write_group(
+        &self,
+        definition: String,
+        change: &wire::Change,
+    ) -> Result<Option<wire::Outcome>> {
+        let request = wire::UpdateRuleGroupRequest {
+            change: Some(change.clone()),
+            scope: Some(self.wire_scope()),
+            definition: definition.clone(),
+        };
+        let request = self.client.request_with_auth_header(request);
+        let error = match self.service().update_rule_group(request).await {
+            Ok(response) => return Ok(response.into_inner().outcome),
+            Err(status) => anyhow::Error::from(status),
+        };
+        if reason_code(&error).as_deref() != Some("RULE_UNKNOWN") {
+            return Err(error);
+        }
+
+        let request = wire::CreateRuleGroupRequest {
+            change: Some(change.clone()),
+            scope: Some(self.wire_scope()),
+            definition,
+        };
+        let request = self.client.request_with_auth_header(request);
+        let response = self.service().create_rule_group(request).await?;
+        Ok(response.into_inner().outcome)
+    }
+
+    async fn delete(&self, name: &str, dry_run: bool) -> Result<ChangeReport> {
+        ChangeReport::collect(dry_run, async |change| {
+            let request = wire::DeleteRuleGroupRequest {
+                change: Some(change),
+                scope: Some(self.wire_scope()),
+                name: name.to_owned(),
+            };
+            let request = self.client.request_with_auth_header(request);
+            let response = self.service().delete_rule_group(request).await?;
+            Ok(Vec::from_iter(response.into_inner().outcome))
+        })
+        .await
+    }
+
+    /// Sends `request` for this scope. Returns the changes, followed by the new version of the list.
+    async fn replace(
+        &self,
+        request: wire::ReplaceRuleGroupsRequest,
+        if_match: Option<u64>,
+        dry_run: bool,
+    ) -> Result<String> {
+        let mut version = 0;
+        let report = ChangeReport::collect(dry_run, async |change| {
+            let request = wire::ReplaceRuleGroupsRequest {
+                change: Some(wire::Change { if_match, ..change }),
+                scope: Some(self.wire_scope()),
+                ..request.clone()
+            };
+            let request = self.client.request_with_auth_header(request);
+            let response = self.service().replace_rule_groups(request).await?;
+            version = response.get_ref().version;
+            Ok(Vec::from_iter(response.into_inner().outcome))
         });
-        documents.push(serde_saphyr::to_string(&RuleFile {
-            namespace: run[0].namespace.clone(),
-            groups: RuleGroups::new(&Vec::from_iter(without_namespace))?,
-        })?);
-    }
-    Ok(documents.join("---\n"))
-}
 
-fn validate_rules(text: &str) -> Result<(RuleGroups, String)> {
-    let groups = parse_rule_file(text)?;
-    let mut errors = String::new();
-    let mut output = String::new();
-    let mut count = 0;
-    for group in groups.iter() {
-        for (rule, number) in group.rules.iter().zip(1..) {
-            count += 1;
-            let place = format!(
-                "group `{}`, rule {number} (`{}`)",
-                group.qualified_name(),
-                rule.name()
-            );
-            match validate_rule_query(rule) {
-                Err(problem) => writeln!(errors, "{place}: {problem}")?,
-                Ok(warnings) => {
-                    for warning in warnings {
-                        writeln!(output, "{place}: warning: {warning}")?;
-                    }
-                }
-            }
+        let mut text = report.await?.to_string();
+        if !dry_run {
+            writeln!(text, "version {version}")?;
         }
+        Ok(text)
     }
-    if !errors.is_empty() {
-        bail!("{}", errors.trim_end());
-    }
-    writeln!(
-        output,
-        "The rules are valid (rules: {count}, groups: {})",
-        groups.len()
-    )?;
-    Ok((groups, output))
-}
 
-/// Returns the groups in the parsed documents of a rule file.
-fn group_nodes(roots: &[YamlNode]) -> impl Iterator<Item = &YamlNode> {
-    let lists = roots
-        .iter()
-        .filter_map(|root| match &root.get("groups")?.kind {
-            YamlValue::List(groups) => Some(groups),
-            _ => None,
-        });
-    lists.flatten()
-}
-
-/// Returns the rule file `text` with each group's `limit` rewritten in plain digits, such as `1000` for `1e+03`.
-/// `roots` are the parsed documents of `text`.
-fn rewrite_limits_as_digits(text: &str, roots: &[YamlNode]) -> String {
-    // Groups that share a limit through a YAML alias report the same position, so the map removes the duplicates.
-    let limits = group_nodes(roots).filter_map(|group| group.get("limit"));
-    let limits: BTreeMap<_, _> = limits.map(|limit| (limit.position, &limit.kind)).collect();
-    let mut lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
-    // Going backwards keeps the columns of the remaining limits valid.
-    for (place, limit) in limits.into_iter().rev() {
-        if let YamlValue::Text(written) = limit
-            && let Some(number) = takt_model::parse_whole_number(written)
-            && let Some(line) = lines.get_mut(place.line - 1)
-            && let Some((start, _)) = line.char_indices().nth(place.column - 1)
-        {
-            let rest = line[start..].replacen(written, &number.to_string(), 1);
-            line.replace_range(start.., &rest);
+    /// Returns a warning if the tenant's user-configurable groups hide some of the operator's.
+    async fn hidden_groups_warning(&self) -> String {
+        if !matches!(self.scope, Scope::Tenant(_)) {
+            return String::new();
         }
-    }
-    lines.join("\n")
-}
-
-/// Parses a rule's query. Returns warnings about likely mistakes, or an error if a rule cannot use the query.
-fn validate_rule_query(rule: &Rule) -> Result<Vec<String>, String> {
-    if let Some(incidents) = IncidentQuery::parse(&rule.expr) {
-        let filter = incidents.filter.unwrap_or("{ }");
-        let query = takt_traceql::parse(filter).map_err(|error| error.explain(filter))?;
-        if matches!(query.body, QueryBody::Metrics(_)) {
-            return Err("`incidents()` can follow only a span filter, such as `{ resource.service.namespace = \"shop\" }`".to_owned());
-        }
-        return Ok(takt_traceql::warnings(filter));
-    }
-    let query = takt_traceql::parse(&rule.expr).map_err(|error| {
-        match rule.expr.contains("incidents()") {
-            true => "a rule with incidents must be `incidents()` or `{ filter } | incidents()`; to wait until an incident has lasted, set `for`".to_owned(),
-            false => error.explain(&rule.expr),
-        }
-    })?;
-    let QueryBody::Metrics(metrics) = &query.body else {
-        return Err("this is a search query; a rule needs a metrics query, such as `{ status = error } | rate() > 1`".to_owned());
-    };
-    let mut warnings = takt_traceql::warnings(&rule.expr);
-    let compares = matches!(
-        metrics,
-        MetricsExpr::Then {
-            stage: MetricsSecondStage::Compare { .. },
-            ..
-        }
-    );
-    if matches!(rule.kind, RuleKind::Alert(_)) && !compares {
-        warnings.push(
-            "the query does not end with a comparison, so every series fires an alert; add a threshold, such as `> 1`".to_owned(),
-        );
-    }
-    Ok(warnings)
-}
-
-fn has_user_configurable_rules(response: &wire::GetOverridesResponse) -> bool {
-    let mut fields = response.effective.iter();
-    fields.any(|it| it.name == FIELD && it.source() == wire::OverrideSource::UserConfigurable)
-}
-
-fn format_rules(response: &wire::GetOverridesResponse) -> Result<String> {
-    let field = response.effective.iter().find(|field| field.name == FIELD);
-    let Some(field) = field else {
-        bail!("the server's response does not contain the rules");
-    };
-    let groups: RuleGroups = field.value.parse()?;
-    let yaml = format_rule_file(&groups)?;
-    let from = match field.source() {
-        wire::OverrideSource::Unspecified => "unknown",
-        wire::OverrideSource::BuiltIn => "configuration",
-        wire::OverrideSource::Defaults => "defaults",
-        wire::OverrideSource::Tenant => "tenant",
-        wire::OverrideSource::UserConfigurable => "the tenant's user-configurable overrides",
-    };
-    let mut text = format!(
-        "# from {from}, version {}\n{yaml}",
-        response.overrides.as_ref().map_or(0, |layer| layer.version)
-    );
-    if let Some(reason) = response.ignored.get(FIELD) {
-        writeln!(text, "# some rules are set but have no effect: {reason}")?;
-    }
-    Ok(text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const FILE: &str = "
-groups:
-  - name: checkout
-    interval: 1m
-    rules:
-      - alert: Slow
-        expr: '{ name = \"pay\" } | quantile_over_time(duration, .99) > 2s'
-        for: 5m
-        annotations: { summary: '{{ $labels.resource.service.name }}' }
-      - record: errors:rate
-        expr: '{ status = error } | rate() by (resource.service.name)'
-";
-
-    #[test]
-    fn a_rule_file_is_in_order_or_says_where_it_is_not() {
-        let (groups, output) = validate_rules(&FILE.replace("> 2s", "> 2")).unwrap();
-        assert_eq!(groups[0].rules.len(), 2);
-        assert_eq!(output, "The rules are valid (rules: 2, groups: 1)\n");
-        let (_, output) = validate_rules(&FILE.replace("> 2s", "")).unwrap();
-        assert!(output.starts_with(
-            "group `checkout`, rule 1 (`Slow`): warning: the query does not end with a comparison"
-        ));
-    }
-
-    #[test]
-    fn an_incident_rule_needs_a_valid_filter_and_no_threshold() {
-        let check = |expr: &str| {
-            validate_rules(&format!(
-                "groups: [{{name: g, rules: [{{alert: A, expr: '{expr}'}}]}}]"
-            ))
+        // The groups are already stored, so the command must succeed even if the caller may not read them.
+        let Ok(listed) = self.list().await else {
+            return String::new();
         };
-        for expr in ["incidents()", "{ kind = server } | incidents()"] {
-            let (_, output) = check(expr).unwrap();
-            assert_eq!(output, "The rules are valid (rules: 1, groups: 1)\n");
+
+        let groups = listed.groups.iter();
+        let hidden = groups.filter(|group| !listed.effective.contains(group));
+        let names: Vec<&str> = hidden.map(|group| group.name.as_str()).collect();
+        if names.is_empty() {
+            return String::new();
         }
-        for expr in ["{ kind = } | incidents()", "{ } | rate() | incidents()"] {
-            check(expr).unwrap_err();
+        format!(
+            "warning: these groups have no effect, because the tenant's user-configurable rules replace them: {}\n",
+            escape_for_terminal(&names.join(", "), "")
+        )
+    }
+}
+
+/// Formats the groups that are in effect as a rule file. A comment says where they are set.
+fn format_groups(listed: &wire::ListRuleGroupsResponse) -> Result<String> {
+    let (mut groups, mut sources) = (Vec::new(), Vec::new());
+    for group in &listed.effective {
+        let parsed = RuleGroup::from_json(&group.definition)
+            .context("this `takt` binary cannot read the stored rules; upgrade it")?;
+        groups.push(Arc::new(parsed));
+
+        let source = source_name(group.source());
+        if !sources.contains(&source) {
+            sources.push(source);
         }
-        let error = check("incidents() > 300").unwrap_err().to_string();
-        assert!(error.contains("set `for`"), "{error}");
     }
 
-    #[test]
-    fn every_wrong_query_is_shown_with_its_place() {
-        let file = FILE
-            .replace("> 2s", "> 2")
-            .replace("duration,", "duratoin,");
-        let file = file.replace(" | rate() by (resource.service.name)", "");
-        let error = validate_rules(&file).unwrap_err().to_string();
-        expect_test::expect![[r#"
-            group `checkout`, rule 1 (`Slow`): parse error at line 1, col 39: unknown identifier: duratoin
-              { name = "pay" } | quantile_over_time(duratoin, .99) > 2
-                                                    ^
-            did you mean `duration`?
-            group `checkout`, rule 2 (`errors:rate`): this is a search query; a rule needs a metrics query, such as `{ status = error } | rate() > 1`"#]].assert_eq(&error);
-    }
-
-    #[test]
-    fn a_file_of_another_shape_is_refused_with_its_line() {
-        let error = validate_rules(&FILE.replace("for: 5m", "unless: 5m")).unwrap_err();
-        expect_test::expect![[r#"
-            error: line 8 column 9: unknown field `unless`, expected one of `alert`, `record`, `expr`, `for`, `keep_firing_for`, `labels`, `annotations`
-              --> <input>:8:9
-               |
-             6 |       - alert: Slow
-             7 |         expr: '{ name = "pay" } | quantile_over_time(duration, .99) > 2s'
-             8 |         unless: 5m
-               |         ^ unknown field `unless`, expected one of `alert`, `record`, `expr`, `for`, `keep_firing_for`, `labels`, `annotations`
-             9 |         annotations: { summary: '{{ $labels.resource.service.name }}' }
-            10 |       - record: errors:rate
-               |"#]].assert_eq(&error.to_string());
-        let error = validate_rules(&FILE.replace("for: 5m", "for: soon")).unwrap_err();
-        expect_test::expect![[r#"
-            error: line 3 column 3: group `checkout`, rule 1 (`Slow`): `for`: `soon` is not a duration in whole milliseconds, such as `30s` or `1h30m`
-             --> <input>:3:3
-              |
-            1 |
-            2 | groups:
-            3 |   - name: checkout
-              |   ^ group `checkout`, rule 1 (`Slow`): `for`: `soon` is not a duration in whole milliseconds, such as `30s` or `1h30m`
-            4 |     interval: 1m
-            5 |     rules:
-              |"#]].assert_eq(&error.to_string());
-    }
-
-    #[test]
-    fn rules_are_shown_as_a_file_that_reads_back() {
-        let (groups, _) = validate_rules(&FILE.replace("> 2s", "> 2")).unwrap();
-        let field = wire::Override {
-            name: FIELD.into(),
-            value: groups.to_string(),
-            source: wire::OverrideSource::Tenant.into(),
-            unit: String::new(),
-        };
-        let response = wire::GetOverridesResponse {
-            effective: vec![field],
-            overrides: Some(wire::Overrides {
-                version: 7,
-                ..wire::Overrides::default()
-            }),
-            ..wire::GetOverridesResponse::default()
-        };
-        let text = format_rules(&response).unwrap();
-        assert!(
-            text.starts_with("# from tenant, version 7\ngroups:\n"),
-            "{text}"
-        );
-        assert_eq!(validate_rules(&text).unwrap().0, groups);
-    }
-
-    #[test]
-    fn namespaces_and_group_labels_are_printed_as_they_were_read() {
-        let file = "
-namespace: shop
-groups: [{ name: errors, labels: { team: shop }, rules: [{ record: a, expr: '{ } | rate()' }] }]
----
-namespace: bank
-groups: [{ name: errors, limit: 1e+03 }]
-";
-        let groups = parse_rule_file(file).unwrap();
-        let names = Vec::from_iter(groups.iter().map(|group| group.qualified_name()));
-        assert_eq!(names, ["shop/errors", "bank/errors"]);
-
-        let printed = format_rule_file(&groups).unwrap();
-        assert!(printed.starts_with("namespace: shop\ngroups:"), "{printed}");
-        assert_eq!(parse_rule_file(&printed).unwrap(), groups);
-
-        let error = parse_rule_file(&file.replace("bank", "shop")).unwrap_err();
-        assert_eq!(error.to_string(), "two groups are named `shop/errors`");
-    }
-
-    #[test]
-    fn an_annotation_without_a_value_is_empty() {
-        let file = |text: &str| FILE.replace("'{{ $labels.resource.service.name }}'", text);
-        let expected = parse_rule_file(&file("''")).unwrap();
-        assert_eq!(parse_rule_file(&file("null")).unwrap(), expected);
-    }
-
-    #[test]
-    fn labels_and_annotations_may_be_left_empty() {
-        let file = "
-groups:
-  - name: g
-    labels:
-    rules:
-      - alert: A
-        labels:
-        annotations:
-        expr: x
-";
-        let plain = "groups: [{ name: g, rules: [{ alert: A, expr: x }] }]";
-        let expected = parse_rule_file(plain).unwrap();
-        assert_eq!(parse_rule_file(file).unwrap(), expected);
-    }
-
-    #[test]
-    fn the_error_for_evaluation_delay_names_its_replacement() {
-        let error = parse_rule_file("groups: [{ name: g, evaluation_delay: 1m }]").unwrap_err();
-        assert!(error.to_string().contains("rename it to `query_offset`"));
-    }
-
-    #[test]
-    fn an_empty_file_is_rejected_but_an_empty_list_is_valid() {
-        parse_rule_file("# nothing\n").unwrap_err();
-        let printed = format_rule_file(&RuleGroups::default()).unwrap();
-        assert!(parse_rule_file(&printed).unwrap().is_empty());
-    }
-
-    #[test]
-    fn a_limit_is_read_like_the_numbers_in_other_files() {
-        let file = "groups: [{name: 1e+03é, limit: &n 1e+03}, {name: b, limit: *n}, {name: c, limit: 2_000}]";
-        let (groups, _) = validate_rules(file).unwrap();
-        let limits: Vec<_> = groups.iter().map(|group| group.limit).collect();
-        assert_eq!(limits, [Some(1000), Some(1000), Some(2000)]);
-        assert_eq!(groups[0].name, "1e+03é");
-        validate_rules(&file.replace("2_000", "2.000")).unwrap_err();
-
-        let (groups, _) = validate_rules(&file.replace("2_000", "'2000'")).unwrap();
-        assert_eq!(groups[2].limit, Some(2000));
-    }
+    let origin = match sources.is_empty() {
+        true => String::new(),
+        false => format!("from {}, ", sources.join(" and ")),
+    };
+    let yaml = file::format_rule_file(&RuleGroups::combined(groups))?;
+    Ok(format!("# {origin}version {}\n{yaml}", listed.version))
 }

@@ -18,6 +18,7 @@ mod attribute_rules;
 mod billing;
 mod files;
 mod output;
+mod rules;
 mod single_tenant;
 mod undo;
 
@@ -73,48 +74,6 @@ async fn a_tenant_and_its_overrides_are_administered() {
         refused.to_string().ends_with("(TENANT_UNKNOWN)"),
         "{refused}"
     );
-    server.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_rules_of_a_tenant_are_set_from_a_file_and_printed_as_one() {
-    let server = Server::start().await;
-    server.ctl("tenant create team-1").await;
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("rules.yaml");
-    let rules = |expr: &str| {
-        let text =
-            format!("groups: [{{ name: g, rules: [{{ alert: Slow, expr: '{expr}', for: 5m }}] }}]");
-        std::fs::write(&file, text).unwrap();
-    };
-    let set = format!("rules set team-1 --file {}", file.display());
-    rules("{ } | rate()) > 1");
-    let refused = server.try_ctl(&set).await.unwrap_err();
-    assert!(
-        refused.to_string().contains("\n              ^\n"),
-        "{refused}"
-    );
-    rules("{ } | rate() > 1");
-    assert_eq!(
-        server.ctl(&set).await,
-        "The rules are valid (rules: 1, groups: 1)\nversion 2\n"
-    );
-    expect_test::expect![[r##"
-        # from tenant, version 2
-        groups:
-        - name: g
-          rules:
-          - alert: Slow
-            expr: "{ } | rate() > 1"
-            for: 5m
-    "##]]
-    .assert_eq(&server.ctl("rules get team-1").await);
-    let defaults = server.ctl("rules get --defaults").await;
-    assert_eq!(defaults, "# from configuration, version 0\ngroups: []\n");
-    let own = server.ctl(&format!("{set} --user-configurable")).await;
-    assert!(!own.contains("warning"), "{own}");
-    let replaced = server.ctl(&set).await;
-    assert!(replaced.contains("have no effect"), "{replaced}");
     server.stop().await;
 }
 

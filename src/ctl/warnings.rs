@@ -12,10 +12,15 @@ use super::text;
 /// Below this number of nanoseconds, a duration without a unit is probably meant in milliseconds or seconds.
 const MIN_PLAUSIBLE_NANOS: u64 = 100_000;
 
-/// Prints the warnings for a request to standard error, because a program may read standard output.
+/// Prints warnings to standard error, because a program may read standard output.
+pub(super) fn print_to_stderr(lines: &str) {
+    let _unimportant = write!(crate::terminal::stderr(), "{lines}");
+}
+
+/// Prints the warnings for a request.
 pub(super) fn print_unit_warnings(request: &MessageDescriptor, document: &Value) {
     for warning in request_warnings(request, document) {
-        let _unimportant = writeln!(crate::terminal::stderr(), "warning: {warning}");
+        print_to_stderr(&format!("warning: {warning}\n"));
     }
 }
 

@@ -7,8 +7,8 @@ use prost_reflect::{FieldDescriptor, Kind};
 use serde_json::{Map, Value};
 
 use super::kinds;
-use crate::ctl::from_yaml;
 use crate::ctl::schema::{MethodCommand, ServiceCommand};
+use crate::ctl::{flags, from_yaml, rule_definitions, show};
 use crate::input::encoding::read_file_or_stdin;
 use crate::input::yaml::{self, YamlEntry, YamlNode};
 
@@ -83,7 +83,7 @@ impl<'a> ResourceDocument<'a> {
         for pair in pairs.iter().filter(|pair| pair.key != "kind") {
             let value = convert_field(pair, &known).map_err(|error| {
                 let name = &noun.name;
-                match kinds::is_dated(noun) {
+                match kinds::is_dated(noun) || kinds::is_about_rules(noun) {
                     true => anyhow!("{location}: {error}; `takt ctl apply --help` has examples"),
                     false => {
                         anyhow!("{location}: {error}; `takt ctl explain {name}` lists the fields")
@@ -91,6 +91,10 @@ impl<'a> ResourceDocument<'a> {
                 }
             })?;
             fields.insert(pair.key.clone(), value);
+        }
+        if kinds::is_about_rules(noun) {
+            identify_rule(&mut fields, &known)
+                .map_err(|error| anyhow!("{location}: line {line}: {error:#}"))?;
         }
         // A resource that is looked up by the name in its `spec` need not repeat that name.
         fields.extend(identifying_field_values(noun, &fields));
@@ -127,6 +131,38 @@ impl<'a> ResourceDocument<'a> {
             !is_informational && !is_settable && there != Some(*value)
         });
         left_out.map(|(name, _)| name.as_str())
+    }
+}
+
+/// Completes the `fields` of a rule or an exemption with the `name` from its definition. Spells its
+/// `scope` as the server does, so that scopes can be compared.
+fn identify_rule(
+    fields: &mut Map<String, Value>,
+    known: &[(String, FieldDescriptor)],
+) -> Result<()> {
+    let mut descriptors = known.iter().map(|(_, field)| field);
+    let scope_field = descriptors.clone().find(|field| field.name() == "scope");
+    let scope_type = scope_field.and_then(|field| field.kind().as_message().cloned());
+    let scope = fields.get("scope").filter(|scope| scope.is_object());
+    let (Some(scope_type), Some(scope)) = (scope_type, scope) else {
+        bail!(
+            "the document needs a `scope`, such as `{{ tenant: shop }}` or `{{ defaults: true }}`"
+        );
+    };
+    let scope = flags::message_from_json(scope_type, scope.clone())?;
+    fields.insert("scope".to_owned(), show::message_to_json(&scope)?);
+
+    let Some(rule_type) = descriptors.find_map(rule_definitions::rule_type_of) else {
+        return Ok(());
+    };
+    let definition = fields.get("definition").and_then(Value::as_str);
+    let definition = definition.context("the document has no `definition`")?;
+    let name = rule_definitions::name_of(rule_type, definition)?;
+    match fields.insert("name".to_owned(), name.as_str().into()) {
+        Some(Value::String(given)) if given != name => {
+            bail!("`name` is `{given}`, but the definition has the name `{name}`")
+        }
+        _ => Ok(()),
     }
 }
 

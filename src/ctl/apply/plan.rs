@@ -1,14 +1,16 @@
 //! Describes what a step of `takt ctl apply` would change.
 //!
-//! The server's sentences say what happens. They omit most settings of policies, prices and terms,
-//! so a line for each changed setting follows them.
+//! The server's sentences say what happens. They omit most settings of policies, rules, prices and
+//! terms, so a line for each changed setting follows them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Value};
+use serde_json::{Map, Value as Json};
 use takt_wire::takt::admin::v1::Outcome;
 
+use super::prune::format_unquoted;
 use crate::ctl::show;
 use crate::ctl::table::format_table;
 use crate::ctl::update::get_nested_message;
@@ -74,8 +76,8 @@ pub(super) fn describe_changed_settings(
                 .into_iter()
                 .filter(|path| old.get(*path) != new.get(*path));
             let row = |path: &String| {
-                let [old, new] =
-                    [&old, &new].map(|side| side.get(path).map_or("-", String::as_str));
+                let old = old.get(path).map_or("-", String::as_str);
+                let new = new.get(path).map_or("(deleted)", String::as_str);
                 [path.clone(), format!("{old} → {new}")]
             };
             changed.map(row).collect()
@@ -97,6 +99,15 @@ fn settings_of(message: &DynamicMessage, date: Option<&str>) -> Option<Settings>
         };
         let mut entries = entries.as_list()?.iter().filter_map(Value::as_message);
         return settings_of(entries.rfind(has_started)?, None);
+    }
+
+    if let Some(definition) = message.get_field_by_name("definition") {
+        let fields: Map<String, Json> = serde_json::from_str(definition.as_str()?).ok()?;
+        let mut settings = Settings::new();
+        for (name, value) in fields {
+            flatten_json(&name, &value, &mut settings);
+        }
+        return Some(settings);
     }
 
     let found = SETTINGS_FIELDS
@@ -135,6 +146,36 @@ fn flatten(path: String, field: &FieldDescriptor, value: &Value, settings: &mut 
         scalar => {
             let text = show::format_value(field, scalar);
             settings.insert(path, escape_for_terminal(&text, "").into_owned());
+        }
+    }
+}
+
+/// Adds the scalar values within `value`, which is at `path` in the definition of a rule. The rules of
+/// a group are listed by name, so that removing one does not seem to change those after it.
+fn flatten_json(path: &str, value: &Json, settings: &mut Settings) {
+    match value {
+        Json::Object(fields) => {
+            for (name, value) in fields {
+                flatten_json(&format!("{path}.{name}"), value, settings);
+            }
+        }
+        Json::Array(rules) if rules.iter().any(Json::is_object) => {
+            let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+            for rule in rules {
+                let name = rule["alert"].as_str().or_else(|| rule["record"].as_str());
+                let name = name.unwrap_or_default();
+                let count = counts.entry(name).or_default();
+                *count += 1;
+                let path = match *count {
+                    1 => format!("{path}[{name}]"),
+                    count => format!("{path}[{name} #{count}]"),
+                };
+                flatten_json(&path, rule, settings);
+            }
+        }
+        scalar => {
+            let escape = |text: &str| escape_for_terminal(text, "").into_owned();
+            settings.insert(escape(path), escape(&format_unquoted(scalar)));
         }
     }
 }

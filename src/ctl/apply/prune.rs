@@ -1,13 +1,16 @@
 //! `takt ctl apply --prune`: finds the resources that exist on the server but are in no document.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail};
-use serde_json::{Map, Value};
+use prost_reflect::FieldDescriptor;
+use serde_json::{Map, Value, json};
 
 use super::documents::{ResourceDocument, identifying_field_values};
-use super::{ApplyStep, build_request, identity_fields, resource_title};
-use crate::ctl::call::AdminClient;
+use super::{ApplyStep, build_request, identity_fields, kinds, resource_title};
+use crate::ctl::call::{AdminClient, reason_code};
+use crate::ctl::rule_definitions::EXEMPTION;
 use crate::ctl::schema::{MethodCommand, ServiceCommand};
 use crate::ctl::{fetch_all_pages, flags, show};
 
@@ -21,15 +24,16 @@ pub(super) async fn plan_deletions<'a>(
     client: &AdminClient,
     documents: &[ResourceDocument<'a>],
 ) -> Result<Vec<ApplyStep<'a>>> {
-    let mut by_noun: BTreeMap<&str, Vec<&ResourceDocument<'a>>> = BTreeMap::new();
-    for document in documents {
-        by_noun
-            .entry(&document.noun.name)
-            .or_default()
-            .push(document);
+    // Deletions go through the phases backwards.
+    let mut by_noun: BTreeMap<(Reverse<u8>, &str), Vec<&ResourceDocument<'a>>> = BTreeMap::new();
+    // A document of overrides already deletes those of its scope that it omits.
+    for document in documents.iter().filter(|it| it.noun.name != "overrides") {
+        let noun = document.noun;
+        let key = (Reverse(kinds::phase(noun)), noun.name.as_str());
+        by_noun.entry(key).or_default().push(document);
     }
     let mut steps = Vec::new();
-    for (name, documents) in by_noun {
+    for ((_, name), documents) in by_noun {
         let noun = documents[0].noun;
         let (Some(list), Some(delete)) = (noun.find_method("list"), noun.find_method("delete"))
         else {
@@ -40,7 +44,7 @@ pub(super) async fn plan_deletions<'a>(
             .map(|document| identifying_field_values(noun, &document.fields))
             .collect();
         for part in build_list_requests(noun, list, &wanted) {
-            for resource in list_existing_resources(client, list, part).await? {
+            for resource in list_existing_resources(client, noun, list, part).await? {
                 if wanted
                     .iter()
                     .any(|wanted| identity_matches_resource(wanted, &resource))
@@ -113,20 +117,41 @@ fn build_list_requests(
     parts
 }
 
+/// Lists the resources of one parent, such as a tenant. Each gets the fields of `part`, the request
+/// that names the parent.
 async fn list_existing_resources(
     client: &AdminClient,
+    noun: &ServiceCommand,
     list: &MethodCommand,
     part: Value,
 ) -> Result<Vec<Map<String, Value>>> {
-    let request = flags::message_from_json(list.method.input(), part)?;
-    let response = show::message_to_json(&fetch_all_pages(client, list, request).await?)?;
-    let resources = response.as_object().into_iter().flat_map(Map::values);
-    let resources = resources.filter_map(Value::as_array).next().cloned();
-    let resources = resources.into_iter().flatten();
-    Ok(resources
-        .filter_map(|resource| match resource {
-            Value::Object(resource) => Some(resource),
-            _ => None,
-        })
-        .collect())
+    let request = flags::message_from_json(list.method.input(), part.clone())?;
+    let response = match fetch_all_pages(client, list, request).await {
+        Ok(response) => show::message_to_json(&response)?,
+        // The same file may create the tenant.
+        Err(error) if reason_code(&error).as_deref() == Some("TENANT_UNKNOWN") => {
+            return Ok(Vec::new());
+        }
+        Err(error) => return Err(error),
+    };
+
+    let items: Vec<Value> = if noun.name == EXEMPTION {
+        let names = response["inheritance"]["exemptions"].as_array();
+        let names = names.into_iter().flatten();
+        names.map(|name| json!({ "name": name })).collect()
+    } else {
+        // A later list in the response has other things, such as inherited rules.
+        let output = list.method.output();
+        let first_list = output.fields().find(FieldDescriptor::is_list);
+        let items = first_list.and_then(|field| response[field.name()].as_array().cloned());
+        items.unwrap_or_default()
+    };
+
+    let parent = part.as_object().cloned().unwrap_or_default();
+    let resources = items.iter().filter_map(Value::as_object).map(|item| {
+        let mut resource = parent.clone();
+        resource.extend(item.clone());
+        resource
+    });
+    Ok(resources.collect())
 }

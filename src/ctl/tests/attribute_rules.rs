@@ -3,82 +3,78 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rules_are_enabled_set_removed_and_rolled_back() {
+async fn rules_are_enabled_set_and_removed() {
     let server = Server::start().await;
     server.ctl("tenant create shop").await;
     let rules = async |words: &str| server.ctl(&format!("attribute-rules {words}")).await;
 
     rules("enable shop --only email --except-keys support.*").await;
     rules("set shop --name sql --action truncate --keys db.* --max-bytes 1KiB").await;
+    let enabled = rules("enable shop").await;
+    assert!(enabled.ends_with("Saved as revision 4.\n"), "{enabled}");
     expect_test::expect![[r#"
-        NAME    ACTION                  MATCHES           KEYS  EXCEPT
-        email   mask                    e-mail addresses  all   support.*
-        sql     truncate to 1024 bytes  whole value       db.*
-        bearer  mask                    bearer tokens     all
-        card    mask                    card numbers      all
-        Saved as revision 4. The change applies to new spans.
+        NAME    ACTION                  MATCHES           KEYS  EXCEPT     FROM
+        bearer  mask                    bearer tokens     all              tenant
+        card    mask                    card numbers      all              tenant
+        email   mask                    e-mail addresses  all   support.*  tenant
+        sql     truncate to 1024 bytes  whole value       db.*             tenant
     "#]]
-    .assert_eq(&rules("enable shop").await);
+    .assert_eq(&rules("list shop").await);
 
     let before = rules("list shop -o json").await;
-    rules("remove shop --name email --dry-run").await;
+    let preview = rules("remove shop --name email --dry-run").await;
+    assert!(preview.contains("`email` of shop is deleted"), "{preview}");
+    assert!(preview.contains("no longer masked"), "{preview}");
     assert_eq!(rules("list shop -o json").await, before);
+
     rules("remove shop --name email,sql,bearer,card").await;
     assert_eq!(rules("list shop").await, "There are no attribute rules.\n");
-
-    server
-        .ctl("overrides rollback --tenant shop --to-revision 4")
-        .await;
-    assert_eq!(rules("list shop -o json").await, before);
     server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tenant_keeps_the_default_rules_when_it_gets_its_own() {
+async fn a_default_rule_applies_until_the_tenant_is_exempt_from_it() {
     let server = Server::start().await;
     server.ctl("tenant create shop").await;
     let rules = async |words: &str| server.ctl(&format!("attribute-rules {words}")).await;
-
-    // A tenant whose last rule was removed inherits again.
-    rules("enable shop --only email").await;
-    rules("remove shop --name email").await;
-    rules("enable --defaults --only card").await;
-    let inherited = rules("list shop").await;
-    assert!(inherited.contains("inherits these rules"), "{inherited}");
-
-    let own = rules("set shop --name body --action drop --keys body").await;
-    assert!(own.contains("card numbers"), "{own}");
-    rules("remove shop --name card --name body").await;
-    assert_eq!(rules("list shop -o json").await, "[]\n");
-    server.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn no_tenant_misses_the_default_rules_silently() {
-    let server = Server::start().await;
-    server.ctl("tenant create shop").await;
-    server.ctl("tenant create bank").await;
-    let rules = async |words: &str| server.ctl(&format!("attribute-rules {words}")).await;
-    let assert_contains = |output: String, part: &str| assert!(output.contains(part), "{output}");
+    let exempt = "takt ctl attribute-rules exempt shop --name card";
 
     rules("set shop --name body --action drop --keys body").await;
-    let enabled = rules("enable --defaults --only card").await;
-    assert_contains(enabled, "which have their own list: shop.");
-    assert_contains(
-        rules("list shop").await,
-        "do not apply to the tenant: card.",
-    );
+    rules("enable --defaults --only card").await;
+    let both = rules("list shop").await;
+    expect_test::expect![[r"
+        NAME  ACTION  MATCHES       KEYS  EXCEPT  FROM
+        card  mask    card numbers  all           defaults
+        body  drop    whole value   body          tenant
+    "]]
+    .assert_eq(&both);
 
-    assert_contains(
-        rules("remove shop --name body").await,
-        "inherits these rules",
-    );
-    let defaults = rules("list --defaults -o json").await;
-    assert_eq!(rules("list shop -o json").await, defaults);
+    let own_version = rules("enable shop --only card --except-keys id --dry-run").await;
+    assert!(own_version.contains(exempt), "{own_version}");
+    let removal = server.try_ctl("attribute-rules remove shop --name card");
+    let error = removal.await.unwrap_err().to_string();
+    assert!(error.contains(exempt), "{error}");
 
-    let removed = rules("remove bank --name card").await;
-    assert_contains(removed, "do not apply to the tenant: card.");
-    assert_contains(rules("list --defaults").await, "their own list: bank.");
+    let exempted = rules("exempt shop --name card").await;
+    assert!(exempted.contains("no longer masked"), "{exempted}");
+    assert!(!rules("list shop").await.contains("card numbers"));
+    rules("unexempt shop --name card").await;
+    assert_eq!(rules("list shop").await, both);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_edits_of_different_rules_are_all_kept() {
+    let server = Server::start().await;
+    server.ctl("tenant create shop").await;
+    let names = ["first", "second", "third"];
+
+    let commands =
+        names.map(|name| format!("attribute-rules set shop --name {name} --action drop --keys a"));
+    futures::future::join_all(commands.iter().map(|command| server.ctl(command))).await;
+
+    let rules = server.ctl("attribute-rules list shop").await;
+    assert!(names.iter().all(|name| rules.contains(name)), "{rules}");
     server.stop().await;
 }
 
@@ -86,7 +82,6 @@ async fn no_tenant_misses_the_default_rules_silently() {
 async fn mistakes_are_rejected_and_change_nothing() {
     let server = Server::start().await;
     server.ctl("tenant create shop").await;
-    let invalid_json = r#"ingestion.attribute_rules=[{"name":"a","action":"drop"}]"#;
     for (command, code, message) in [
         (
             "attribute-rules set shop --name a --action mask --pattern (",
@@ -114,9 +109,9 @@ async fn mistakes_are_rejected_and_change_nothing() {
             "TENANT_UNKNOWN",
         ),
         (
-            &format!("overrides change --tenant shop --set {invalid_json}"),
+            "overrides change --tenant shop --set ingestion.attribute_rules=[]",
             EXIT_REJECTED,
-            "OVERRIDE_INVALID",
+            "takt ctl attribute-rules",
         ),
     ] {
         let error = server.try_ctl(command).await.unwrap_err();
