@@ -57,6 +57,14 @@ resource "takt_rule_group" "checkout" {
   }]
 }
 
+resource "takt_attribute_rule" "email" {
+  tenant      = takt_tenant.shop.name
+  name        = "email"
+  action      = "mask"
+  detect      = "email"
+  except_keys = ["support.*"]
+}
+
 # Amounts are millionths: a gigabyte costs 0.40 up to 500 GB a month, and 0.25 beyond.
 resource "takt_rate_card" "standard" {
   name     = "standard"

@@ -32,6 +32,8 @@ var ids = map[string]string{
 	"takt_rule_group.checkout":    "shop/checkout",
 	"takt_rule_group.defaults[0]": "@defaults/group-0", "takt_rule_group.defaults[1]": "@defaults/group-1",
 	"takt_rule_group.defaults[2]": "@defaults/group-2", "takt_rule_group.defaults[3]": "@defaults/group-3",
+	"takt_attribute_rule.email": "shop/email", "takt_attribute_rule.sql": "bank/sql",
+	"takt_attribute_rule.passwords": "@defaults/passwords", "takt_exemption.bank": "bank/passwords",
 }
 
 const token = "takt_token.collector"
@@ -58,6 +60,7 @@ func apply(w *world) {
 	w.contains(w.server(),
 		`"displayName":"The shop"`, `"team":"red"`, `TENANT_STATE_SUSPENDED`, `"ingestion.rate_limit_bytes":"5000000"`,
 		`CheckoutFails`, `group-0`, `group-1`, `group-2`, `group-3`, `\"keep_firing_for\":\"1h30m\"`, `\"limit\":10000`,
+		`\"except_keys\":[\"support.*\"]`, `\"max_bytes\":1024`, `\"group\":1`, `"exemptions":["passwords"]`,
 		`"aboveNs":"2000000000"`, `"values":["/a","/b"]`, `"toMinute":600`, `"maxBytesPerSecond":"20000"`, `"shadow":true`,
 		`"expiresAt":"7258118400000000000"`, `REDACTION_MODE_SPANS`, `STAMP_ACTION_OVERWRITE`, `"inactive":true`, `span.level`,
 		`"upTo":"500000000000"`, `"from":"2100-01-15"`, `PRICE_SCHEME_VOLUME`, `"included":"77"`, `"minimum":"5000000"`)
@@ -74,6 +77,10 @@ func refusals(w *world) {
 	w.contains(w.refused("plan"), "`30 days` is not a duration", "latenzy", "takt_rule_group", "write the first of a month as `2027-01`")
 
 	w.write("main.tf", example)
+	w.edit(`"ingestion.rate_limit_bytes"`, `"ingestion.attribute_rules"`)
+	w.contains(w.refused("plan"), "use a takt_attribute_rule resource")
+
+	w.write("main.tf", example)
 	w.edit(`name         = "shop"`, `name = "mall"`, `"2027-01"`, `"2027-02"`)
 	w.contains(w.refused("plan"), "Tenant `shop` would be deleted", "the card has prices from 2027-01")
 
@@ -88,7 +95,6 @@ resource "takt_tenant" "bad" { name = "a b" }`)
 	w.write("main.tf", example)
 }
 
-// change also has a write of overrides and one of rules meet in the same layer.
 func change(w *world) {
 	// From here on the provider's block says where the server is, against the environment.
 	w.write("provider.tf", fmt.Sprintf("provider \"takt\" {\n endpoint = %q\n token = file(%q)\n}", w.endpoint, w.adminToken))
@@ -98,15 +104,16 @@ func change(w *world) {
 		`"compaction.block_retention" = "720h"`, "", `"5MB"`, `"6MB"`,
 		`["traces:write"]`, `["traces:write", "traces:read"]`,
 		`rotate_after  = "720h"`, `rotate_after = "700h"`,
-		`some = {`, `others = {`, `"5m"`, `"600s"`, `250000`, `240000`,
+		`some = {`, `others = {`, `"5m"`, `"600s"`, `250000`, `240000`, `"support.*"`, `"sales.*"`,
 	)
 	secret := w.secret()
 	w.expect(actions{
 		"takt_tenant.shop": "update", "takt_overrides.shop": "update", "takt_access_policy.collectors": "update", token: "update",
 		"takt_sampling_policies.shop": "update", "takt_rule_group.checkout": "update", "takt_rate_card.standard": "update",
+		"takt_attribute_rule.email": "update",
 	}, "apply", yes)
 	server := w.server()
-	w.contains(server, `"6000000"`, `"name":"others"`, `\"for\":\"10m\"`, `"unitPrice":"240000"`)
+	w.contains(server, `"6000000"`, `"name":"others"`, `\"for\":\"10m\"`, `"unitPrice":"240000"`, `sales.*`)
 	if gone := regexp.MustCompile(`"red"|block_retention|"some"`).FindString(server); gone != "" || w.secret() != secret {
 		w.Fatalf("%s is still there, or the secret is another", gone)
 	}
@@ -114,19 +121,23 @@ func change(w *world) {
 
 func drift(w *world) {
 	ctx, wanted, revoked := w.Context(), w.server(), w.secret()
-	shop := &adminv1.Scope{Scope: &adminv1.Scope_Tenant{Tenant: "shop"}}
+	shop := tenantScope("shop")
 	reprice := func(minimum int64) {
 		must(w.admin.Billing.UpdateRateCard(ctx, &adminv1.UpdateRateCardRequest{Card: "standard", Currency: "EUR", From: "2027-01", List: &logv1.PriceList{Minimum: minimum}}))
 	}
 	reprice(1)
 	must(w.admin.Tenant.UpdateTenant(ctx, &adminv1.UpdateTenantRequest{Tenant: "shop", SetLabels: map[string]string{"by": "hand"}}))
-	must(w.admin.Overrides.ChangeOverrides(ctx, &adminv1.ChangeOverridesRequest{Scope: shop, Set: map[string]string{"ingestion.rate_limit_spans": "7"}, Clear: []string{"rules.groups"}}))
+	must(w.admin.Overrides.ChangeOverrides(ctx, &adminv1.ChangeOverridesRequest{Scope: shop, Set: map[string]string{"ingestion.rate_limit_spans": "7"}}))
+	must(w.admin.RuleGroup.DeleteRuleGroup(ctx, &adminv1.DeleteRuleGroupRequest{Scope: shop, Name: "checkout"}))
+	must(w.admin.AttributeRule.UpdateAttributeRule(ctx, &adminv1.UpdateAttributeRuleRequest{Scope: shop, Definition: `{"name": "email", "action": "drop", "detect": "email"}`}))
+	must(w.admin.AttributeRule.DeleteExemption(ctx, &adminv1.DeleteExemptionRequest{Scope: tenantScope("bank"), Name: "passwords"}))
 	must(w.admin.Policy.DeletePolicy(ctx, &adminv1.DeletePolicyRequest{Tenant: "shop", Policy: "others"}))
 	must(w.admin.AccessPolicy.UpdateAccessPolicy(ctx, &adminv1.UpdateAccessPolicyRequest{Name: "auditors", Spec: &adminv1.AccessPolicySpec{Scopes: []string{"traces:read"}, Realms: []*adminv1.Realm{{Tenant: "*"}}}}))
 	must(w.admin.Token.RevokeToken(ctx, &adminv1.RevokeTokenRequest{Name: w.tokenName()}))
 	w.expect(actions{
 		"takt_tenant.shop": "update", "takt_overrides.shop": "update", "takt_access_policy.auditors": "update", token: "replace",
 		"takt_sampling_policies.shop": "update", "takt_rule_group.checkout": "create", "takt_rate_card.standard": "update",
+		"takt_attribute_rule.email": "update", "takt_exemption.bank": "create",
 	}, "plan", "-out=plan")
 
 	reprice(2)
@@ -165,7 +176,10 @@ func importAll(w *world) {
 	before := w.answers()
 	// Updates are of those that are spelt otherwise, or have attributes that the server does not keep.
 	want := all("update")
-	for _, address := range []string{"takt_access_policy.collectors", "takt_overrides.defaults", "takt_rate_card.standard", "takt_rate_card.bulk"} {
+	for _, address := range []string{
+		"takt_access_policy.collectors", "takt_overrides.defaults", "takt_rate_card.standard", "takt_rate_card.bulk",
+		"takt_attribute_rule.email", "takt_attribute_rule.sql", "takt_exemption.bank",
+	} {
 		want[address] = "import"
 	}
 	w.expect(want, "apply", yes)
@@ -184,7 +198,7 @@ func retentionStays(w *world) {
 	w.tofu("apply", yes)
 	w.write("vault.tf", tenant)
 	w.tofu("apply", yes)
-	scope := &adminv1.Scope{Scope: &adminv1.Scope_Tenant{Tenant: "vault"}}
+	scope := tenantScope("vault")
 	left := must(w.admin.Overrides.GetOverrides(w.Context(), &adminv1.GetOverridesRequest{Scope: scope})).GetOverrides().GetFields()
 	if len(left) != 1 || left["compaction.block_retention"] == "" {
 		w.Fatalf("%v is left", left)
@@ -200,9 +214,13 @@ func destroy(w *world) {
 	must(w.admin.Token.RevokeToken(ctx, &adminv1.RevokeTokenRequest{Name: "by-hand"}))
 	w.expect(actions{"takt_access_policy.collectors": "delete", "takt_tenant.shop": "delete"}, "destroy", yes)
 	server := w.server()
-	if left := regexp.MustCompile(`STATE_ACTIVE|STATE_SUSPENDED|"fields"|"spec"|"cards"`).FindString(server); left != "" {
+	if left := regexp.MustCompile(`STATE_ACTIVE|STATE_SUSPENDED|"fields"|"spec"|"cards"|"definition"|"exemptions"`).FindString(server); left != "" {
 		w.Fatalf("%s is left in\n%s", left, server)
 	}
+}
+
+func tenantScope(tenant string) *adminv1.Scope {
+	return &adminv1.Scope{Scope: &adminv1.Scope_Tenant{Tenant: tenant}}
 }
 
 func all(action string) actions {
@@ -216,13 +234,17 @@ func all(action string) actions {
 // answers is what the server has of all but tokens, as JSON.
 func (w *world) answers() (text string) {
 	ctx := w.Context()
+	defaults := &adminv1.Scope{Scope: &adminv1.Scope_Defaults{Defaults: true}}
 	for _, answer := range []proto.Message{
 		must(w.admin.Tenant.ListTenants(ctx, nil)),
 		must(w.admin.AccessPolicy.ListAccessPolicies(ctx, &adminv1.ListAccessPoliciesRequest{Tenant: "shop"})),
 		must(w.admin.AccessPolicy.ListAccessPolicies(ctx, &adminv1.ListAccessPoliciesRequest{Tenant: "bank"})),
 		must(w.admin.Billing.ListRateCards(ctx, nil)),
-		must(w.admin.Overrides.GetOverrides(ctx, &adminv1.GetOverridesRequest{Scope: &adminv1.Scope{Scope: &adminv1.Scope_Tenant{Tenant: "shop"}}})).Overrides,
-		must(w.admin.Overrides.GetOverrides(ctx, &adminv1.GetOverridesRequest{Scope: &adminv1.Scope{Scope: &adminv1.Scope_Defaults{Defaults: true}}})).Overrides,
+		must(w.admin.Overrides.GetOverrides(ctx, &adminv1.GetOverridesRequest{Scope: tenantScope("shop")})).Overrides,
+		must(w.admin.Overrides.GetOverrides(ctx, &adminv1.GetOverridesRequest{Scope: defaults})).Overrides,
+		must(w.admin.RuleGroup.ListRuleGroups(ctx, &adminv1.ListRuleGroupsRequest{Scope: tenantScope("shop")})),
+		must(w.admin.AttributeRule.ListAttributeRules(ctx, &adminv1.ListAttributeRulesRequest{Scope: tenantScope("shop")})),
+		must(w.admin.AttributeRule.ListAttributeRules(ctx, &adminv1.ListAttributeRulesRequest{Scope: tenantScope("bank")})),
 		must(w.admin.Policy.GetPolicySet(ctx, &adminv1.GetPolicySetRequest{Tenant: "shop"})),
 		must(w.admin.Policy.GetPolicySet(ctx, &adminv1.GetPolicySetRequest{Tenant: "bank"})),
 	} {

@@ -13,7 +13,7 @@ resource "takt_overrides" "defaults" {
   fields = { "ingestion.rate_limit_spans" = 1000 }
 }
 
-# They all write one field of one layer, at the same time.
+# These are created in one scope at the same time.
 resource "takt_rule_group" "defaults" {
   count        = 4
   name         = "group-${count.index}"
@@ -24,6 +24,28 @@ resource "takt_rule_group" "defaults" {
     { record = "spans:rate", expr = "{ } | rate()", labels = {} },
     { alert = "Any", expr = "{ } | rate() > 0", for = "0s", keep_firing_for = "90m", labels = { severity = "page" } },
   ]
+}
+
+# The first rule that hashes changes the version of the overrides, which are written at the same time.
+resource "takt_attribute_rule" "passwords" {
+  name    = "passwords"
+  action  = "hash"
+  keys    = []
+  pattern = "password=([^&]+)"
+  group   = 1
+}
+
+resource "takt_attribute_rule" "sql" {
+  tenant    = takt_tenant.bank.name
+  name      = "sql"
+  action    = "truncate"
+  keys      = ["db.query.text"]
+  max_bytes = 1024
+}
+
+resource "takt_exemption" "bank" {
+  tenant = takt_tenant.bank.name
+  rule   = takt_attribute_rule.passwords.name
 }
 
 resource "takt_access_policy" "auditors" {

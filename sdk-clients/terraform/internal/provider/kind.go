@@ -174,7 +174,7 @@ func (s step[M]) find(known tftypes.Value) (*M, uint64, error) {
 }
 
 // guarded reads, and has the server refuse the write unless that is still so. The version is not that of the plan,
-// since several resources may share one: those of a layer of overrides do.
+// since several resources may share one: a tenant's exemptions do.
 func (s step[M]) guarded(known tftypes.Value, write func(now *M, change *adminv1.Change) error) error {
 	for attempt := 1; ; attempt++ {
 		now, version, err := s.find(known)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -24,12 +23,13 @@ const retentionField = "compaction.block_retention"
 var overrideLayers = kind[overrides]{
 	name: "overrides",
 	keys: []string{"tenant"},
-	schema: schema.Schema{Description: "All overrides of one tenant, or the defaults for all tenants. Rules are managed separately, with `takt_rule_group`.", Attributes: attributes{
+	schema: schema.Schema{Description: "All overrides of one tenant, or the defaults for all tenants. Rules are managed separately, with `takt_rule_group` and `takt_attribute_rule`.", Attributes: attributes{
 		"tenant": optional.fixed("Tenant ID. If omitted, the resource manages the defaults that every tenant inherits."),
 		"fields": required.textMap("Values by field name. `takt ctl overrides list-override-fields` lists the fields.", check{notRules}, retentionUnits{}),
 	}},
 	read: func(ctx context.Context, api api, known *overrides) (*overrides, uint64, error) {
-		layer, err := readLayer(ctx, api, known.Tenant)
+		response, err := api.Overrides.GetOverrides(ctx, &adminv1.GetOverridesRequest{Scope: scope(known.Tenant)})
+		layer := response.GetOverrides()
 		return overridesOf(known.Tenant, layer), layer.GetVersion(), err
 	},
 	put: putOverrides,
@@ -56,16 +56,19 @@ func putOverrides(ctx context.Context, api api, old, wanted *overrides, change *
 }
 
 func overridesOf(tenant *string, layer *adminv1.Overrides) *overrides {
-	fields := maps.Clone(layer.GetFields())
-	if delete(fields, rulesField); len(fields) == 0 {
+	if len(layer.GetFields()) == 0 {
 		return nil
 	}
-	return &overrides{Tenant: tenant, Fields: fields}
+	return &overrides{Tenant: tenant, Fields: layer.GetFields()}
 }
 
+// notRules rejects the names that the server's configuration file has for rules.
 func notRules(name string) error {
-	if name == rulesField {
+	switch name {
+	case "rules.groups":
 		return errors.New("rules cannot be set in takt_overrides: use a takt_rule_group resource")
+	case "ingestion.attribute_rules":
+		return errors.New("rules cannot be set in takt_overrides: use a takt_attribute_rule resource, and import each existing rule as TENANT/NAME")
 	}
 	return nil
 }
@@ -84,11 +87,6 @@ func (retentionUnits) ValidateMap(_ context.Context, req validator.MapRequest, r
 			resp.Diagnostics.AddAttributeWarning(req.Path.AtMapKey(name), "The retention is very short", detail)
 		}
 	}
-}
-
-func readLayer(ctx context.Context, api api, tenant *string) (*adminv1.Overrides, error) {
-	answer, err := api.Overrides.GetOverrides(ctx, &adminv1.GetOverridesRequest{Scope: scope(tenant)})
-	return answer.GetOverrides(), err
 }
 
 func scope(tenant *string) *adminv1.Scope {

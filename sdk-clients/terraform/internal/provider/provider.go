@@ -94,7 +94,7 @@ func (taktProvider) Configure(ctx context.Context, req provider.ConfigureRequest
 func (taktProvider) Resources(context.Context) []func() resource.Resource {
 	return []func() resource.Resource{
 		tenants.resource, overrideLayers.resource, accessPolicies.resource, tokens.resource,
-		samplingSets.resource, rateCards.resource, ruleGroups.resource,
+		samplingSets.resource, rateCards.resource, ruleGroups.resource, attributeRules.resource, exemptions.resource,
 	}
 }
 

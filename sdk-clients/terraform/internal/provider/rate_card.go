@@ -80,13 +80,17 @@ func putRateCard(ctx context.Context, api api, old, wanted *rateCard, change *ad
 	var card *adminv1.RateCard
 	// The latest first, so that no list holds for a moment in the months of another.
 	for _, from := range slices.Backward(slices.Sorted(maps.Keys(wanted.From))) {
-		answer, err := api.Billing.UpdateRateCard(ctx, &adminv1.UpdateRateCardRequest{
-			Change: change, Card: wanted.Name, Currency: *wanted.Currency, From: from, List: wanted.From[from].wire(),
-		})
+		var answer interface{ GetCard() *adminv1.RateCard }
+		var err error
+		if list := wanted.From[from].wire(); old == nil && card == nil {
+			answer, err = api.Billing.CreateRateCard(ctx, &adminv1.CreateRateCardRequest{Card: wanted.Name, Currency: *wanted.Currency, From: from, List: list})
+		} else {
+			answer, err = api.Billing.UpdateRateCard(ctx, &adminv1.UpdateRateCardRequest{Change: change, Card: wanted.Name, Currency: *wanted.Currency, From: from, List: list})
+		}
 		if err != nil {
 			return rateCardOf(card), fmt.Errorf("cannot set the prices starting %s: %w", from, err)
 		}
-		card = answer.Card
+		card = answer.GetCard()
 		change = &adminv1.Change{IfMatch: new(card.GetVersion())}
 	}
 	return rateCardOf(card), nil

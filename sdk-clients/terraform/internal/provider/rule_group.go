@@ -1,18 +1,14 @@
 package provider
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
-	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 
 	adminv1 "takt.example/sdk-clients/go/gen/takt/admin/v1"
 )
-
-// rulesField is the override that holds all groups of a layer, as a JSON list.
-const rulesField = "rules.groups"
 
 type ruleGroup struct {
 	Tenant      *string           `tfsdk:"tenant" json:"-"`
@@ -37,7 +33,7 @@ var ruleGroups = kind[ruleGroup]{
 	name: "rule_group",
 	keys: []string{"tenant", "name"},
 	schema: schema.Schema{Description: "A group of alerting and recording rules, like a group in a Prometheus rule file.", Attributes: attributes{
-		"tenant":       optional.fixed("Tenant ID. If omitted, the group applies to every tenant that has no rule groups of its own."),
+		"tenant":       optional.fixed("Tenant ID. If omitted, it is a default group, which every tenant inherits."),
 		"name":         required.fixed("Name of the group, unique within the tenant."),
 		"interval":     optional.text("Time between evaluations, such as `1m`. Default: the server's setting."),
 		"query_window": optional.text("How far back a query looks. Default: one interval."),
@@ -55,76 +51,55 @@ var ruleGroups = kind[ruleGroup]{
 		}),
 	}},
 	read: func(ctx context.Context, api api, known *ruleGroup) (*ruleGroup, uint64, error) {
-		layer, err := readLayer(ctx, api, known.Tenant)
+		response, err := api.RuleGroup.GetRuleGroup(ctx, &adminv1.GetRuleGroupRequest{Scope: scope(known.Tenant), Name: known.Name})
 		if err != nil {
 			return nil, 0, err
 		}
-		group, err := known.in(layer)
-		return group, layer.GetVersion(), err
+		group, err := ruleGroupOf(known.Tenant, response.GetGroup())
+		return group, response.GetGroup().GetVersion(), err
 	},
-	put: func(ctx context.Context, api api, _, wanted *ruleGroup, change *adminv1.Change) (*ruleGroup, error) {
-		layer, err := wanted.splice(ctx, api, change, wanted)
-		if err != nil {
-			return nil, err
-		}
-		return wanted.in(layer)
-	},
-	remove: func(ctx context.Context, api api, stated *ruleGroup, change *adminv1.Change) error {
-		_, err := stated.splice(ctx, api, change)
-		return err
-	},
+	put:    putRuleGroup,
+	remove: removeRuleGroup,
 }
 
-// in returns the group of this name as a layer has it, or nil.
-func (g *ruleGroup) in(layer *adminv1.Overrides) (*ruleGroup, error) {
-	groups, at, err := g.among(layer)
-	if err != nil || at == len(groups) {
-		return nil, err
-	}
-	found := &ruleGroup{Tenant: g.Tenant}
-	return found, json.Unmarshal(groups[at], found)
-}
-
-// among returns the groups of a layer untouched, and the place of this one: past the end if it is not there.
-func (g *ruleGroup) among(layer *adminv1.Overrides) (groups []json.RawMessage, at int, err error) {
-	if text, set := layer.GetFields()[rulesField]; set {
-		if err := json.Unmarshal([]byte(text), &groups); err != nil {
-			return nil, 0, fmt.Errorf("`%s` is not a valid list of rule groups: %w", rulesField, err)
-		}
-	}
-	for at, group := range groups {
-		// A group in a namespace comes from a rule file, and may have the same name.
-		var named struct{ Name, Namespace string }
-		if err := json.Unmarshal(group, &named); err != nil || (named.Name == g.Name && named.Namespace == "") {
-			return groups, at, err
-		}
-	}
-	return groups, len(groups), nil
-}
-
-// splice writes the layer's groups with `instead` in the place of this one.
-func (g *ruleGroup) splice(ctx context.Context, api api, change *adminv1.Change, instead ...*ruleGroup) (*adminv1.Overrides, error) {
-	layer, err := readLayer(ctx, api, g.Tenant)
+func putRuleGroup(ctx context.Context, api api, old, wanted *ruleGroup, change *adminv1.Change) (*ruleGroup, error) {
+	definition, err := json.Marshal(wanted)
 	if err != nil {
 		return nil, err
 	}
-	raw, at, err := g.among(layer)
-	if err != nil {
-		return nil, err
-	}
-	groups := each(raw, func(group json.RawMessage) any { return group })
-	groups = slices.Replace(groups, at, min(at+1, len(groups)), each(instead, func(group *ruleGroup) any { return group })...)
-	request := &adminv1.ChangeOverridesRequest{Change: change, Scope: scope(g.Tenant)}
-	if len(groups) == 0 {
-		// An empty list would hide the groups of the defaults.
-		request.Clear = []string{rulesField}
+
+	var response interface{ GetGroup() *adminv1.RuleGroup }
+	if old == nil {
+		response, err = api.RuleGroup.CreateRuleGroup(ctx, &adminv1.CreateRuleGroupRequest{Scope: scope(wanted.Tenant), Definition: string(definition)})
 	} else {
-		text, err := json.Marshal(groups)
-		if err != nil {
-			return nil, err
-		}
-		request.Set = map[string]string{rulesField: string(text)}
+		response, err = api.RuleGroup.UpdateRuleGroup(ctx, &adminv1.UpdateRuleGroupRequest{Change: change, Scope: scope(wanted.Tenant), Definition: string(definition)})
 	}
-	answer, err := api.Overrides.ChangeOverrides(ctx, request)
-	return answer.GetOverrides(), err
+	if err != nil {
+		return nil, err
+	}
+	return ruleGroupOf(wanted.Tenant, response.GetGroup())
+}
+
+func removeRuleGroup(ctx context.Context, api api, stated *ruleGroup, change *adminv1.Change) error {
+	_, err := api.RuleGroup.DeleteRuleGroup(ctx, &adminv1.DeleteRuleGroupRequest{Change: change, Scope: scope(stated.Tenant), Name: stated.Name})
+	if err != nil {
+		return err
+	}
+
+	// The group is deleted, so a failure to look for this warning must not fail the step.
+	left, err := api.RuleGroup.ListRuleGroups(ctx, &adminv1.ListRuleGroupsRequest{Scope: scope(stated.Tenant)})
+	if err == nil && len(left.GetGroups()) == 0 && left.GetInheritance().GetReplacesGroups() {
+		owner := cmp.Or(orZero(stated.Tenant), "--defaults")
+		api.AddWarning("The inherited rule groups are turned off", "The last group is deleted, and the inherited groups do not apply. To turn them on, run `takt ctl rules inherit "+owner+"`.")
+	}
+	return nil
+}
+
+// ruleGroupOf converts a group from the server. It returns nil for a group in a namespace, which comes from a rule file.
+func ruleGroupOf(tenant *string, stored *adminv1.RuleGroup) (*ruleGroup, error) {
+	group := &ruleGroup{Tenant: tenant}
+	if err := json.Unmarshal([]byte(stored.GetDefinition()), group); err != nil || group.Name != stored.GetName() {
+		return nil, err
+	}
+	return group, nil
 }
