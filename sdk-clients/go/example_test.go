@@ -36,6 +36,18 @@ func ExampleError() {
 	}
 }
 
+func ExampleClient_rules() {
+	shop := &adminv1.Scope{Scope: &adminv1.Scope_Tenant{Tenant: "shop"}}
+	group := `{"name": "errors", "rules": [{"alert": "Errors", "expr": "{ status = error } | rate() > 1"}]}`
+	if _, err := client.RuleGroup.CreateRuleGroup(ctx, &adminv1.CreateRuleGroupRequest{Scope: shop, Definition: group}); err != nil {
+		log.Fatal(err)
+	}
+	rule := `{"name": "email", "action": "mask", "detect": "email"}`
+	if _, err := client.AttributeRule.CreateAttributeRule(ctx, &adminv1.CreateAttributeRuleRequest{Scope: shop, Definition: rule}); err != nil {
+		log.Fatal(err)
+	}
+}
+
 func ExampleClient_DryRun() {
 	tried, err := client.DryRun().Tenant.DeleteTenant(ctx, &adminv1.DeleteTenantRequest{Tenant: "shop"})
 	if err != nil {

@@ -21,6 +21,7 @@ func TestMain(m *testing.M) {
 	}
 	ExampleNew()
 	ExampleError()
+	ExampleClient_rules()
 	ExampleClient_DryRun()
 	ExampleItems()
 	ExampleClient_Watch()

@@ -15,6 +15,7 @@ async def main() -> None:
     async with Client() as client:
         await shown["create_and_suspend"](client)
         await shown["ensure"](client, "shop")
+        await shown["add_rules"](client)
         await shown["what_if"](client)
         await shown["follow"](client)
 

@@ -12,6 +12,7 @@ async fn main() -> Result<(), Error> {
         None => Client::from_env()?,
     };
     create(&client).await?;
+    mask_emails(&client).await?;
     try_out(&client).await?;
     list(&client).await?;
     watch(&client).await
@@ -41,6 +42,19 @@ async fn create(client: &Client) -> Result<(), Error> {
         Err(error) if error.reason == Some(Reason::TenantExists) => println!("it is there"),
         Err(error) => return Err(error),
     }
+    Ok(())
+}
+
+async fn mask_emails(client: &Client) -> Result<(), Error> {
+    let shop = v1::Scope {
+        scope: Some(v1::scope::Scope::Tenant("shop".into())),
+    };
+    let request = v1::CreateAttributeRuleRequest {
+        scope: Some(shop),
+        definition: r#"{"name": "email", "action": "mask", "detect": "email"}"#.into(),
+        ..Default::default()
+    };
+    client.call(request).await?;
     Ok(())
 }
 
