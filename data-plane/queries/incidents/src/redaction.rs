@@ -115,9 +115,13 @@ impl Removal {
             let first = incident.symptoms.first();
             let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
             let is_cause = incident.causes.iter().any(|it| is_in_cause(it, affects));
+            // The details of a cause are those of its examples, whichever values the query names.
+            let has_lost_all_examples = incident.causes.iter().any(|cause| {
+                !cause.examples.is_empty() && cause.examples.iter().all(|id| is_erased(&id))
+            });
             if is_watched || is_first_symptom || is_cause {
                 removal.incidents.extend(incident.id.clone());
-            } else if is_in_description(incident, affects) {
+            } else if has_lost_all_examples || is_in_description(incident, affects) {
                 removal.shortened.extend(incident.id.clone());
             }
         }
@@ -293,12 +297,16 @@ mod tests {
     }
 
     fn redact(query: &str, change: impl FnOnce(&mut Value)) -> String {
+        erase(&Erasure::new(query, [].into(), None), change)
+    }
+
+    fn erase(erasure: &Erasure, change: impl FnOnce(&mut Value)) -> String {
         let mut document: Value = include_str!("../tests/records-1.json").parse().unwrap();
         change(&mut document["records"][0]);
         let mut records: IncidentRecords =
             serde_json::from_value(document["records"].take()).unwrap();
 
-        Removal::new(&records, &Erasure::new(query, [].into(), None)).apply(&mut records);
+        Removal::new(&records, erasure).apply(&mut records);
         serde_json::to_string(&records).unwrap()
     }
 
@@ -306,6 +314,22 @@ mod tests {
     fn watch(record: &mut Value, kind: &str, name: &str) {
         record["baselines"][1]["dependency_kind"] = json!(kind);
         record["baselines"][1]["part"] = json!(name);
+    }
+
+    #[test]
+    fn a_cause_loses_its_details_with_its_last_example() {
+        let deletion = Erasure::new("", [TraceId::parse("1e79").unwrap()].into(), None);
+
+        let with_another = erase(&deletion, |record| {
+            record["incident"]["causes"][0]["examples"] = json!(["1e79", "2f8a"]);
+        });
+        assert!(with_another.contains("IOException"));
+
+        let without_examples = erase(&deletion, |_| {});
+        assert!(without_examples.contains("20270105-0630-3fa9c1"));
+        for detail in ["IOException", "west", "1e79"] {
+            assert!(!without_examples.contains(detail), "{detail}");
+        }
     }
 
     #[test]
