@@ -15,7 +15,7 @@ use takt_generator::remote_write::{Queue, QueuedSamples, client_builder};
 use takt_generator::{Format, GeneratorDeps, Generators, Metrics};
 use takt_journal::{Appender, JournalEngine as _, LocalJournals, Topic};
 use takt_kit::{ApiError, ErrorCode};
-use takt_lifecycle::{LocalHolders, inventory};
+use takt_lifecycle::{LocalHolders, SendGate, inventory};
 use takt_model::TenantId;
 use takt_policy::access_filter::AccessFilter;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
@@ -48,7 +48,13 @@ impl ServerBuilder<'_> {
             || !self.settings.target.has(ProcessRole::MetricsGenerator)
         {
             true => None,
-            false => Some(self.start_remote_write_queue(view, metrics.clone()).await?),
+            false => {
+                let gate = holders.send_gate();
+                Some(
+                    self.start_remote_write_queue(view, &gate, metrics.clone())
+                        .await?,
+                )
+            }
         };
         let (samples, queued) = queue.unzip();
         let (view, clock) = (view.clone(), Arc::clone(&self.clock));
@@ -75,6 +81,7 @@ impl ServerBuilder<'_> {
     async fn start_remote_write_queue(
         &self,
         view: &ViewHandle,
+        gate: &SendGate,
         metrics: Metrics,
     ) -> Result<(Arc<dyn Appender>, QueuedSamples)> {
         let (own, journal) = (&self.settings.generator, &self.settings.journal);
@@ -99,7 +106,8 @@ impl ServerBuilder<'_> {
             .open(Topic::SAMPLES)
             .await?;
         let (intake, tasks) = (Arc::clone(&taken.appender), &self.stages.api);
-        let queue = Queue::new(taken, endpoints, own.queue_bytes.as_usize(), view, metrics);
+        let max_bytes = own.queue_bytes.as_usize();
+        let queue = Queue::new(taken, endpoints, max_bytes, view, gate, metrics);
         let queued = queue.holder();
         tasks.spawn("remote_write", queue.run(tasks.clone()));
         Ok((intake, queued))

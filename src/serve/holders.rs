@@ -45,6 +45,8 @@ impl ServerBuilder<'_> {
         let local = storage.holders.clone();
         let following = local.clone().follow_view();
         self.stages.api.spawn_until_stopped("holders", following);
+        let checking = local.clone().operate_send_gate();
+        self.stages.api.spawn_until_stopped("send_gate", checking);
         Router::new().route(PATH, post(serve)).with_state(local)
     }
 }

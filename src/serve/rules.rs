@@ -104,9 +104,11 @@ impl ServerBuilder<'_> {
             metrics: takt_rules::Metrics::register(registry),
             problems: self.problems.clone(),
             board: board.clone(),
+            send_gate: storage.holders.send_gate(),
         };
         let (tasks, board) = (&self.stages.api, board.clone());
         let ruler = Arc::new(Ruler::new(settings, parts, tasks)?);
+        ruler.register_holder(&storage.holders);
         Ok(Box::new(move || {
             let (ruler, board, peers) = (Arc::clone(&ruler), board.clone(), peers.clone());
             async move {

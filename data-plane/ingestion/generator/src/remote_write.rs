@@ -25,6 +25,7 @@ use takt_follower::ViewHandle;
 use takt_journal::{Checkpoint, Offset, OpenedLog};
 use takt_kit::rate::Throttle;
 use takt_kit::{Backoff, Tasks};
+use takt_lifecycle::SendGate;
 use takt_model::{SecretUrl, TenantId};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
@@ -148,11 +149,18 @@ impl Queue {
         endpoints: Vec<(Endpoint, watch::Receiver<Client>)>,
         max_bytes: usize,
         view: &ViewHandle,
+        gate: &SendGate,
         metrics: Metrics,
     ) -> Self {
         let sender = |(endpoint, client)| {
             let log = Arc::clone(&open_log.log);
-            Arc::new(EndpointSender::new(endpoint, client, log, view.clone()))
+            Arc::new(EndpointSender::new(
+                endpoint,
+                client,
+                log,
+                view.clone(),
+                gate.clone(),
+            ))
         };
         let senders: Vec<_> = endpoints.into_iter().map(sender).collect();
         let earlier = open_log

@@ -21,6 +21,7 @@ use http::header::AUTHORIZATION;
 use reqwest::Client;
 use takt_generator::remote_write::{SendError, client_builder, send_once};
 use takt_kit::{Backoff, Problems, Tasks};
+use takt_lifecycle::SendGate;
 use takt_model::TenantId;
 use takt_model::rules::Rule;
 
@@ -64,6 +65,7 @@ impl Deliveries {
         settings: &Settings,
         metrics: &QueueMetrics,
         problems: &Problems,
+        gate: &SendGate,
         tasks: &Tasks,
     ) -> Result<Self, reqwest::Error> {
         let failing = FailingReceivers::new(problems.clone());
@@ -79,7 +81,7 @@ impl Deliveries {
         });
         let mut outboxes = Vec::new();
         for (name, kind, target) in alertmanagers.chain(webhooks) {
-            let client = DeliveryClient::new(target, settings)?;
+            let client = DeliveryClient::new(target, settings, gate)?;
             let outbox = Outbox::new(name, kind, settings, metrics);
             let worker = send_notifications(outbox.clone(), client, failing.clone(), tasks.clone());
             tasks.spawn("rules_courier", worker);
@@ -89,7 +91,7 @@ impl Deliveries {
         let mut samples = None;
         if let Some(endpoint) = &settings.remote_write {
             let target = remote_write::delivery_target(endpoint, settings);
-            let client = DeliveryClient::new(target, settings)?;
+            let client = DeliveryClient::new(target, settings, gate)?;
             let queue = SampleQueue::spawn(client, settings, metrics, failing, tasks);
             samples = Some(queue);
         }
@@ -141,15 +143,25 @@ type BodyEncoder<T> = Box<dyn Fn(&TenantId, &[T]) -> Vec<u8> + Send + Sync>;
 struct DeliveryClient<T> {
     target: DeliveryTarget<T>,
     client: Client,
+    /// A worker waits for it before it takes items from its queue.
+    gate: SendGate,
 }
 
 impl<T> DeliveryClient<T> {
-    fn new(mut target: DeliveryTarget<T>, settings: &Settings) -> Result<Self, reqwest::Error> {
+    fn new(
+        mut target: DeliveryTarget<T>,
+        settings: &Settings,
+        gate: &SendGate,
+    ) -> Result<Self, reqwest::Error> {
         if let Some(authorization) = &target.endpoint.authorization {
             target.headers.insert(AUTHORIZATION, authorization.clone());
         }
         let client = client_builder(settings.request_timeout).build()?;
-        Ok(Self { target, client })
+        Ok(Self {
+            target,
+            client,
+            gate: gate.clone(),
+        })
     }
 
     /// Sends `items` in one request, without a retry.
@@ -174,7 +186,12 @@ async fn send_notifications(
 ) -> Result<(), Infallible> {
     loop {
         failing.report(outbox.name(), outbox.any_failure());
-        let Some(batch) = outbox.next_batch() else {
+        let mut batch = None;
+        if !outbox.is_empty() {
+            client.gate.wait().await;
+            batch = outbox.next_batch();
+        }
+        let Some(batch) = batch else {
             tokio::select! {
                 biased;
                 () = outbox.wait_for_work() => continue,

@@ -40,8 +40,11 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
         deps: RulerDeps<E>,
         tasks: &Tasks,
     ) -> Result<Self, reqwest::Error> {
+        let queues = &deps.metrics.queues;
+        let deliveries =
+            Deliveries::spawn(&settings, queues, &deps.problems, &deps.send_gate, tasks)?;
         Ok(Self {
-            deliveries: Deliveries::spawn(&settings, &deps.metrics.queues, &deps.problems, tasks)?,
+            deliveries,
             query_permits: QueryPermits::new(settings.concurrency),
             settings,
             deps,

@@ -14,6 +14,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use takt_follower::{TenantState, View, ViewHandle};
 use takt_kit::rate::Throttle;
 use takt_kit::{Clock, Problems, Tasks};
+use takt_lifecycle::{LocalHolders, SendGate, inventory};
 use takt_model::rules::RuleGroup;
 use takt_model::{RuleGroups, TenantId, UnixNano};
 use tokio::time::sleep;
@@ -49,6 +50,7 @@ pub struct RulerDeps<E> {
     pub metrics: Metrics,
     pub problems: Problems,
     pub board: RuleStateStore,
+    pub send_gate: SendGate,
 }
 
 /// Evaluates rules while [`run`](Self::run) is polled.
@@ -153,6 +155,13 @@ impl<E: QueryEvaluator> Ruler<E> {
         Ok(Self {
             context: evaluation_context,
         })
+    }
+
+    /// Makes redactions reach the recorded samples that wait for remote write.
+    pub fn register_holder(&self, holders: &LocalHolders) {
+        if let Some(samples) = &self.context.deliveries.samples {
+            holders.register(&inventory::RULER, samples.clone());
+        }
     }
 
     /// Evaluates rules until the future is dropped, continuing from the state in the [`RuleStateStore`]. Dropping the

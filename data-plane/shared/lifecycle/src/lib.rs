@@ -7,6 +7,7 @@
 //! - A *local* holder keeps its data in the memory or on the disk of each process ([`LocalHolders`]).
 //! - A tenant's [`Generation`] counts its finished redactions. A process that has missed one erases
 //!   all of the tenant's names and values before it writes, so Takt need not keep the erased value.
+//!   Requests to other systems wait for that at the [`SendGate`].
 //! - The [`inventory`] lists every object and file that Takt writes, with its owner.
 //!
 //! Start reading at [`Holder`], then [`Holders::erase`].
@@ -16,6 +17,7 @@ pub mod inventory;
 mod local;
 mod redaction;
 mod retention;
+mod send_gate;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +34,7 @@ pub use holders::{Holders, PeerHolders};
 pub use local::{LocalHolders, LocalRequest};
 pub use redaction::Redaction;
 pub use retention::{Retention, Sweep};
+pub use send_gate::SendGate;
 
 /// The reason why a holder may still have data. It goes into the control log, so it must not quote
 /// a span or a redaction's criteria.
@@ -40,7 +43,7 @@ pub type HolderError = Box<dyn std::error::Error + Send + Sync>;
 /// A component that keeps data that is derived from spans.
 ///
 /// Every method can be repeated, and can run concurrently with the others. The methods of a local
-/// holder must not wait for [`LocalHolders::catch_up`], which calls them.
+/// holder must not wait for [`LocalHolders::catch_up`], which calls them, or at the [`SendGate`].
 #[async_trait]
 pub trait Holder: Debug + Send + Sync {
     /// Removes the span names, messages and values that have outlived their tenant's retention.

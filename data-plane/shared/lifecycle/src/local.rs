@@ -18,7 +18,8 @@ use tokio::time::sleep;
 use crate::inventory::Owner;
 use crate::retention::is_deleted;
 use crate::{
-    Erasure, Error, Generation, Holder, Operation, Redaction, Registered, Retention, Sweep,
+    Erasure, Error, Generation, Holder, Operation, Redaction, Registered, Retention, SendGate,
+    Sweep,
 };
 
 /// How often the view is checked for a finished redaction or deletion.
@@ -59,6 +60,7 @@ struct LocalState {
     /// The attempts that this process has served since each tenant's generation last changed.
     /// Locked while `generations` changes.
     served: tokio::sync::Mutex<BTreeMap<TenantId, Vec<GenerationClaim>>>,
+    send_gate: SendGate,
 }
 
 impl LocalHolders {
@@ -74,6 +76,7 @@ impl LocalHolders {
             holders: Mutex::default(),
             generations: Mutex::new(generations),
             served: tokio::sync::Mutex::default(),
+            send_gate: SendGate::closed(),
         }))
     }
 
@@ -95,6 +98,13 @@ impl LocalHolders {
         self.0.generations.lock().clone()
     }
 
+    /// Returns the gate for requests to other systems. It is closed until
+    /// [`operate_send_gate`](Self::operate_send_gate) runs.
+    #[must_use]
+    pub fn send_gate(&self) -> SendGate {
+        self.0.send_gate.clone()
+    }
+
     pub(crate) fn store(&self) -> &Store {
         &self.0.store
     }
@@ -106,13 +116,20 @@ impl LocalHolders {
     /// Reads the generations of all tenants, with one request to the store. If this process has
     /// missed a redaction, its holders erase all of that tenant's names and values.
     ///
-    /// Call it before data leaves the process. After a write to the store, call it again, and undo
-    /// the write if the tenant's [`generation`](Self::generation) has changed.
+    /// Call it before a write to the store. Afterwards, call it again, and undo the write if the
+    /// tenant's [`generation`](Self::generation) has changed.
     ///
     /// # Errors
     /// Fails if the store is unreachable, or a holder fails.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        let mut stored = self.0.store.list_generations().await?;
+        let stored = self.0.store.list_generations().await?;
+        self.catch_up_with(stored).await
+    }
+
+    pub(crate) async fn catch_up_with(
+        &self,
+        mut stored: BTreeMap<TenantId, Generation>,
+    ) -> Result<(), Error> {
         stored.retain(|tenant, generation| *generation > self.generation(tenant));
         if stored.is_empty() {
             return Ok(());

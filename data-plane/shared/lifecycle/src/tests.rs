@@ -134,6 +134,34 @@ async fn a_process_that_has_missed_a_redaction_erases_all_names() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_resumed_process_erases_its_names_before_it_sends() {
+    let store = new_store();
+    let process = Process::start(&store, None);
+    let gate = process.local.send_gate();
+
+    let pause_and_resume = async {
+        gate.wait().await;
+        assert_eq!(process.names.0.lock().len(), 3);
+
+        let without_peers = Holders::empty(&store);
+        without_peers.erase(&shop(), masking("ada")).await.unwrap();
+        tokio::time::advance(Duration::from_secs(30)).await;
+
+        gate.wait().await;
+        assert_eq!(process.names.0.lock().len(), 0);
+    };
+    tokio::select! {
+        () = process.local.clone().operate_send_gate() => unreachable!(),
+        () = Box::pin(pause_and_resume) => {}
+    }
+
+    // At shutdown, senders no longer wait for a check.
+    tokio::time::advance(Duration::from_secs(30)).await;
+    let waited = tokio::time::timeout(DAY, gate.wait()).await;
+    waited.unwrap();
+}
+
 #[tokio::test]
 async fn an_attempt_that_has_failed_does_not_stand_for_another_redaction() {
     let store = new_store();

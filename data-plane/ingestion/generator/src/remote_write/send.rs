@@ -10,6 +10,7 @@ use prost::Message as _;
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response};
 use takt_follower::ViewHandle;
 use takt_journal::{Log, Offset};
+use takt_lifecycle::SendGate;
 use takt_model::{SecretUrl, TenantId};
 use tokio::sync::{Semaphore, watch};
 
@@ -39,6 +40,7 @@ pub(super) struct EndpointSender {
     client: watch::Receiver<Client>,
     log: Arc<dyn Log>,
     view: ViewHandle,
+    gate: SendGate,
     permits: Semaphore,
 }
 
@@ -126,12 +128,14 @@ impl EndpointSender {
         client: watch::Receiver<Client>,
         log: Arc<dyn Log>,
         view: ViewHandle,
+        gate: SendGate,
     ) -> Self {
         Self {
             endpoint,
             client,
             log,
             view,
+            gate,
             permits: Semaphore::new(MAX_CONCURRENT_REQUESTS),
         }
     }
@@ -144,6 +148,7 @@ impl EndpointSender {
         let admitted = self.view.load().ensure_tenant_may_read(tenant);
         admitted.map_err(|reject| DeliveryError::Permanent(reject.message))?;
         let _turn = self.permits.acquire().await;
+        self.gate.wait().await;
         let body = self.build_body(offset).await;
         let body = body.map_err(|error| {
             DeliveryError::Permanent(format!(

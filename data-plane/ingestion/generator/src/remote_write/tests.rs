@@ -156,6 +156,7 @@ impl World {
             vec![(endpoint, client)],
             max_bytes,
             &self.view,
+            &SendGate::default(),
             self.metrics.clone(),
         );
         let tasks = Tasks::default();

@@ -271,6 +271,10 @@ impl Outbox {
         state.alerts.values().find_map(WaitingAlert::failure)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.state.lock().alerts.is_empty()
+    }
+
     /// Returns the notifications to send now. A tenant's new notifications come before its retries.
     pub(super) fn next_batch(&self) -> Option<NotificationBatch> {
         let now = Instant::now();

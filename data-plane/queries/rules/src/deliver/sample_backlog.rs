@@ -3,7 +3,7 @@
 //! Remote write needs the samples of a series in order, so a tenant's requests are sent in order.
 //! Tenants take turns, and a tenant whose request waits for a retry delays no other.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use takt_kit::Backoff;
 use takt_model::TenantId;
@@ -118,6 +118,37 @@ impl SampleBacklog {
             self.tenants.remove(&tenant);
         }
         Some(DroppedSamples { tenant, count })
+    }
+
+    /// Returns the label values of a tenant's waiting samples.
+    pub(super) fn label_values(&self, tenant: &TenantId) -> BTreeSet<String> {
+        let requests = self
+            .tenants
+            .get(tenant)
+            .into_iter()
+            .flat_map(|it| &it.requests);
+        let labels = requests
+            .flat_map(|it| &it.samples)
+            .flat_map(|it| it.labels.iter());
+        labels.map(|(_, value)| value.to_owned()).collect()
+    }
+
+    /// Drops the waiting samples of a tenant for which `keep` is false.
+    pub(super) fn retain(&mut self, tenant: &TenantId, keep: impl Fn(&RecordedSample) -> bool) {
+        let Some(queue) = self.tenants.get_mut(tenant) else {
+            return;
+        };
+        queue.requests.retain_mut(|request| {
+            request.samples.retain(&keep);
+            !request.samples.is_empty()
+        });
+
+        let remaining: usize = queue.requests.iter().map(|it| it.samples.len()).sum();
+        self.len -= queue.len - remaining;
+        queue.len = remaining;
+        if remaining == 0 {
+            self.tenants.remove(tenant);
+        }
     }
 
     /// Returns the time of the next attempt, or `None` if no request waits.

@@ -10,6 +10,7 @@ use http::StatusCode;
 use parking_lot::Mutex;
 use takt_kit::Tasks;
 use takt_kit::rate::Throttle;
+use takt_lifecycle::{Erasure, Holder, HolderError, Retention, async_trait};
 use takt_model::TenantId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -140,6 +141,36 @@ impl SampleQueue {
     }
 }
 
+#[async_trait]
+impl Holder for SampleQueue {
+    /// Does nothing, because the worker soon gives up on each sample.
+    async fn expire(&self, _: &Retention) -> Result<(), HolderError> {
+        Ok(())
+    }
+
+    async fn erase(&self, tenant: &TenantId, erasure: &Arc<Erasure>) -> Result<(), HolderError> {
+        let mut values = self.backlog.lock().label_values(tenant);
+        let erasure = Arc::clone(erasure);
+        let erased = takt_kit::blocking(move || {
+            values.retain(|value| erasure.may_affect(value));
+            values
+        })
+        .await;
+
+        let keep = |sample: &RecordedSample| {
+            let mut labels = sample.labels.iter();
+            labels.all(|(name, value)| name == METRIC || !erased.contains(value))
+        };
+        self.update_backlog(|backlog| backlog.retain(tenant, keep));
+        Ok(())
+    }
+
+    async fn purge(&self, tenant: &TenantId) -> Result<(), HolderError> {
+        self.update_backlog(|backlog| backlog.retain(tenant, |_| false));
+        Ok(())
+    }
+}
+
 struct SampleWorker {
     client: DeliveryClient<RecordedSample>,
     retry_for: Duration,
@@ -153,6 +184,9 @@ impl SampleWorker {
         loop {
             let is_stopped = self.tasks.is_stopped();
             let next_due = self.queue.backlog.lock().next_due();
+            if next_due.is_some() {
+                self.client.gate.wait().await;
+            }
             // Shutdown ends the wait for a retry early, for one last attempt.
             let now = match next_due {
                 Some(due) if is_stopped => due,

@@ -13,6 +13,7 @@ use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use takt_lifecycle::{Erasure, Holder as _};
 use takt_model::{RuleGroups, SecretUrl, UnixNano};
 use takt_test_clock::fast_forward;
 use tokio::net::TcpListener;
@@ -93,7 +94,9 @@ impl World {
             ..Settings::default()
         };
         let problems = Problems::default();
-        let deliveries = Deliveries::spawn(&settings, &metrics, &problems, &tasks).unwrap();
+        let deliveries =
+            Deliveries::spawn(&settings, &metrics, &problems, &SendGate::default(), &tasks)
+                .unwrap();
         let queue = deliveries.samples.unwrap();
         Self {
             server,
@@ -199,7 +202,14 @@ async fn notices_arrive_as_alerts() {
         ..Settings::default()
     };
     let metrics = QueueMetrics::default();
-    let deliveries = Deliveries::spawn(&settings, &metrics, &Problems::default(), &tasks).unwrap();
+    let deliveries = Deliveries::spawn(
+        &settings,
+        &metrics,
+        &Problems::default(),
+        &SendGate::default(),
+        &tasks,
+    )
+    .unwrap();
     let notice = AlertNotification {
         labels: Labels::default().with("alertname", "A"),
         annotations: BTreeMap::new(),
@@ -335,7 +345,14 @@ async fn a_webhook_gets_each_state_of_its_tenants_alerts_until_it_accepts_it() {
         ..Settings::default()
     };
     let metrics = QueueMetrics::default();
-    let deliveries = Deliveries::spawn(&settings, &metrics, &Problems::default(), &tasks).unwrap();
+    let deliveries = Deliveries::spawn(
+        &settings,
+        &metrics,
+        &Problems::default(),
+        &SendGate::default(),
+        &tasks,
+    )
+    .unwrap();
     let outbox = &deliveries.outboxes[0];
     let alert = |is_resolved: bool| AlertNotification {
         labels: Labels::default().with("alertname", "A"),
@@ -393,7 +410,8 @@ async fn a_rejecting_webhook_shows_in_its_rule_and_as_a_problem_until_it_recover
     };
     let problems = Problems::default();
     let metrics = QueueMetrics::default();
-    let deliveries = Deliveries::spawn(&settings, &metrics, &problems, &tasks).unwrap();
+    let deliveries =
+        Deliveries::spawn(&settings, &metrics, &problems, &SendGate::default(), &tasks).unwrap();
 
     let groups = r#"[{"name":"g","rules":[{"alert":"A","expr":"x"},{"alert":"B","expr":"x"}]}]"#;
     let groups: RuleGroups = groups.parse().unwrap();
@@ -424,4 +442,31 @@ async fn a_rejecting_webhook_shows_in_its_rule_and_as_a_problem_until_it_recover
     wait_while(|| !problems.local_problems().is_empty()).await;
     assert_eq!(error(tenant(), 0), None);
     tasks.stop();
+}
+
+#[tokio::test]
+async fn a_redaction_removes_only_the_waiting_samples_with_its_value() {
+    let queue = SampleQueue::new(3, &QueueMetrics::default());
+    let of_users = |users: &[&str]| {
+        let sample = |user: &&str| RecordedSample {
+            labels: Labels::default().with("__name__", "r").with("user", *user),
+            at: UnixNano::from_secs(1),
+            value: 1.0,
+        };
+        Vec::from_iter(users.iter().map(sample))
+    };
+    queue
+        .try_push(&tenant(), of_users(&["eve", "bob"]))
+        .unwrap();
+    queue.try_push(&tenant(), of_users(&["eve"])).unwrap();
+
+    let erasure = Erasure::new(r#"{ span.user = "eve" }"#, [].into(), None);
+    queue.erase(&tenant(), &Arc::new(erasure)).await.unwrap();
+
+    queue
+        .try_push(&tenant(), of_users(&["ada", "joe"]))
+        .unwrap();
+    let waiting = queue.accept_all();
+    let users = Vec::from_iter(waiting.iter().filter_map(|it| it.labels.get("user")));
+    assert_eq!(users, ["bob", "ada", "joe"]);
 }

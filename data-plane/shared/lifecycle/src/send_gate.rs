@@ -1,0 +1,119 @@
+//! Keeps a process that has missed a redaction from sending the erased data to other systems.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout};
+
+use crate::LocalHolders;
+
+/// How long one check is valid. A redaction waits for a process until it counts as lost, which takes
+/// much longer.
+const CHECK_VALID_FOR: Duration = Duration::from_secs(5);
+/// Maximum time for which an unreachable store delays a request.
+const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Delays a sender until its process has recently checked for missed redactions. Clones share their
+/// state. The default gate is always open.
+///
+/// The gate also opens if the check fails, because alerts must get out during an outage of the store.
+#[derive(Debug, Clone)]
+pub struct SendGate {
+    status: watch::Sender<GateStatus>,
+    is_wanted: Arc<Notify>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum GateStatus {
+    Closed,
+    OpenUntil(Instant),
+    Open,
+}
+
+impl Default for SendGate {
+    fn default() -> Self {
+        Self::new(GateStatus::Open)
+    }
+}
+
+impl SendGate {
+    fn new(status: GateStatus) -> Self {
+        Self {
+            status: watch::Sender::new(status),
+            is_wanted: Arc::default(),
+        }
+    }
+
+    pub(crate) fn closed() -> Self {
+        Self::new(GateStatus::Closed)
+    }
+
+    fn is_open(&self) -> bool {
+        match *self.status.borrow() {
+            GateStatus::Closed => false,
+            GateStatus::OpenUntil(end) => Instant::now() < end,
+            GateStatus::Open => true,
+        }
+    }
+
+    /// Waits until the process may send. Read the data afterwards, because the check can erase it.
+    pub async fn wait(&self) {
+        let mut status = self.status.subscribe();
+        while !self.is_open() {
+            self.is_wanted.notify_one();
+            let _never_closed = status.changed().await;
+        }
+    }
+}
+
+/// Opens a gate for good, so that the last requests of a process that stops do not wait forever.
+struct OpenOnDrop(SendGate);
+
+impl OpenOnDrop {
+    fn gate(&self) -> &SendGate {
+        &self.0
+    }
+}
+
+impl Drop for OpenOnDrop {
+    fn drop(&mut self) {
+        self.0.status.send_replace(GateStatus::Open);
+    }
+}
+
+impl LocalHolders {
+    /// Runs the checks for the [`send_gate`](Self::send_gate) until the future is dropped. It has its
+    /// own task, because a holder may need a lock that a waiting sender keeps.
+    pub fn operate_send_gate(self) -> impl Future<Output = ()> + Send {
+        let guard = OpenOnDrop(self.send_gate());
+        async move {
+            let gate = guard.gate();
+            loop {
+                gate.is_wanted.notified().await;
+                if !gate.is_open() {
+                    let end = Box::pin(self.check_before_sending()).await + CHECK_VALID_FOR;
+                    gate.status.send_replace(GateStatus::OpenUntil(end));
+                }
+            }
+        }
+    }
+
+    /// Catches up, and returns the time from which the result counts.
+    async fn check_before_sending(&self) -> Instant {
+        let began = Instant::now();
+        let listed = timeout(STORE_TIMEOUT, self.store().list_generations()).await;
+        let caught_up = match listed.unwrap_or(Err(takt_store::Error::Timeout)) {
+            Ok(stored) => self.catch_up_with(stored).await,
+            Err(error) => Err(error.into()),
+        };
+
+        match caught_up {
+            Ok(()) => began,
+            Err(error) => {
+                tracing::warn!(%error, "cannot check for missed redactions; sending alerts and metrics anyway");
+                Instant::now()
+            }
+        }
+    }
+}
