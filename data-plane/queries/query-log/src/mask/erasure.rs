@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use takt_attribute_rules::{MASKED_VALUE, Rewriter, ValueSubject, unescape_query_value};
 use takt_model::TraceId;
 use takt_traceql::{LiteralComparison, Pattern, QueryLiteral, find_literals, parse_tag};
@@ -123,12 +125,22 @@ impl Erasure {
         self.traces.contains(&id)
     }
 
-    /// Whether a name from a span contains the selected data.
+    /// Whether a name from a span contains the selected data. A name that comes from an attribute can
+    /// have bytes, which Takt writes in Base64.
     #[must_use]
     pub fn affects_name(&self, subject: ValueSubject<'_>, name: &str) -> bool {
-        let is_in_query = self.is_everything || self.has_value_in(subject, name);
-        let rules = self.rules.as_deref();
-        is_in_query || rules.is_some_and(|it| it.rewrite_query_value(subject, name).is_some())
+        let may_have_bytes = matches!(
+            subject,
+            ValueSubject::Attribute(_) | ValueSubject::AnyAttribute
+        );
+        let is_selected = |text: &str| {
+            let rules = self.rules.as_deref();
+            self.has_value_in(subject, text)
+                || rules.is_some_and(|it| it.rewrite_query_value(subject, text).is_some())
+        };
+        self.is_everything
+            || is_selected(name)
+            || (may_have_bytes && texts_in_base64(name).iter().any(|it| is_selected(it)))
     }
 
     /// Whether a value of the TraceQL field `field`, such as `span.user`, contains the selected data.
@@ -172,6 +184,20 @@ impl Erasure {
         }
         (masked != value).then_some(masked)
     }
+}
+
+/// Decodes the words of `name` that are valid Base64, and returns the texts in them. It omits short
+/// texts among other bytes, which ordinary words yield by chance.
+fn texts_in_base64(name: &str) -> Vec<String> {
+    let words = name.split(|it: char| !it.is_ascii_alphanumeric() && !"+/=".contains(it));
+    let mut texts = Vec::new();
+    for bytes in words.filter_map(|word| STANDARD.decode(word).ok()) {
+        let decoded = String::from_utf8_lossy(&bytes);
+        let parts = decoded.split(|it: char| it.is_control() || it == char::REPLACEMENT_CHARACTER);
+        let min_bytes = MIN_DISTINCTIVE_BYTES.min(bytes.len()).max(1);
+        texts.extend(parts.filter(|it| it.len() >= min_bytes).map(str::to_owned));
+    }
+    texts
 }
 
 impl ValueMask for Erasure {

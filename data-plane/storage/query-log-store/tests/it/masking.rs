@@ -236,6 +236,20 @@ fn a_redaction_masks_other_spellings_of_its_values() {
 }
 
 #[test]
+fn a_redaction_finds_its_values_in_the_labels_of_bytes_attributes() {
+    let rules = r#"[{"name": "a", "action": "mask", "pattern": "ada"}]"#;
+    let rules = Rewriter::new(&rules.parse().unwrap(), None, &tenant("shop")).unwrap();
+    let erasure = Erasure::new("", BTreeSet::new(), Some(Arc::new(rules)));
+
+    // These encode `ada`, `id=ada` after the bytes 0xff and 0, and `bob`.
+    for label in ["YWRh", "/wBpZD1hZGE=", r#"["Ym9i","YWRh"]"#] {
+        assert!(erasure.affects_field("span.token", label), "{label}");
+    }
+    assert!(!erasure.affects_field("span.token", "Ym9i"));
+    assert!(!erasure.affects_field("name", "YWRh"));
+}
+
+#[test]
 fn a_redaction_keeps_the_values_that_only_limit_its_scope() {
     let name = ValueSubject::Field("span:name");
     let query = r#"{ resource.service.name = "checkout" && .user =~ ".+" && name =~ ".*" }"#;
