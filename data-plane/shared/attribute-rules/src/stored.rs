@@ -1,7 +1,8 @@
 //! Applies rules to stored spans, by encoding each trace as a request and decoding the result.
 //!
 //! Samplers record their decisions in the trace state after the rules of ingestion have run. Those
-//! entries are hidden from the rules here too, so that each span keeps its decision and its weight.
+//! fields are hidden from the rules here too, so that each span keeps its decision and its weight.
+//! A sender can add any text to the same entries, and the rules do apply to that.
 
 use takt_model::{TimeRange, TraceId, UnixNano};
 use takt_trace::decode::{DecodeLimits, Decoder, ProtobufError};
@@ -15,6 +16,11 @@ const MAX_TRACE_BYTES: usize = 1 << 30;
 
 /// The entries of a trace state that have the sampling decision and the sample rate.
 const SAMPLING_ENTRIES: [&str; 2] = ["takt=", "ot="];
+/// The fields of those entries whose values are numbers.
+const NUMERIC_FIELDS: [&str; 6] = ["at", "p", "r", "rv", "th", "v"];
+/// The longest number is a threshold or a random value of 56 bits.
+const MAX_DIGITS: usize = 14;
+const FLAG_FIELDS: [&str; 3] = ["late:1", "back:1", "back:late"];
 
 /// The reason why rules cannot be applied to stored spans. It does not quote them.
 #[derive(Debug, thiserror::Error)]
@@ -126,7 +132,7 @@ fn in_encoded_order(spans: &SpanColumns, rows: &[u32]) -> impl Iterator<Item = u
     scopes.flat_map(|(_, rows)| rows)
 }
 
-/// Removes the sampling entries from each span's trace state. Returns the original states.
+/// Removes the sampling fields from each span's trace state. Returns the original states.
 fn hide_sampling_entries(spans: &mut SpanColumns) -> TraceStates {
     let mut states = TraceStates::default();
     for (row, code) in spans.trace_state.rows.iter().zip(&spans.trace_state.values) {
@@ -137,7 +143,7 @@ fn hide_sampling_entries(spans: &mut SpanColumns) -> TraceStates {
     states
 }
 
-/// Adds the sampling entries back. `original_rows` has each span's row in `original_states`.
+/// Adds the sampling fields back. `original_rows` has each span's row in `original_states`.
 fn restore_sampling_entries(
     spans: &mut SpanColumns,
     original_rows: &[u32],
@@ -150,21 +156,59 @@ fn restore_sampling_entries(
     for (row, original_row) in (0..).zip(original_rows) {
         let original = original_states.get(*original_row);
         let rewritten = rewritten_states.get(row);
-        let (mut entries, others) = split_sampling_entries(original);
+        let (entries, others) = split_sampling_entries(original);
         if others.join(",") == rewritten {
             states.push(row, original);
         } else {
-            entries.extend((!rewritten.is_empty()).then_some(rewritten));
-            states.push(row, &entries.join(","));
+            states.push(row, &join_entries(entries, rewritten));
         }
     }
     states.swap_with(spans);
 }
 
-/// Returns the sampling entries of a trace state, and its other entries.
-fn split_sampling_entries(state: &str) -> (Vec<&str>, Vec<&str>) {
-    state.split(',').partition(|entry| {
-        let mut prefixes = SAMPLING_ENTRIES.into_iter();
-        prefixes.any(|prefix| entry.trim_start().starts_with(prefix))
-    })
+/// Returns the sampling entries of a trace state with only their sampling fields, and all the rest.
+fn split_sampling_entries(state: &str) -> (Vec<String>, Vec<String>) {
+    let (mut sampling, mut others) = (Vec::new(), Vec::new());
+    for entry in state.split(',') {
+        let Some((key, fields)) = parse_sampling_entry(entry) else {
+            others.push(entry.to_owned());
+            continue;
+        };
+
+        let (known, unknown): (Vec<&str>, Vec<&str>) = fields
+            .split(';')
+            .partition(|field| is_sampling_field(field));
+        let to_entry =
+            |fields: &[&str]| (!fields.is_empty()).then(|| format!("{key}{}", fields.join(";")));
+        sampling.extend(to_entry(&known));
+        others.extend(to_entry(&unknown));
+    }
+    (sampling, others)
+}
+
+/// Reverses [`split_sampling_entries`], with the sampling entries first.
+fn join_entries(mut sampling: Vec<String>, rest: &str) -> String {
+    let mut others = Vec::new();
+    for entry in rest.split(',').filter(|entry| !entry.is_empty()) {
+        if let Some((key, fields)) = parse_sampling_entry(entry)
+            && let Some(own) = sampling.iter_mut().find(|it| it.starts_with(key))
+        {
+            own.extend([";", fields]);
+        } else {
+            others.push(entry.to_owned());
+        }
+    }
+    [sampling, others].concat().join(",")
+}
+
+/// Returns the key of a sampling entry with its equals sign, and its fields.
+fn parse_sampling_entry(entry: &str) -> Option<(&'static str, &str)> {
+    let mut keys = SAMPLING_ENTRIES.into_iter();
+    keys.find_map(|key| Some((key, entry.trim().strip_prefix(key)?)))
+}
+
+fn is_sampling_field(field: &str) -> bool {
+    let (name, digits) = field.split_once(':').unwrap_or_default();
+    let is_number = digits.len() <= MAX_DIGITS && digits.bytes().all(|it| it.is_ascii_hexdigit());
+    FLAG_FIELDS.contains(&field) || (NUMERIC_FIELDS.contains(&name) && is_number)
 }

@@ -86,6 +86,27 @@ fn each_span_keeps_its_own_sampling_entries() {
 }
 
 #[test]
+fn a_senders_text_in_a_sampling_entry_is_masked() {
+    let rewriter = rules(json!([{ "action": "mask", "pattern": r"byron|\d+" }]));
+    for (state, expected) in [
+        ("ot=user:byron;th:8", "ot=th:8;user:[masked]"),
+        ("a=b,takt=byron", "a=b,takt=[masked]"),
+        (
+            "takt=at:1;p:byron;back:late,ot=th:8",
+            "takt=at:1;back:late;p:[masked],ot=th:8",
+        ),
+        ("ot=rv:4111111111111111", "ot=rv:[masked]"),
+    ] {
+        let stored = columns(&[span(1, 1, "", state)]);
+
+        let once = rewriter.rewrite_stored(stored, |_, _| true).unwrap();
+        assert_eq!(spans_by_id(&once.spans)[0].trace_state, expected);
+        let twice = rewriter.rewrite_stored(once.spans, |_, _| true).unwrap();
+        assert!(twice.changed_traces.is_empty(), "{state}");
+    }
+}
+
+#[test]
 fn rules_change_nothing_the_second_time() {
     for list in [
         json!([{ "action": "hash", "keys": ["user"] }]),
