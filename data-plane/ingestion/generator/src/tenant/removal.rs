@@ -75,6 +75,10 @@ impl CompiledGeneratorOverrides {
         if value.is_empty() || labels::pairs(labels::OVERFLOW).any(|it| it.0 == name) {
             return false;
         }
+        // Truncation can have split the erased value, which a rule then no longer matches.
+        if value.len() + char::MAX.len_utf8() > labels::MAX_VALUE_BYTES {
+            return true;
+        }
         let subjects = match processor {
             Processor::Spans => self
                 .spans

@@ -39,6 +39,22 @@ fn a_redaction_removes_a_value_only_from_the_labels_of_its_attribute() {
 }
 
 #[test]
+fn a_redaction_removes_a_label_that_is_truncated_within_its_value() {
+    let mut world = two_users();
+    let long = "x".repeat(crate::labels::MAX_VALUE_BYTES - 5) + "ada@example.com";
+    let call = span(3_u64, 1_u64).starting_at(NOW.0);
+    world.send(json!("web"), [call.with_attribute("user", long.as_str())]);
+    assert_eq!(world.lines("ada@e").len(), 1);
+
+    let erasure = Erasure::new(r#"{ span.user =~ ".*ada@example.com" }"#, [].into(), None);
+    let removal = Removal::Erase(world.tenant.clone(), Arc::new(erasure));
+    world.state.apply_removal(&removal);
+
+    assert_eq!(world.lines("ada@e"), [""; 0]);
+    assert_eq!(world.lines("calls_total").len(), 2);
+}
+
+#[test]
 fn a_series_expires_with_its_last_span() {
     let mut world = two_users();
     world.state.collect(NOW, None, false);
