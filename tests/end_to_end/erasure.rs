@@ -30,12 +30,12 @@ const SAVED: &[&str] = &[
     "bucket: blocks/shop/takt/partitions/*",
     "bucket: blocks/@dropped/shop/*/data.parquet",
     "bucket: blocks/@incidents/shop/*",
+    "bucket: blocks/@query-log/batches/*",
     "bucket: blocks/@volume/shop/*",
     "bucket: takt-cluster/logs/c.*/series/*",
     "c: journal/ruler.json",
     "c: journal/samples/*",
 ];
-const SAVED_WITH_LASTING_MARKER: &[&str] = &["bucket: blocks/@query-log/batches/*"];
 
 /// The journals that have [`VALUE_MARKER`] while spans wait for a block.
 const BUFFERED: &[&str] = &[
@@ -63,9 +63,10 @@ const RETURNED: &[&str] = &[
     "c: GET /metrics/tenants/shop",
     "c: GET /prometheus/api/v1/alerts",
     "c: GET /prometheus/api/v1/rules",
+    "c: QueryService/ListQueries",
     "c: VolumeService/GetVolume",
 ];
-const RETURNED_WITH_LASTING_MARKER: &[&str] = &["c: GET /metrics", "c: QueryService/ListQueries"];
+const RETURNED_WITH_LASTING_MARKER: &[&str] = &["c: GET /metrics"];
 
 /// The owners in the inventory in whose objects the tests cannot find a marker beforehand.
 const OWNERS_WITHOUT_MARKER: &[Owner] = &[
@@ -79,7 +80,7 @@ const OWNERS_WITHOUT_MARKER: &[Owner] = &[
 
 #[test]
 fn the_marker_reaches_every_owner_that_stores_text_from_spans() {
-    let patterns = [SAVED, SAVED_WITH_LASTING_MARKER, BUFFERED].concat();
+    let patterns = [SAVED, BUFFERED].concat();
     let marked = Vec::from_iter(patterns.into_iter().filter_map(owner_by_name));
     for owner in inventory::OWNERS {
         let stores_text = owner.content != Content::Bookkeeping && !owner.paths.is_empty();
@@ -179,7 +180,6 @@ async fn marked_installation(timers: &'static str) -> Installation {
     plant_markers(&installation, 0).await;
     installation.settle_for(Work::Blocks).await;
     wait_until_stored(&installation, VALUE_MARKER, SAVED).await;
-    wait_until_stored(&installation, LASTING_MARKER, SAVED_WITH_LASTING_MARKER).await;
 
     installation.restart(timers).await;
     plant_markers(&installation, 1).await;
@@ -201,7 +201,7 @@ async fn plant_markers(installation: &Installation, round: u64) {
     }
     installation.settle_for(Work::Decisions).await;
 
-    let query = format!(r#"{{ status = error || name = "{LASTING_MARKER}" }}"#);
+    let query = format!(r#"{{ status = error || name = "{VALUE_MARKER}" }}"#);
     installation.search_everywhere(&query).await;
 }
 

@@ -17,8 +17,7 @@ use takt_trace::wire::put_bytes;
 /// The marker in span names, messages and values. It has only lowercase letters, so it survives
 /// where Takt replaces IDs and numbers, or converts a text to a label.
 pub(super) const VALUE_MARKER: &str = "adabyron";
-/// The marker in what may outlive retention: service names, attribute keys, and the queries in the
-/// query log, which has a retention of its own.
+/// The marker in what may outlive retention: service names and attribute keys.
 pub(super) const LASTING_MARKER: &str = "lovelace";
 pub(super) const MARKERS: &[&str] = &[VALUE_MARKER, LASTING_MARKER];
 

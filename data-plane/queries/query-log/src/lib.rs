@@ -14,5 +14,5 @@ mod recorder;
 
 pub use entry::{EntryKey, QueryLogEntry, RULER, ReadApi, ReadOutcome, ReadRequest};
 pub use filter::EntryFilter;
-pub use mask::{Erasure, apply_attribute_rules};
+pub use mask::{Erasure, apply_attribute_rules, mask_expired_values};
 pub use recorder::{ByteCounter, PendingBatch, QueryRecorder, RunningRead, SlowQuery};

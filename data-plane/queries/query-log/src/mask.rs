@@ -1,9 +1,11 @@
 //! Removes sensitive values from the texts of an entry.
 //!
 //! This module finds the values and what they are compared with. A [`ValueMask`] decides which of
-//! them to replace: a tenant's attribute rules (`rules`), or a redaction (`erasure`).
+//! them to replace: a tenant's attribute rules (`rules`), a redaction (`erasure`), or retention
+//! (`expiry`).
 
 mod erasure;
+mod expiry;
 mod rules;
 
 use takt_attribute_rules::{MASKED_VALUE, ValueSubject};
@@ -11,6 +13,7 @@ use takt_model::semconv;
 use takt_traceql::{Field, FieldKind, Intrinsic, QueryLiteral, find_literals, parse, parse_tag};
 
 pub use erasure::Erasure;
+pub use expiry::mask_expired_values;
 pub use rules::apply_attribute_rules;
 
 use crate::{QueryLogEntry, ReadOutcome};

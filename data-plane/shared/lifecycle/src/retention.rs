@@ -55,7 +55,7 @@ impl Retention {
         }
     }
 
-    /// Limits [`list_due_tenants`](Self::list_due_tenants) to the tenants of this process.
+    /// Limits the tenants that are [due](Self::is_due) to those of this process.
     #[must_use]
     pub fn with_tenant_filter(
         mut self,
@@ -83,8 +83,26 @@ impl Retention {
     /// Whether the names, messages and values that a tenant had at `time` must be removed.
     #[must_use]
     pub fn has_expired(&self, tenant: &TenantId, time: UnixNano) -> bool {
-        let period = self.limits(tenant).block_retention;
-        self.is_deleted(tenant) || (!period.is_zero() && self.is_older_than(period, time))
+        self.is_deleted(tenant) || self.has_outlived(self.limits(tenant), time)
+    }
+
+    /// Whether `time` is before the shortest retention of all tenants.
+    #[must_use]
+    pub fn has_expired_for_any_tenant(&self, time: UnixNano) -> bool {
+        let mut tenants = self.view.tenants.values();
+        self.has_outlived(&self.view.defaults, time)
+            || tenants.any(|it| self.has_outlived(&it.limits, time))
+    }
+
+    fn has_outlived(&self, limits: &Limits, time: UnixNano) -> bool {
+        let period = limits.block_retention;
+        !period.is_zero() && self.is_older_than(period, time)
+    }
+
+    /// Whether this process must check a tenant's objects in this sweep.
+    #[must_use]
+    pub fn is_due(&self, tenant: &TenantId) -> bool {
+        (self.is_planner_of)(tenant) && (self.sweep.is_full || is_short(self.limits(tenant)))
     }
 
     /// Whether `period` has passed since `time`.
@@ -109,7 +127,7 @@ impl Retention {
         for tenant in tenants {
             if self.is_deleted(&tenant) {
                 store.delete_tenant(&tenant).await?;
-            } else if self.sweep.is_full || is_short(self.limits(&tenant)) {
+            } else if self.is_due(&tenant) {
                 due.push(tenant);
             }
         }

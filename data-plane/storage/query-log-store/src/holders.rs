@@ -1,6 +1,6 @@
 //! Connects the log to retention, redaction and tenant deletion (ADR 153).
 //!
-//! The log is an audit trail with its own retention, which a tenant's retention does not shorten.
+//! The log is an audit trail with its own retention. A tenant's retention masks only the values in it.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ impl Holder for QueryLogStore {
         if sweep.is_full {
             Box::pin(self.delete_expired(sweep.now)).await?;
         }
-        Ok(())
+        Ok(Box::pin(self.expire_values(retention)).await?)
     }
 
     async fn erase(&self, tenant: &TenantId, erasure: &Arc<Erasure>) -> Result<(), HolderError> {

@@ -6,6 +6,7 @@
 //!
 //! Start reading at [`QueryLogStore`], then `flush` and `list`.
 
+mod expire;
 mod flush;
 mod holders;
 mod list;

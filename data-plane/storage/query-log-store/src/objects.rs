@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! @query-log/batches/<newest>-<oldest>-<id>
-//! @query-log/<start of the day>/<tenant>/<newest>-<oldest>-<id>
+//! @query-log/<start of the day>/<tenant>/<newest>-<oldest>-<id>[-expired]
 //! ```
 
 use std::collections::BTreeSet;
@@ -21,6 +21,8 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 pub(crate) const CONCURRENCY: usize = 8;
 /// Maximum number of times that an operation starts again because its objects were replaced.
 pub(crate) const MAX_ATTEMPTS: usize = 8;
+/// Ends the name of an object in which retention has masked all values.
+pub(crate) const EXPIRED_SUFFIX: &str = "-expired";
 
 /// An object, and the range of the start times of its entries.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +61,12 @@ pub(crate) enum ObjectContent {
 /// Returns the start of the day that contains `time`, in seconds since the Unix epoch.
 pub(crate) fn day_of(time: UnixNano) -> u64 {
     time.as_secs() / DAY_SECONDS * DAY_SECONDS
+}
+
+/// Returns the tenant whose objects of one day are in `dir`.
+pub(crate) fn tenant_of(dir: &Path) -> Option<TenantId> {
+    // The asterisk is the only character of a tenant ID that object paths escape.
+    TenantId::new(&dir.filename()?.replace("%2A", "*")).ok()
 }
 
 /// Awaits `requests`, a few at a time, and returns their results in order.
@@ -125,11 +133,20 @@ impl QueryLogStore {
         dir: Path,
         entries: Vec<Arc<QueryLogEntry>>,
     ) -> Result<LogObject, Error> {
+        self.write_object_with_suffix(dir, entries, "").await
+    }
+
+    pub(crate) async fn write_object_with_suffix(
+        &self,
+        dir: Path,
+        entries: Vec<Arc<QueryLogEntry>>,
+        suffix: &str,
+    ) -> Result<LogObject, Error> {
         let times = Vec::from_iter(entries.iter().map(|entry| entry.started_at));
         let newest = times.iter().max().copied().unwrap_or_default();
         let oldest = times.iter().min().copied().unwrap_or_default();
         let id = takt_kit::ids::random_uuid().simple();
-        let path = dir.join(format!("{}-{}-{id}", newest.0, oldest.0));
+        let path = dir.join(format!("{}-{}-{id}{suffix}", newest.0, oldest.0));
 
         let encode = move || format::encode(entries.iter().map(Arc::as_ref));
         let bytes = takt_kit::blocking(encode).await?;

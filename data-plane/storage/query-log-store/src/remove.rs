@@ -8,7 +8,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_query_log::{Erasure, QueryLogEntry};
 
 use crate::objects::{
-    CONCURRENCY, LogObject, MAX_ATTEMPTS, ObjectContent, day_of, run_concurrently,
+    CONCURRENCY, LogObject, MAX_ATTEMPTS, ObjectContent, day_of, run_concurrently, tenant_of,
 };
 use crate::{Error, QueryLogStore};
 
@@ -230,18 +230,16 @@ impl QueryLogStore {
 
     /// Lists the objects of deleted tenants. A purge by release 0.2.0 left them in the store.
     async fn list_objects_of_purged_tenants(&self) -> Result<Vec<LogObject>, Error> {
-        let is_purged = |name: &str| {
+        let is_purged = |tenant: TenantId| {
             let view = self.view.load();
-            let known = TenantId::new(name)
-                .ok()
-                .and_then(|id| view.tenants.get(&id));
+            let known = view.tenants.get(&tenant);
             known.is_some_and(|known| known.state == TenantState::Deleted)
         };
 
         let mut objects = Vec::new();
         for day in self.list_days().await? {
             for dir in self.store.list_query_log_dirs(&self.day_dir(day)).await? {
-                if dir.filename().is_some_and(is_purged) {
+                if tenant_of(&dir).is_some_and(is_purged) {
                     objects.extend(self.list_objects(dir).await?);
                 }
             }

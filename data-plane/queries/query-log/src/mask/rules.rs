@@ -84,7 +84,7 @@ fn is_trace_id_lookup(subject: ValueSubject<'_>, value: &str) -> bool {
 }
 
 /// Stands for rules that this process cannot apply. It masks every value that they could select.
-struct UnknownRules;
+pub(super) struct UnknownRules;
 
 impl ValueMask for UnknownRules {
     fn mask_value(&self, subject: ValueSubject<'_>, value: &str) -> Option<String> {

@@ -9,7 +9,7 @@ use object_store::ObjectStoreExt as _;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use takt_follower::{Tenant, TenantState, View};
 use takt_kit::Clock as _;
-use takt_lifecycle::{Holders, Redaction, inventory};
+use takt_lifecycle::{Holder as _, Holders, Redaction, Retention, Sweep, inventory};
 use takt_query_log::{EntryFilter, Erasure, ReadOutcome, format};
 use takt_query_log_store::Error;
 use tokio::time::sleep;
@@ -111,6 +111,36 @@ async fn expired_entries_are_hidden_and_then_deleted() {
         .unwrap();
     assert_eq!(process.object_paths().await.len(), 1);
     assert_eq!(process.queries("shop").await, ["new"]);
+}
+
+#[tokio::test]
+async fn values_expire_with_the_tenants_retention_and_the_entries_stay() {
+    let process = Process::new();
+    let query = r#"{ resource.service.name = "web" && .user = "secret" }"#;
+    let read_and_wait = async |days: u32| {
+        process.read("shop", query);
+        process.log.flush().await.unwrap();
+        process.clock.advance(DAY * days);
+    };
+    let sweep = async || {
+        let sweep = Sweep {
+            now: process.clock.now(),
+            is_full: true,
+            ..Sweep::default()
+        };
+        let retention = Retention::new(sweep, process.view.load());
+        process.log.expire(&retention).await.unwrap();
+        process.object_paths().await
+    };
+    read_and_wait(2).await;
+    read_and_wait(13).await;
+
+    let objects = sweep().await;
+
+    let masked = query.replace("secret", "[masked]");
+    assert_eq!(process.queries("shop").await, [query, masked.as_str()]);
+    assert_eq!(process.stored_text().await.matches("secret").count(), 1);
+    assert_eq!(sweep().await, objects);
 }
 
 #[tokio::test(start_paused = true)]
