@@ -425,6 +425,21 @@ impl LiveStore {
                 .is_some_and(|live| live.has_stored_spans(mark, &covered))
     }
 
+    /// Returns a tenant's spans, except those that may be in the blocks of `checkpoint_state`. It can also omit the
+    /// newer spans of such a trace. Blocks the thread while it copies the spans.
+    #[must_use]
+    pub fn unstored_segments(
+        &self,
+        tenant: &TenantId,
+        checkpoint_state: &CheckpointState,
+    ) -> Vec<Segment> {
+        let covered = checkpoint_state.stored_ranges().remove(tenant);
+        let covered = covered.unwrap_or_default();
+        self.tenant_segments(tenant).map_or_else(Vec::new, |live| {
+            live.unstored_segments(checkpoint_state.low_watermark(), &covered)
+        })
+    }
+
     fn tenant_segments(&self, tenant: &TenantId) -> Option<Arc<TenantSegments>> {
         self.inner.tenants.read().get(tenant).cloned()
     }

@@ -466,6 +466,38 @@ impl TenantSegments {
             || sealed.any(|waiting| waiting.first_offset < stored_to)
     }
 
+    /// Returns the traces that have no spans in the blocks that `mark` and `covered` describe.
+    pub(crate) fn unstored_segments(
+        &self,
+        mark: Offset,
+        covered: &StoredBlockRanges,
+    ) -> Vec<Segment> {
+        let state = self.state.lock();
+        let mut segments = Vec::new();
+        for chunk in state.open.chunks() {
+            let traces = chunk.columns.traces.id.iter();
+            let traces = (0..).zip(traces.zip(&chunk.arrivals.first_offset));
+            let unstored = traces
+                .filter(|(_, (id, first))| **first >= mark && !covered.contains(**first, **id));
+            let unstored: Vec<u32> = unstored.map(|(trace, _)| trace).collect();
+            if !unstored.is_empty() {
+                segments.push(Segment::new(reorder::select_traces(
+                    &chunk.columns,
+                    &unstored,
+                )));
+            }
+        }
+
+        let stored_to = covered.end_offset().max(mark);
+        let published = self.published.read();
+        let sealed = published
+            .sealed
+            .iter()
+            .filter(|waiting| waiting.first_offset >= stored_to);
+        segments.extend(sealed.map(|waiting| waiting.sealed.segment.clone()));
+        segments
+    }
+
     pub(crate) fn release_sealed_segment(&self, block: BlockId) {
         self.published
             .write()

@@ -165,6 +165,32 @@ async fn a_reader_knows_which_tenant_still_has_stored_spans_in_memory() {
 }
 
 #[tokio::test]
+async fn a_reader_separates_new_traces_from_partly_stored_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let (journal, tasks) = (journal(dir.path()), Tasks::default());
+    let mut state = CheckpointState::default();
+    let live = start(&journal, &state, Settings::default(), &tasks).live;
+    let tenant = TenantId::new("redacted").unwrap();
+    for (trace, span) in [(1, 1), (1, 2), (2, 1)] {
+        append_for(&journal, &tenant, 100, trace, span).await;
+    }
+    assert!(live.catch_up(WAIT).await);
+
+    let range = BlockRecordRange {
+        block: BlockId(uuid::Uuid::nil()),
+        from: Offset(0),
+        to: Offset(1),
+        carried: BTreeSet::new(),
+        is_stored: true,
+    };
+    state.apply(&Checkpoint::Begun(tenant.clone(), range));
+
+    let segments = live.unstored_segments(&tenant, &state);
+    let traces = segments.iter().flat_map(|it| &it.columns().traces.id);
+    assert_eq!(Vec::from_iter(traces.map(|id| id.0[15])), [2]);
+}
+
+#[tokio::test]
 async fn what_is_acknowledged_is_found_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let (journal, tasks) = (journal(dir.path()), Tasks::default());

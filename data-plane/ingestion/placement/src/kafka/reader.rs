@@ -209,7 +209,7 @@ impl KafkaCluster {
 }
 
 /// Returns whether `live` has, or may still read, spans of `tenants` that are in blocks. `None` stands for all tenants.
-pub(super) async fn has_stored_spans(
+async fn has_stored_spans(
     live: &LiveStore,
     tenants: Option<Vec<TenantId>>,
     checkpoints: &CheckpointState,

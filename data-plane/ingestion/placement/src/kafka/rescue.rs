@@ -18,7 +18,6 @@ use takt_model::{TenantId, TimeRange};
 use takt_peers::SpanLoss;
 use tokio::time::sleep;
 
-use super::reader::has_stored_spans;
 use super::{DRAIN_TIMEOUT, KafkaCluster};
 use crate::LaneError;
 use crate::lifecycle::{JournalWithTasks, LaneTasks, RETRY};
@@ -122,19 +121,23 @@ impl KafkaCluster {
         checkpoints: Option<&CheckpointState>,
     ) {
         for tenant in live.tenants() {
-            // A redaction has stored all earlier spans, so the spans that are in no block are newer.
-            let may_have_old_spans = match checkpoints {
-                Some(it) => has_stored_spans(live, Some(vec![tenant.clone()]), it).await,
-                None => true,
-            };
             let at_start = generations.get(&tenant).copied().unwrap_or_default();
-            if may_have_old_spans && self.may_be_redacted_since(&tenant, at_start).await {
-                tracing::error!(%tenant, "Kafka has lost spans, and the copy in memory may predate a redaction; these spans are not stored");
-                continue;
-            }
-
+            let may_be_redacted = self.may_be_redacted_since(&tenant, at_start).await;
             let (live, of) = (live.clone(), tenant.clone());
-            for segment in takt_kit::blocking(move || live.segments(&of)).await {
+            let segments = match (may_be_redacted, checkpoints.cloned()) {
+                (false, _) => takt_kit::blocking(move || live.segments(&of)).await,
+                // A redaction has stored all earlier spans, so the spans that are in no block are newer.
+                (true, Some(stored)) => {
+                    tracing::warn!(%tenant, "Kafka has lost spans, and the copy in memory may predate a redaction; storing only the traces that began after the last block");
+                    takt_kit::blocking(move || live.unstored_segments(&of, &stored)).await
+                }
+                (true, None) => {
+                    tracing::error!(%tenant, "Kafka has lost spans, and the copy in memory may predate a redaction; these spans are not stored");
+                    continue;
+                }
+            };
+
+            for segment in segments {
                 let spans = segment.columns().len();
                 match self.encode_block(&tenant, segment).await {
                     Ok(block) => self.store_block(block, spans).await,
