@@ -74,11 +74,21 @@ async fn assert_traces_are_complete(server: &Server, corpus: &Corpus, when: &str
 
 #[tokio::test]
 async fn an_open_watch_does_not_delay_a_stop() {
+    stop_during_watch("resource").await;
+}
+
+/// Every tab of the console watches the status.
+#[tokio::test]
+async fn an_open_console_does_not_delay_a_stop() {
+    stop_during_watch("status").await;
+}
+
+async fn stop_during_watch(service: &str) {
     let dir = directory();
     let mut server = start(&dir, LIVE).await;
     let watching = server
         .ctl()
-        .args(["resource", "watch", "-o", "json"])
+        .args([service, "watch", "-o", "json"])
         .stdout(Stdio::piped())
         .spawn();
     let mut watching = watching.expect("the binary runs");

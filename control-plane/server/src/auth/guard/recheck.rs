@@ -121,7 +121,10 @@ impl AuthGuard {
 fn is_endless_stream(method: AdminMethod) -> bool {
     matches!(
         method,
-        AdminMethod::ControlSubscribe | AdminMethod::ResourceWatch | AdminMethod::LogShowLog
+        AdminMethod::ControlSubscribe
+            | AdminMethod::ResourceWatch
+            | AdminMethod::LogShowLog
+            | AdminMethod::StatusWatchStatus
     )
 }
 
