@@ -15,6 +15,7 @@ mod effective_date;
 mod money;
 mod names;
 mod period;
+mod redraft;
 mod rejection;
 mod rules;
 mod service;

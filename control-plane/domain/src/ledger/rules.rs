@@ -3,6 +3,7 @@
 use takt_model::{TenantId, UnixNano};
 use uuid::Uuid;
 
+use super::redraft::with_replacement_drafts;
 use super::tenant_ledger::check_tenant_known;
 use super::{
     Account, BillingPeriod, Command, Event, LedgerEntry, LedgerError, MAX_AMOUNT, MAX_RETIRED,
@@ -10,12 +11,17 @@ use super::{
 };
 use crate::{CommandContext, DecideResult, State};
 
-#[expect(clippy::too_many_lines, reason = "one arm per command")]
 pub(crate) fn decide(
     state: &State,
     command: &Command,
     facts: &CommandContext,
 ) -> DecideResult<Event> {
+    let events = decide_command(state, command, facts)?;
+    Ok(with_replacement_drafts(state, events, facts))
+}
+
+#[expect(clippy::too_many_lines, reason = "one arm per command")]
+fn decide_command(state: &State, command: &Command, facts: &CommandContext) -> DecideResult<Event> {
     let of = |tenant| BillingCommandHandler::new(state, tenant, facts);
     Ok(match command {
         Command::PostUsage {

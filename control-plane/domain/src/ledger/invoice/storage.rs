@@ -15,7 +15,7 @@ impl TenantLedger {
     }
 
     /// Returns events that discard each draft invoice for which `which` returns `true`. Call it when the inputs of
-    /// those drafts change. The leader then drafts them again.
+    /// those drafts change. The leader or the module `redraft` then drafts them again.
     pub(in crate::ledger) fn discard_drafts(
         &self,
         tenant: &TenantId,

@@ -98,6 +98,28 @@ fn a_draft_that_nobody_wants_stays_away_until_it_is_asked_for() {
 }
 
 #[test]
+fn the_draft_that_follows_a_voided_invoice_is_corrected_too() {
+    let mut office = december();
+    office.now = UnixNano(period("2026-12").start().0 + 5 * DAY);
+    let voided = drafted(&mut office);
+    office.ask(finalise(voided));
+    office.ask(void(voided));
+    office.ask(draft("2026-11"));
+
+    office.ask(terms("2026-11", taxed()));
+    assert_eq!(total(&mut office), 770);
+    let dearer = list([("ingest", price("bytes", 10, 0, &[(None, 8)]))]);
+    office.ask(prices("2026-11", dearer));
+    assert_eq!(total(&mut office), 880);
+    office.ask(grant(gift(100)));
+    assert_eq!(total(&mut office), 770);
+
+    assert_eq!(invoice(&office, voided).status, InvoiceStatus::Void);
+    let book = office.ledger().tenant_ledger(&tenant("a"));
+    assert_eq!(book.invoices.len(), 2);
+}
+
+#[test]
 fn a_credit_or_commitment_that_a_draft_would_use_can_be_taken_back() {
     let mut office = Office::with_terms();
     office.ask(grant(gift(100)));
