@@ -137,8 +137,13 @@ fn add_usage_charges(
         parts => parts,
     };
     let units = FocusUnits::for_dimension(&line.dimension, line.unit);
-    let tier = line.tier + 1;
-    let mut description = format!("{}: {}, tier {tier}", line.name, line.dimension);
+    // Free usage needs its own price ID, because the first tier has another price.
+    let (tier, tier_name) = if line.tier == 0 && line.unit_price == 0 {
+        (0, "free".to_owned())
+    } else {
+        (line.tier + 1, format!("tier {}", line.tier + 1))
+    };
+    let mut description = format!("{}: {}, {tier_name}", line.name, line.dimension);
     let mut price = format!("{}/{}/{tier}", invoice.card, line.name);
     if !line.from.is_empty() {
         description = format!("{description}, from {}", line.from);

@@ -108,6 +108,8 @@ fn usage_row(line: &InvoiceLine, currency: Option<Currency>) -> [String; 4] {
     let mut title = format!("{} ({})", line.name, line.dimension.replace('_', " "));
     if line.tier > 0 {
         title = format!("{title}, tier {}", line.tier + 1);
+    } else if line.unit_price == 0 {
+        title = format!("{title}, free");
     }
     if !line.from.is_empty() {
         title = format!("{title}, from {}", line.from);
@@ -170,6 +172,13 @@ mod tests {
             usage_row(&line, None),
             [title, "1.500000001 GB", "0.40 per 1 GB", "0.60"]
         );
+
+        let free = InvoiceLine {
+            tier: 0,
+            unit_price: 0,
+            ..line.clone()
+        };
+        assert_eq!(usage_row(&free, None)[0], "ingest (received bytes), free");
 
         let storage = InvoiceLine {
             dimension: "stored_byte_hours".to_owned(),

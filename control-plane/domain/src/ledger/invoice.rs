@@ -83,7 +83,7 @@ pub enum LineItem {
         dimension: Dimension,
         /// The quantity of usage that costs `unit_price`, such as 1,000,000,000 bytes.
         unit: u64,
-        /// Index of the price tier, starting at 0.
+        /// Index of the price tier, starting at 0. Usage within the free quantity has tier 0 and a price of 0.
         tier: u32,
         quantity: u64,
         /// Price of one `unit` of usage, in millionths of a currency unit.

@@ -84,6 +84,25 @@ pub fn compute_tier_costs(
     Ok(parts)
 }
 
+/// Adds the usage that the price's free quantity covers to `parts`, as a first part with a price of 0. `used` and
+/// `share` are the arguments with which [`compute_tier_costs`] returned `parts`.
+pub(super) fn add_free_usage(
+    parts: &mut Vec<TierCost>,
+    price: &Price,
+    used: CumulativeUsageRange,
+    share: Ratio,
+) {
+    let included = share.scale_quantity(price.included);
+    let free = used.to.min(included).saturating_sub(used.from);
+    if free == 0 {
+        return;
+    }
+    match parts.first_mut() {
+        Some(first) if first.tier == 0 && first.unit_price == 0 => first.quantity += free,
+        _ => parts.insert(0, unpriced_tier(0, free, 0)),
+    }
+}
+
 fn unpriced_tier(tier: usize, quantity: u64, unit_price: i64) -> TierCost {
     TierCost {
         tier: u32::try_from(tier).unwrap_or(u32::MAX),

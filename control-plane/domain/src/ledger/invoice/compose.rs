@@ -20,7 +20,7 @@ use super::{ItemisedCharges, LineItem};
 use crate::ledger::entry::{Account, EntryCause, EntryLine as Booking, LedgerEntry};
 use crate::ledger::names::{CardName, Sku};
 use crate::ledger::rate_card::{BillingRateCard, BillingTerms, Price, RateCardPrices};
-use crate::ledger::rating::{CumulativeUsageRange, compute_tier_costs};
+use crate::ledger::rating::{CumulativeUsageRange, add_free_usage, compute_tier_costs};
 use crate::ledger::service::ServicePeriod;
 use crate::ledger::terms::check_single_currency;
 use crate::ledger::{
@@ -205,13 +205,15 @@ fn usage_line_items(
                 to: before(until),
                 all: before(end),
             };
-            let rated = compute_tier_costs(
+            let mut rated = compute_tier_costs(
                 sku,
                 price,
                 used,
                 share,
                 card.currency.micros_per_minor_unit(),
             )?;
+            add_free_usage(&mut rated, price, used, share);
+
             let from = first_day.max(*from);
             lines.extend(rated.into_iter().map(|part| LineItem::Usage {
                 sku: sku.clone(),

@@ -424,12 +424,37 @@ fn the_minimum_and_what_is_included_are_owed_for_the_days_of_service() {
     let amounts: Vec<i64> = bill.lines.iter().map(ledger_line).collect();
     assert_eq!(
         amounts,
-        vec![400, 600],
+        vec![0, 400, 600],
         "500 - 100 included, and what lacks to 1000"
     );
     office.at("2026-12").used("2026-12", 300);
     let bill = compute_bill(office.ledger(), &tenant("a"), period("2026-12"), None).unwrap();
     assert_eq!(bill.total, 3000, "a full month owes the full minimum");
+}
+
+#[test]
+fn free_usage_has_a_line_so_that_the_quantities_add_up() {
+    for (used, first_price, expected) in [
+        (200, 2, vec![(200, 0)]),
+        (350, 2, vec![(300, 0), (50, 2)]),
+        (450, 0, vec![(400, 0), (50, 1)]),
+    ] {
+        let mut office = Office::with_terms();
+        let ingest = price("bytes", 1, 300, &[(Some(100), first_price), (None, 1)]);
+        office.ask(prices("2026-01", list([("ingest", ingest)])));
+        office.used("2026-11", used);
+
+        let bill = compute_bill(office.ledger(), &tenant("a"), period("2026-11"), None).unwrap();
+        let usage = bill.lines.iter().filter_map(|line| match line {
+            LineItem::Usage {
+                quantity,
+                unit_price,
+                ..
+            } => Some((*quantity, *unit_price)),
+            _ => None,
+        });
+        assert_eq!(usage.collect::<Vec<_>>(), expected);
+    }
 }
 
 #[test]

@@ -170,7 +170,7 @@ fn terms_that_change_in_mid_month_each_bill_their_own_part() {
 
     let bill = compute_bill(office.ledger(), &tenant("a"), period("2026-11"), None).unwrap();
     let amounts: Vec<_> = bill.lines.iter().map(LineItem::amount).collect();
-    assert_eq!(amounts, [70 - 20, 4 * 10, 200 - 50]);
+    assert_eq!(amounts, [0, 70 - 20, 4 * 10, 200 - 50]);
 
     // The draft depends on the earlier terms and on their rate card.
     office.at("2026-12").ask(close("2026-11"));
