@@ -11,10 +11,12 @@ mod rules;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
+use chrono::DateTime;
 use takt_model::TenantId;
 use takt_model::attribute_rules::RULES_FIELD;
 use takt_stored::PolicyField;
 
+use crate::jobs::NewJob;
 use crate::ledger::{Currency, chain};
 use crate::licences::LicenceStatus;
 use crate::tenants::BlockFormat;
@@ -313,6 +315,17 @@ pub(crate) fn describe_posting(tenant: &TenantId, what: &chain::PostingContent) 
             format!("{moved} is posted to the ledger of {tenant}{reason}")
         }
     }
+}
+
+pub(crate) fn describe_queued_job(job: &NewJob) -> String {
+    let tenant = &job.tenant;
+    if let Some(end) = job.grace_period_end() {
+        let end = DateTime::from_timestamp_nanos(i64::try_from(end.0).unwrap_or(i64::MAX));
+        let end = end.format("%Y-%m-%d at %H:%M UTC");
+        return format!("The purge of {tenant} starts on {end}, when its grace period ends");
+    }
+    let kind = job.payload.kind().name().replace('_', " ");
+    format!("A job is queued for {tenant}: {kind}")
 }
 
 pub(crate) fn role_names(profile: &nodes::NodeInfo) -> String {

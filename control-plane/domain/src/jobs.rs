@@ -20,7 +20,7 @@ use takt_model::{BlockId, Revision, TenantId, UnixNano, debug_with_name};
 use uuid::Uuid;
 
 use crate::RejectionKind::{Conflict, Invalid, NotFound};
-use crate::describe::DisplayReasonSuffix;
+use crate::describe::{DisplayReasonSuffix, describe_queued_job};
 use crate::details::rejections;
 use crate::nodes::NodeName;
 use crate::{FencingToken, ResourceKey, ResourceKind};
@@ -210,7 +210,7 @@ pub enum Command {
 
 #[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
-    #[display("A job is queued for {}: {}", draft.tenant, draft.payload.kind().name().replace('_', " "))]
+    #[display("{}", describe_queued_job(draft))]
     Planned {
         job: JobId,
         draft: NewJob,

@@ -19,6 +19,14 @@ const BATCH: &str = "grace-period";
 const PRIORITY: u8 = 5;
 const MAX_ATTEMPTS: u32 = 5;
 
+impl NewJob {
+    /// Returns the end of the grace period, if this job is the purge that follows one.
+    pub(crate) fn grace_period_end(&self) -> Option<UnixNano> {
+        let is_purge = self.payload.kind() == JobKind::TenantPurge;
+        (is_purge && self.batch == BATCH).then_some(self.not_before)
+    }
+}
+
 impl Jobs {
     /// Returns the end of a deleted tenant's grace period, unless a worker has begun the purge.
     #[must_use]

@@ -274,6 +274,15 @@ fn a_grace_period_holds_back_the_purge() {
 }
 
 #[test]
+fn a_deletion_states_the_date_of_the_purge() {
+    let week = Duration::from_hours(7 * 24);
+    let deletion = given([created("a")]).when(delete_after("a", week)).events();
+    let sentences: Vec<_> = deletion.iter().map(ToString::to_string).collect();
+    let expected = "The purge of a starts on 1970-01-08 at 00:00 UTC, when its grace period ends";
+    assert!(sentences.iter().any(|it| it == expected), "{sentences:?}");
+}
+
+#[test]
 fn a_wrong_clock_does_not_shorten_a_grace_period() {
     let week = Duration::from_hours(7 * 24);
     let now = UnixNano::from_secs(1_700_000_000);
