@@ -21,7 +21,7 @@ use crate::ledger::{Currency, chain};
 use crate::licences::LicenceStatus;
 use crate::tenants::BlockFormat;
 use crate::{OverrideLayer, access, licences, nodes, overrides, ring};
-pub(crate) use limits::describe_attribute_rule;
+pub(crate) use limits::{describe_attribute_rule, format_duration};
 use limits::{describe_attribute_rules, format_limit};
 
 /// Displays a reason as `: reason`, or nothing if it is empty.

@@ -64,7 +64,7 @@ fn format_size(bytes: u64) -> String {
         .unwrap_or_else(|| format!("{} B", format_thousands(bytes)))
 }
 
-fn format_duration(duration: Duration) -> String {
+pub(crate) fn format_duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     match (nanos / DAY.as_nanos(), nanos % DAY.as_nanos()) {
         (0, 0) => "0 s".to_owned(),

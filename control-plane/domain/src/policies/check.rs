@@ -9,6 +9,8 @@ mod cases;
 pub(super) mod fields;
 mod rules;
 
+use std::time::Duration;
+
 use fields::{MAX_PER_SECOND, check_list_length, check_name, check_range, check_text_length};
 use rules::{RuleNesting, check_head_sampling_rule, check_rule};
 use takt_policy::size;
@@ -16,6 +18,7 @@ use takt_stored::PolicyStage;
 
 use super::Spec;
 use super::rule::unwrap_rules;
+use crate::describe::format_duration;
 
 pub const MAX_NAME_BYTES: usize = 128;
 pub const MAX_TEXT_BYTES: usize = 1024;
@@ -29,7 +32,7 @@ const MINUTES_OF_A_WEEK: u64 = 7 * 24 * 60;
 
 /// A validation error, with the path of the invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{path}`: {error}")]
+#[error("`{path}`: {}", error.describe_in_unit_of(path))]
 pub struct PolicyValidationError {
     /// Dotted path of the field, such as `rule.and[1].latency.up_to_ns`.
     pub path: String,
@@ -101,6 +104,18 @@ impl FieldError {
             Self::Misplaced { .. } => "POLICY_RULE_MISPLACED",
             Self::SharesTooLarge => "POLICY_SHARES_TOO_LARGE",
             Self::Operands { .. } => "POLICY_OPERANDS",
+        }
+    }
+
+    /// Returns the message. If the field at `path` counts nanoseconds, its limits are written as durations.
+    fn describe_in_unit_of(&self, path: &str) -> String {
+        match *self {
+            Self::OutOfRange { is, min, max } if path.ends_with("_ns") => {
+                let [is, min, max] =
+                    [is, min, max].map(|it| format_duration(Duration::from_nanos(it)));
+                format!("is {is}, but must be between {min} and {max}")
+            }
+            _ => self.to_string(),
         }
     }
 
@@ -190,4 +205,16 @@ fn check_policy_schedule(spec: &Spec) -> Result<(), PolicyValidationError> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::fields::{DAY, SECOND, check_range};
+
+    #[test]
+    fn the_limits_of_a_duration_are_reported_as_durations() {
+        let error = check_range("window_ns", SECOND / 2, SECOND, DAY).unwrap_err();
+        let expected = "`window_ns`: is 500 ms, but must be between 1 s and 1 day";
+        assert_eq!(error.to_string(), expected);
+    }
 }

@@ -145,6 +145,5 @@ fn check_fraction(field: &'static str, is: u32) -> Result<(), MalformedMessage> 
     if is <= WHOLE {
         return Ok(());
     }
-    let max = WHOLE;
-    Err(MalformedMessage::TooMuch { field, is, max })
+    Err(MalformedMessage::TooMuch { field, is })
 }

@@ -139,7 +139,7 @@ fn a_policy_with_a_part_that_is_missing_or_unknown_is_not_read() {
         let rule = ProbabilisticRule { share, hash_salt };
         spec.rule = Some(message(Rule::Probabilistic(rule)));
     };
-    let too_much = "`probabilistic.share` is 1000000001, but the maximum is 1000000000";
+    let too_much = "`probabilistic.share` is 100.0000001%, but must be at most 100%";
     assert_eq!(read(&share), Err(too_much.to_owned()));
 }
 
