@@ -6,6 +6,7 @@ mod policies;
 mod tokens;
 
 use takt_domain::access::{AccessState, Name, Policy, TeamLead, Token};
+use takt_domain::{ResourceKey, ResourceKind};
 use tonic::Status;
 
 pub(crate) use issuers::{find as find_issuer, to_wire as issuer_to_wire};
@@ -43,4 +44,16 @@ pub(crate) fn find_visible_token<'a>(
 ) -> Option<&'a Token> {
     let token = access.tokens().get(name)?;
     find_visible_policy(access, lead, &token.spec.policy).map(|_| token)
+}
+
+/// Returns whether `key` names an access policy or a token that `lead` may see.
+pub(crate) fn is_visible_to_lead(access: &AccessState, lead: &TeamLead, key: &ResourceKey) -> bool {
+    let Ok(name) = Name::new(key.name.as_str()) else {
+        return false;
+    };
+    match key.resource {
+        ResourceKind::AccessPolicy => find_visible_policy(access, Some(lead), &name).is_some(),
+        ResourceKind::Token => find_visible_token(access, Some(lead), &name).is_some(),
+        _ => false,
+    }
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use futures::{TryStreamExt as _, stream};
+use futures::{Stream, TryStreamExt as _, stream};
+use takt_domain::access::TeamLead;
 use takt_domain::{Event, ResourceKey, State};
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, HistoryPage, LogHandle, PastStateError};
@@ -13,6 +14,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tokio::sync::watch;
 use tonic::Status;
 
+use crate::access::is_visible_to_lead;
 use crate::audit::audit_entry;
 use crate::call::HandlerRegistry;
 use crate::errors::{invalid_argument, past_state_error_status, read_error_status};
@@ -46,20 +48,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         let state = state_at(&call.shared.log, Revision(request.revision)).await?;
         let parts =
             WatchUpdateChunker::new(WatchUpdate::Reset(state), LogPosition::default(), &filter);
-        Ok(stream::unfold(Some(parts), |parts| async {
-            let mut parts = parts?;
-            let part = parts.next(rows::find_row_with_size);
-            let things = part.rows.into_iter().map(|(subject, stands)| wire::Thing {
-                subject: Some(subject_to_wire(&subject)),
-                row: stands.into_row(),
-            });
-            let response = wire::AtResponse {
-                revision: parts.state.revision.0,
-                decided_at: parts.state.at.0,
-                things: things.collect(),
-            };
-            Some((Ok(response), part.more.then_some(parts)))
-        }))
+        Ok(stream_resources(parts, call.lead.clone()))
     });
     methods.add_streaming(|call, request: wire::DiffRequest| async move {
         let log = &call.shared.log;
@@ -102,6 +91,33 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         let failed = |error| Status::internal(format!("cannot read the control log file: {error}"));
         Ok(chunks.map_err(failed))
     });
+}
+
+/// Sends a snapshot in parts. With `lead`, omits what that team lead may not see.
+fn stream_resources(
+    parts: WatchUpdateChunker,
+    lead: Option<TeamLead>,
+) -> impl Stream<Item = Result<wire::AtResponse, Status>> {
+    stream::unfold(Some((parts, lead)), |next| async move {
+        let (mut parts, lead) = next?;
+        let mut part = parts.next(rows::find_row_with_size);
+        if let Some(lead) = &lead {
+            let access = &parts.state.access;
+            part.rows
+                .retain(|(key, _)| is_visible_to_lead(access, lead, key));
+        }
+
+        let things = part.rows.into_iter().map(|(subject, stands)| wire::Thing {
+            subject: Some(subject_to_wire(&subject)),
+            row: stands.into_row(),
+        });
+        let response = wire::AtResponse {
+            revision: parts.state.revision.0,
+            decided_at: parts.state.at.0,
+            things: things.collect(),
+        };
+        Some((Ok(response), part.more.then_some((parts, lead))))
+    })
 }
 
 async fn state_at(log: &LogHandle, revision: Revision) -> Result<Arc<State>, Status> {

@@ -52,6 +52,14 @@ impl LeadRequest {
             | AdminMethod::AccessPolicyListScopes
             | AdminMethod::TokenGetToken
             | AdminMethod::TokenListTokens => Some(Self::FilteredRead),
+            AdminMethod::LogAt => {
+                let request = wire::AtRequest::decode(message).ok()?;
+                let kinds = [wire::Resource::AccessPolicy, wire::Resource::Token].map(i32::from);
+                // An empty list would select every kind.
+                let is_about_access = !request.resources.is_empty()
+                    && request.resources.iter().all(|kind| kinds.contains(kind));
+                (is_about_access && request.tenant.is_empty()).then_some(Self::FilteredRead)
+            }
             AdminMethod::TokenCreateToken => Message::decode(message).ok().map(Self::CreateToken),
             AdminMethod::TokenRevokeToken => {
                 let request = wire::RevokeTokenRequest::decode(message).ok()?;

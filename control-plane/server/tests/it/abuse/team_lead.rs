@@ -144,6 +144,43 @@ async fn only_the_history_of_their_tenant_shows_a_lead_tokens_and_policies() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lead_sees_the_past_policies_and_tokens_of_their_tenant_only() {
+    let (node, lead) = start_with_lead().await;
+    node.token("gone", &policy(&["traces:write"], "mine")).await;
+    node.token("theirs", &policy(&["traces:write"], "other"))
+        .await;
+    let revision = node.log.local_state().revision.0;
+    node.delete_policy("gone").await;
+    let at = |kinds: &[wire::Resource]| wire::AtRequest {
+        revision,
+        resources: kinds.iter().copied().map(i32::from).collect(),
+        ..wire::AtRequest::default()
+    };
+
+    for kind in [wire::Resource::AccessPolicy, wire::Resource::Token] {
+        let request = at(&[kind]).encode_to_vec();
+        let past = node
+            .call(AdminMethod::LogAt, &bearer(&lead), &request)
+            .await;
+        let parts = past.read_all::<wire::AtResponse>();
+        let things = parts.into_iter().flat_map(|part| part.things);
+        let names: Vec<_> = things.map(|it| it.subject.unwrap().name).collect();
+        assert_eq!(names, ["gone", "lead", "owner"]);
+    }
+    for request in [
+        at(&[]),
+        at(&[wire::Resource::Token, wire::Resource::Tenant]),
+    ] {
+        let request = request.encode_to_vec();
+        let past = node
+            .call(AdminMethod::LogAt, &bearer(&lead), &request)
+            .await;
+        assert_eq!(past.code, Code::PermissionDenied);
+    }
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_history_is_filtered_by_actor() {
     let (node, lead) = start_with_lead().await;
     let budget = overrides::set("mine", &[("budget.amount", "5")]);
