@@ -175,3 +175,29 @@ async fn a_team_sees_only_its_own_traffic_and_problems() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_cost_budget_without_prices_is_reported() {
+    let dir = directory();
+    let server = start(&dir, MULTITENANT).await;
+    server.admin().create_tenant("shop").await.unwrap();
+    let set = |limit: &str| {
+        ctl(
+            &server,
+            &["overrides", "change", "--tenant", "shop", "--set", limit],
+        )
+    };
+    let attention = || ctl(&server, &["attention", "get"]);
+
+    let message = "The cost budget of shop has no effect";
+    for output in [set("budget.amount=200.00"), attention()] {
+        assert!(output.contains(message), "{output}");
+    }
+    for output in [
+        set("budget.received_bytes=1GB"),
+        set("budget.amount=0"),
+        attention(),
+    ] {
+        assert!(!output.contains(message), "{output}");
+    }
+}

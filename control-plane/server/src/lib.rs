@@ -16,6 +16,7 @@ mod billing;
 mod call;
 mod catch_up;
 mod cluster;
+mod cost_budget;
 mod costs;
 mod decisions;
 mod effects;

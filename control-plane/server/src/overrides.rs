@@ -9,6 +9,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::{AdminCallContext, ChangeResult, HandlerRegistry};
+use crate::cost_budget::{COST_BUDGET, missing_prices_warning};
 use crate::errors::{invalid_argument, past_state_error_status};
 use crate::policies::require_tenant;
 use crate::request::parse_override_layer;
@@ -115,6 +116,7 @@ async fn change_override_layer(
     layer: OverrideLayer,
     wish: OverridesCommand,
 ) -> Result<(Option<wire::Outcome>, Option<wire::Overrides>), Status> {
+    let sets_cost_budget = wish.values().contains_key(COST_BUDGET);
     let warnings: Vec<String> = wish
         .values()
         .iter()
@@ -125,7 +127,9 @@ async fn change_override_layer(
         change: wish,
         if_match: call.expected_version(),
     };
-    let ChangeResult { outcome, state, .. } = call.execute(command).await?;
+    let ChangeResult {
+        mut outcome, state, ..
+    } = call.execute(command).await?;
     if !call.dry_run {
         let tenant = layer.tenant().map(TenantId::as_str);
         for warning in warnings {
@@ -133,6 +137,10 @@ async fn change_override_layer(
         }
     }
     let overrides = visible_overrides(call, &state, &layer);
+    if let Some(outcome) = outcome.as_mut().filter(|_| sets_cost_budget) {
+        let warning = missing_prices_warning(&state, &layer, call.now());
+        outcome.warnings.extend(warning);
+    }
     Ok((outcome, Some(overrides)))
 }
 

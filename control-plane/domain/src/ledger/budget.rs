@@ -76,6 +76,13 @@ pub fn monthly_budgets(
     budgets
 }
 
+/// Returns whether the tenant has a rate card for the current month, without which a cost budget has no effect.
+#[must_use]
+pub fn has_prices(ledger: &Ledger, tenant: &TenantId, now: UnixNano) -> bool {
+    let period = BillingPeriod::containing(now);
+    ledger.tenant_ledger(tenant).terms(period).is_some()
+}
+
 /// Forecasts the cost of the current month's usage, in millionths of a currency unit. Returns `None` during the
 /// month's first three days, or if no bill can be computed.
 #[must_use]

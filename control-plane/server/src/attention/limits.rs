@@ -4,15 +4,16 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use takt_domain::ledger::budget::{BudgetKind, MonthlyBudget, monthly_budgets};
-use takt_domain::{ResourceKey, ResourceKind, State, TenantStatus, overrides};
+use takt_domain::{OverrideLayer, ResourceKey, ResourceKind, State, TenantStatus, overrides};
 use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use super::critical_problem;
+use super::{collapse_long_list, critical_problem};
 use crate::RecentTraffic;
 use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};
 use crate::call::AdminCallContext;
+use crate::cost_budget::{ADVICE, missing_prices_warning};
 
 /// Maximum number of tenants that are listed for one kind of problem. One more entry counts the rest.
 const MAX_LISTED_TENANTS: usize = 20;
@@ -85,6 +86,20 @@ pub(super) fn tenant_limit_problems(
         }
     }
 
+    let mut unpriced = Vec::new();
+    for layer in state.overrides.keys() {
+        if let OverrideLayer::Tenant(tenant) = layer
+            && missing_prices_warning(state, layer, call.now()).is_some()
+            && is_listed(tenant)?
+        {
+            let subject = ResourceKey::for_tenant(ResourceKind::Account, tenant);
+            let what = format!("The cost budget of {tenant} has no effect");
+            unpriced.push(critical_problem(&subject, what, ADVICE));
+        }
+    }
+    let suffix = "cost budgets have no effect without prices";
+    let unpriced = collapse_long_list(unpriced, ResourceKind::Account, suffix);
+
     let mut needs = list_worst_first(throttled, ResourceKind::Tenant, "throttled");
     let condition = "near or over their budget";
     needs.extend(list_worst_first(
@@ -92,6 +107,10 @@ pub(super) fn tenant_limit_problems(
         ResourceKind::Account,
         condition,
     ));
+    needs.extend(unpriced.into_iter().map(|need| wire::Need {
+        grave: false,
+        ..need
+    }));
     Ok(needs)
 }
 
