@@ -90,6 +90,20 @@ async fn check_figures_of_a_throttled_tenant(servers: &[&Server], receivers: &[&
     assert!(!attention.contains("quiet"), "{attention}");
     let table = ctl(control, &["traffic", "list"]);
     assert!(table.contains("rate_limited: about"), "{table}");
+
+    let throttled = "Spans of shop are rejected";
+    for (limit, value, is_listed) in [
+        ("ingestion.max_attribute_bytes", "1MB", true),
+        ("ingestion.rate_limit_bytes", "50", true),
+        ("ingestion.rate_limit_bytes", "1MB", false),
+    ] {
+        admin
+            .set_overrides("shop", &[(limit, value)])
+            .await
+            .unwrap();
+        let attention = ctl(control, &["attention", "get"]);
+        assert_eq!(attention.contains(throttled), is_listed, "{attention}");
+    }
 }
 
 #[tokio::test]

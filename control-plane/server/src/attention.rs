@@ -2,6 +2,7 @@
 
 mod gained_rules;
 mod limits;
+mod throttling;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,10 +42,16 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry, guard: AuthGuard)
                 // A linearizable read needs a leader. Use the local state, and report the missing leader.
                 None => call.shared.log.local_state(),
             };
-            let traffic = match &call.shared.traffic {
+            let mut traffic = match &call.shared.traffic {
                 Some(reader) => reader.read().await,
                 None => RecentTraffic::default(),
             };
+            Box::pin(throttling::remove_resolved_rejections(
+                &call,
+                &state,
+                &mut traffic,
+            ))
+            .await;
             // Run on a blocking thread, because this scans the whole state and lints every tenant's sampling policies.
             blocking(move || collect_problems(&call, &guard, &cluster, &state, &traffic)).await
         }

@@ -1,7 +1,6 @@
 //! Finds the tenants that are throttled, or that are near or over a monthly budget.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use takt_domain::ledger::budget::{BudgetKind, MonthlyBudget, monthly_budgets};
 use takt_domain::{OverrideLayer, ResourceKey, ResourceKind, State, TenantStatus, overrides};
@@ -9,6 +8,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
+use super::throttling::current_throttling;
 use super::{collapse_long_list, critical_problem};
 use crate::RecentTraffic;
 use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};
@@ -17,26 +17,11 @@ use crate::cost_budget::{ADVICE, missing_prices_warning};
 
 /// Maximum number of tenants that are listed for one kind of problem. One more entry counts the rest.
 const MAX_LISTED_TENANTS: usize = 20;
-/// How long after its last rejection a tenant counts as throttled.
-const THROTTLED_FOR: Duration = Duration::from_mins(10);
 /// Percentage of a tenant's spans from which rejections are critical. Exporters retry, so a brief
 /// burst above a limit loses nothing.
 const CRITICAL_REJECTED_PERCENT: u64 = 1;
 /// Percentage of a budget from which a tenant is listed.
 const NEAR_BUDGET_PERCENT: u64 = 80;
-
-/// The rejection reasons that mean throttling, each with the overrides that set its limit.
-const THROTTLING_REASONS: [(&str, &str); 3] = [
-    (
-        "rate_limited",
-        "`ingestion.rate_limit_bytes` or `ingestion.rate_limit_spans`",
-    ),
-    (
-        "credential_rate_limited",
-        "`ingestion.credential_rate_limit_bytes`",
-    ),
-    ("live_traces_exceeded", "`ingestion.max_traces_per_user`"),
-];
 
 /// A problem of one tenant, and the percentage by which it is ranked.
 struct RankedProblem {
@@ -121,14 +106,10 @@ fn throttling_problem(
 ) -> Option<RankedProblem> {
     let mut rejected = wire::Rejection::default();
     let mut limits = Vec::new();
-    for (reason, limit) in THROTTLING_REASONS {
-        let is_current = |rejection: &&wire::Rejection| {
-            rejection.reason == reason
-                && now.since(UnixNano(rejection.last_rejected_at)) < THROTTLED_FOR
-        };
-        if let Some(rejection) = traffic.rejections.iter().find(is_current) {
+    for rejection in &traffic.rejections {
+        if let Some(throttling) = current_throttling(rejection, now) {
             add_rejection(&mut rejected, rejection);
-            limits.push(limit);
+            limits.push(throttling.overrides);
         }
     }
     if limits.is_empty() {
