@@ -8,7 +8,7 @@ const { BYTES, COUNT, MILLISECONDS, money, per } = units;
 
 test("every unit reads back exactly what it shows", () => {
   const all = [
-    ...[BYTES, COUNT, units.NANOSECONDS, MILLISECONDS, units.SECONDS, units.THOUSANDTHS, units.BILLIONTHS],
+    ...[BYTES, COUNT, units.NANOSECONDS, MILLISECONDS, units.SECONDS, units.THOUSANDTHS],
     ...[money(), money("JPY"), per(money("EUR"), "month"), units.orUnlimited(per(BYTES, "second"))],
     units.usageUnit("stored_byte_hours"),
   ];
@@ -16,6 +16,14 @@ test("every unit reads back exactly what it shows", () => {
   for (const base of [2n, 7n, 10n, 60n])
     for (let power = 1n; power < 2n ** 64n; power *= base) values.push(power, power + 1n, power * 15n, power * 864n);
   for (const unit of all) for (const value of values) expect(unit.parse(unit.format(value))).toBe(value);
+  for (const value of values.filter((value) => value <= 10n ** 9n))
+    expect(units.BILLIONTHS.parse(units.BILLIONTHS.format(value))).toBe(value);
+});
+
+test("a sample rate or a tax rate is at most 100 %", () => {
+  expect(["100", "100.0000001", "150"].map(units.BILLIONTHS.parse)).toEqual([10n ** 9n, undefined, undefined]);
+  expect(units.MILLIONTHS.parse("150 %")).toBeUndefined();
+  expect(units.THOUSANDTHS.parse("150 %")).toBe(1_500n);
 });
 
 test("sizes and counts can be typed in the usual ways", () => {

@@ -89,9 +89,22 @@ const percentOf = (whole: bigint): Unit => ({
   hint: "Enter a percentage with a decimal point, such as 12.5 %.",
 });
 
+/** Returns the unit of a percentage that cannot be above 100 %. */
+function fractionOf(whole: bigint): Unit {
+  const { format, parse } = percentOf(whole);
+  return {
+    format,
+    parse(text) {
+      const value = parse(text);
+      return value !== undefined && value <= whole ? value : undefined;
+    },
+    hint: "Enter a percentage of at most 100 %, with a decimal point, such as 12.5 %.",
+  };
+}
+
 export const THOUSANDTHS = percentOf(10n ** 3n);
-export const MILLIONTHS = percentOf(10n ** 6n);
-export const BILLIONTHS = percentOf(10n ** 9n);
+export const MILLIONTHS = fractionOf(10n ** 6n);
+export const BILLIONTHS = fractionOf(10n ** 9n);
 
 /** Returns the unit of an amount in micro-units. People type whole currency units. `currency` is empty if unknown. */
 export const signedMoney = (currency = ""): Unit => ({

@@ -7,6 +7,7 @@ import { TextField } from "../../ui/Dialog";
 import { keepUnedited } from "../../ui/keepUnedited";
 import { QuantityField } from "../../ui/QuantityField";
 import { useInitialValue } from "../../ui/useInitialValue";
+import { parseLabelField } from "../tenants/labels";
 import css from "./Form.module.css";
 import { ALGORITHMS, emptyMapping, fromIssuerDraft, type IssuerDraft, toIssuerDraft } from "./issuerDraft";
 
@@ -18,7 +19,7 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
   const opened = useInitialValue(issuer?.version);
   const [draft, setDraft] = useState(() => toIssuerDraft(issuer?.spec));
   const put = (part: Partial<IssuerDraft>) => setDraft({ ...draft, ...part });
-  const text = (key: "displayName" | "issuer" | "audiences" | "jwksUrl" | "required", label: string, help: string) => (
+  const text = (key: "displayName" | "issuer" | "audiences" | "jwksUrl", label: string, help: string) => (
     <TextField
       label={label}
       help={help}
@@ -29,7 +30,9 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
   );
   const stored = useInitialValue(issuer?.spec);
   const spec = keepUnedited(stored, fromIssuerDraft(toIssuerDraft(stored)), fromIssuerDraft(draft));
-  const request = name && parseOptional(SECONDS, draft.maxAge) !== undefined ? { name, spec } : undefined;
+  const claimError = parseLabelField(draft.required).error;
+  const request =
+    name && !claimError && parseOptional(SECONDS, draft.maxAge) !== undefined ? { name, spec } : undefined;
   const fields = (
     <>
       {!issuer && (
@@ -68,7 +71,14 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
         </div>
       </fieldset>
       <ClaimMappingFields draft={draft} put={put} />
-      {text("required", "Required claims", "Claims that must match exactly, such as email_verified=true.")}
+      <TextField
+        label="Required claims"
+        help="Claims that must match exactly, such as email_verified=true."
+        errorMessage={claimError}
+        spellCheck={false}
+        value={draft.required}
+        onValueChange={(required) => put({ required })}
+      />
       <QuantityField
         label="Maximum token age"
         help="Older tokens are rejected. The default is one day."

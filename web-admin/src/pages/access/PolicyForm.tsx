@@ -12,6 +12,7 @@ import { FormField, TextField } from "../../ui/Dialog";
 import { keepUnedited } from "../../ui/keepUnedited";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { useInitialValue } from "../../ui/useInitialValue";
+import { parseLabelField } from "../tenants/labels";
 import css from "./Form.module.css";
 import { emptyRealm, emptyStamp, fromPolicyDraft, type PolicyDraft, toPolicyDraft } from "./policyDraft";
 
@@ -26,7 +27,8 @@ export function AccessPolicyForm({ policy, onClose }: { policy?: AccessPolicy; o
   const put = (part: Partial<PolicyDraft>) => setDraft({ ...draft, ...part });
   const stored = useInitialValue(policy?.spec);
   const spec = keepUnedited(stored, fromPolicyDraft(toPolicyDraft(stored)), fromPolicyDraft(draft));
-  const request = name ? { name, spec } : undefined;
+  const labelError = parseLabelField(draft.labels).error;
+  const request = name && !labelError ? { name, spec } : undefined;
   const fields = (
     <>
       {!policy && (
@@ -86,6 +88,7 @@ export function AccessPolicyForm({ policy, onClose }: { policy?: AccessPolicy; o
         label="Labels"
         help="For example team=core. Labels help you find the policy and do not affect access."
         spellCheck={false}
+        errorMessage={labelError}
         value={draft.labels}
         onValueChange={(text) => put({ labels: text })}
       />

@@ -1,6 +1,6 @@
 import type { OidcIssuerSpec } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { parseOptional, SECONDS } from "../../format/units";
-import { formatLabels, parseLabels } from "../tenants/labels";
+import { formatLabels, parseLabelField } from "../tenants/labels";
 import { splitList } from "./policyDraft";
 
 export type IssuerDraft = {
@@ -36,7 +36,7 @@ export const fromIssuerDraft = (draft: IssuerDraft) => ({
   audiences: splitList(draft.audiences),
   jwksUrl: draft.jwksUrl.trim(),
   algorithms: [...draft.algorithms],
-  required: parseLabels(draft.required).labels,
+  required: parseLabelField(draft.required).labels,
   mappings: draft.mappings.filter(({ pattern }) => pattern),
   maxAgeSeconds: Number(parseOptional(SECONDS, draft.maxAge) ?? 0),
   inactive: draft.inactive,

@@ -1,6 +1,6 @@
 import { type AccessPolicySpec, RedactionMode, StampAction } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { formatDateTimeInput, parseDateTimeInput } from "../../format/input";
-import { formatLabels, parseLabels } from "../tenants/labels";
+import { formatLabels, parseLabelField } from "../tenants/labels";
 
 /** The form state of an access policy. Selectors are one per line; other lists are separated by spaces or commas. */
 export type PolicyDraft = {
@@ -56,7 +56,7 @@ export function fromPolicyDraft(draft: PolicyDraft) {
       .map(({ tenant, allow, deny }) => ({ tenant, allow: splitLines(allow), deny: splitLines(deny) })),
     networks: splitList(draft.networks),
     inactive: draft.inactive,
-    labels: parseLabels(draft.labels).labels,
+    labels: parseLabelField(draft.labels).labels,
     // Omit the redaction settings if they are the defaults.
     ...((mode !== RedactionMode.ATTRIBUTES || reveal.length > 0) && { redaction: { mode, reveal } }),
     stamps: draft.stamps

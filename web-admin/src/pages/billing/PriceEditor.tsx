@@ -4,7 +4,14 @@ import { dimensionLabel, formatBilledQuantity } from "../../format/quantity";
 import { Button, IconButton } from "../../ui/controls";
 import { describePrice } from "../rate-cards/describeTiers";
 import css from "./PriceEditor.module.css";
-import { emptyPriceDraft, fromPriceDrafts, hasInvalidNumber, isPowerOfTen, type PriceDraft } from "./prices";
+import {
+  emptyPriceDraft,
+  findNameError,
+  fromPriceDrafts,
+  hasInvalidNumber,
+  isPowerOfTen,
+  type PriceDraft,
+} from "./prices";
 
 const billableDimensions = [
   "received_bytes",
@@ -29,6 +36,7 @@ export function PriceEditor({ currency, prices, onValueChange }: Props) {
           key={at}
           currency={currency}
           price={price}
+          nameError={findNameError(prices, at)}
           onValueChange={(next) => put(at, next)}
           onRemove={() => onValueChange(prices.toSpliced(at, 1))}
         />
@@ -41,11 +49,12 @@ export function PriceEditor({ currency, prices, onValueChange }: Props) {
 type PriceFields = {
   currency: string;
   price: PriceDraft;
+  nameError: string | undefined;
   onValueChange: (price: PriceDraft) => void;
   onRemove: () => void;
 };
 
-function PriceFields({ currency, price, onValueChange, onRemove }: PriceFields) {
+function PriceFields({ currency, price, nameError, onValueChange, onRemove }: PriceFields) {
   const { sku, unit, included, scheme, tiers } = price;
   const name = sku || "new price";
   const put = (part: Partial<PriceDraft>) => onValueChange({ ...price, ...part });
@@ -61,6 +70,7 @@ function PriceFields({ currency, price, onValueChange, onRemove }: PriceFields) 
       <div className={css.line}>
         <input
           aria-label="Price name"
+          aria-invalid={nameError !== undefined}
           placeholder="Name"
           className={css.sku}
           value={sku}
@@ -79,6 +89,11 @@ function PriceFields({ currency, price, onValueChange, onRemove }: PriceFields) 
         </select>
         <IconButton icon="close" label={`Remove ${name}`} onClick={onRemove} />
       </div>
+      {nameError && (
+        <small role="alert" className={css.wrong}>
+          {nameError}
+        </small>
+      )}
       <div className={css.line}>
         {currency} per
         <select

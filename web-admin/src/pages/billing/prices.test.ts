@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { PriceListSchema, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { expect, test } from "vitest";
-import { emptyPriceDraft, fromPriceDrafts, hasInvalidNumber, toPriceDrafts } from "./prices";
+import { emptyPriceDraft, findNameError, fromPriceDrafts, hasInvalidNumber, toPriceDrafts } from "./prices";
 
 test("prices that are written down and read again are the same", () => {
   const list = create(PriceListSchema, {
@@ -51,4 +51,15 @@ test("a quantity can have its own unit, and keeps it if the pricing unit is bina
   const binary = fromPriceDrafts([{ ...draft, unit: 1n << 30n, included: "10GiB" }], 0n);
   expect(binary?.prices.ingest?.included).toBe(10n << 30n);
   expect(toPriceDrafts(binary?.prices ?? {}, "EUR")[0]?.included).toBe("10 GiB");
+});
+
+test("a repeated or missing name is reported at its price", () => {
+  const price = { ...emptyPriceDraft(), sku: "ingest", tiers: [{ upTo: "", price: "0.40" }] };
+  const drafts = [price, price, { ...price, sku: "" }, emptyPriceDraft()];
+  expect(drafts.map((_, at) => findNameError(drafts, at))).toEqual([
+    undefined,
+    "Another price is already called “ingest”.",
+    "Enter a name for this price.",
+    undefined,
+  ]);
 });

@@ -57,6 +57,15 @@ export const hasInvalidNumber = ({ included, tiers, ...pricing }: PriceDraft) =>
     (text) => text && parseQuantity(text, pricing) === undefined,
   ) || tiers.some(({ price }) => price && parseAmount(price) === undefined);
 
+/** Returns what is wrong with the name of the price at the index `at`. A price that is still empty needs no name yet. */
+export function findNameError(drafts: readonly PriceDraft[], at: number): string | undefined {
+  const { sku = "", tiers = [] } = drafts[at] ?? {};
+  if (!sku) return tiers.some(({ price }) => price) ? "Enter a name for this price." : undefined;
+
+  const isRepeated = drafts.slice(0, at).some((earlier) => earlier.sku === sku);
+  return isRepeated ? `Another price is already called “${sku}”.` : undefined;
+}
+
 /** Converts the form state to a price list. Returns undefined if a SKU or a number is missing or invalid. */
 export function fromPriceDrafts(drafts: PriceDraft[], minimum: bigint): PriceList | undefined {
   const prices: Record<string, Price> = {};
@@ -66,7 +75,7 @@ export function fromPriceDrafts(drafts: PriceDraft[], minimum: bigint): PriceLis
       unitPrice: parseAmount(price),
       upTo: index === tiers.length - 1 ? null : parseQuantity(upTo, { dimension, unit }),
     }));
-    if (!sku || sku in prices || free === undefined) return undefined;
+    if (!sku || Object.hasOwn(prices, sku) || free === undefined) return undefined;
     if (steps.some((step) => step.unitPrice === undefined || step.upTo === undefined)) return undefined;
     const list = create(PriceListSchema, {
       prices: {

@@ -11,7 +11,7 @@ import { FormField, TextField } from "../../ui/Dialog";
 import { QuantityField } from "../../ui/QuantityField";
 import { TextWithCode } from "../../ui/TextWithCode";
 import form from "../access/Form.module.css";
-import { parseLabels } from "../tenants/labels";
+import { parseLabelField } from "../tenants/labels";
 import { onboardTeam, type PendingTokens, readExistingSetup, type TeamToken } from "./apply";
 import css from "./Onboard.module.css";
 import { budgetLimit, findObstacle, type PlannedToken, planOnboarding } from "./plan";
@@ -38,7 +38,7 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
   });
   const put = (part: Partial<typeof draft>) => setDraft({ ...draft, ...part });
 
-  const { labels, rest: unreadLabels } = parseLabels(draft.labels);
+  const { labels, error: labelError } = parseLabelField(draft.labels);
   const identity = { tenant: draft.tenant, displayName: draft.displayName, labels };
   const existing = useQuery({
     queryKey: ["onboarding", identity],
@@ -69,7 +69,7 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
   const plan = draft.tenant && !problem && existing.data ? planOnboarding(team, existing.data) : undefined;
   // After a failure the preview may be unavailable too. A retry reads the current state itself.
   const hasPreview = (plan && !existing.isPlaceholderData) || (mutation.isError && draft.tenant !== "");
-  const isReady = hasPreview && budget !== undefined && !unreadLabels && !mutation.isPending;
+  const isReady = hasPreview && budget !== undefined && !labelError && !mutation.isPending;
   const submit = (event: FormEvent) => {
     event.preventDefault();
     if (isReady) mutation.mutate();
@@ -101,7 +101,7 @@ export function TeamForm({ initialTenant, onlyTenant, onDone }: Props) {
         <TextField
           label="Labels"
           help="Optional. Used to filter tenants, such as unit=retail."
-          errorMessage={unreadLabels ? "Write each label as name=value." : undefined}
+          errorMessage={labelError}
           spellCheck={false}
           value={draft.labels}
           onValueChange={(labels) => put({ labels })}

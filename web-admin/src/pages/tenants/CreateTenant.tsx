@@ -3,7 +3,7 @@ import { useState } from "react";
 import { BlockFormat, TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { ChangeForm } from "../../ui/ChangeForm";
 import { TextField } from "../../ui/Dialog";
-import { parseLabels } from "./labels";
+import { parseLabelField } from "./labels";
 import { type TenantDraft, TenantFields } from "./TenantForm";
 
 const emptyDraft: TenantDraft = { displayName: "", labels: "", blockFormat: BlockFormat.UNSPECIFIED, cell: "" };
@@ -13,11 +13,12 @@ export function CreateTenantForm({ id = "", onClose }: { id?: string | undefined
   const navigate = useNavigate();
   const [tenant, setTenant] = useState(id);
   const [draft, setDraft] = useState(emptyDraft);
+  const { labels, error } = parseLabelField(draft.labels);
   return (
     <ChangeForm
       title="Create a tenant"
       method={TenantService.method.createTenant}
-      request={tenant ? { ...draft, tenant, labels: parseLabels(draft.labels).labels } : undefined}
+      request={tenant && !error ? { ...draft, tenant, labels } : undefined}
       action="Create tenant"
       onDone={() => navigate({ to: "/tenants/$tenant", params: { tenant } })}
       onClose={onClose}

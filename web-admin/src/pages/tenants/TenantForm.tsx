@@ -1,5 +1,6 @@
 import { BlockFormat } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { FormField, TextField } from "../../ui/Dialog";
+import { parseLabelField } from "./labels";
 
 /** The form state of a tenant's editable fields. */
 export type TenantDraft = { displayName: string; labels: string; blockFormat: BlockFormat; cell: string };
@@ -30,6 +31,7 @@ export function TenantFields({
       <TextField
         label="Labels"
         help={'Used to filter tenants. For example team=core env="load test".'}
+        errorMessage={parseLabelField(draft.labels).error}
         value={draft.labels}
         spellCheck={false}
         onValueChange={(text) => onChange({ ...draft, labels: text })}
