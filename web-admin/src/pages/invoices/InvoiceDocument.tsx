@@ -5,7 +5,7 @@ import { dimensionLabel, formatBilledQuantity, pluralize } from "../../format/qu
 import { formatDate } from "../../format/time";
 import { invoiceLineKey } from "./compare";
 import css from "./Invoice.module.css";
-import { invoiceLineTitle } from "./lines";
+import { invoiceLineTitle, isFreeUsage } from "./lines";
 
 type Props = {
   invoice: Invoice;
@@ -21,9 +21,9 @@ export function InvoiceDocument({ invoice, name, before, reasons }: Props) {
   const last = new Map(before?.lines.map((line) => [invoiceLineKey(line), line]));
   const charges = invoice.lines.filter(({ kind }) => kind !== InvoiceLineKind.TAX);
   const taxes = invoice.lines.filter(({ kind }) => kind === InvoiceLineKind.TAX);
-  const row = (line: InvoiceLine) => (
+  const row = (line: InvoiceLine, at: number) => (
     <InvoiceLineRow
-      key={`${line.kind} ${line.name} ${line.tier} ${line.from}`}
+      key={at}
       line={line}
       currency={invoice.currency}
       reason={
@@ -117,6 +117,7 @@ function InvoiceLineRow(props: {
         {invoiceLineTitle(line)}
         <small>
           {usage ? dimensionLabel(line.dimension) : reason}
+          {isFreeUsage(line) && ", free"}
           {line.tier > 0 && `, tier ${line.tier + 1}`}
           {line.from && `, from ${formatMonth(line.from)}`}
         </small>

@@ -1,5 +1,6 @@
 import { type Invoice, type InvoiceLine, InvoiceLineKind } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { formatLabelValues } from "../billing/labels";
+import { isFreeUsage } from "./lines";
 
 /** The sum of related invoice lines, such as all tiers of a SKU or all credits, in this and the previous month. */
 export type ChargeComparison = {
@@ -15,7 +16,8 @@ export type LabelAmounts = { name: string; now: bigint; before: bigint };
 // Credits and commitments are named by ID, which is useless for matching lines across months.
 const comparableName = ({ kind, name }: InvoiceLine) => (kind === InvoiceLineKind.USAGE ? name : "");
 
-export const invoiceLineKey = (line: InvoiceLine) => `${line.kind} ${comparableName(line)} ${line.tier}`;
+export const invoiceLineKey = (line: InvoiceLine) =>
+  `${line.kind} ${comparableName(line)} ${isFreeUsage(line) ? "free" : line.tier}`;
 
 /** Returns the parts in which two invoices differ, largest difference first. */
 export function diffInvoices(now: Invoice, before: Invoice): ChargeComparison[] {

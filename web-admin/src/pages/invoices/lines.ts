@@ -20,6 +20,10 @@ const kindLabels: Record<InvoiceLineKind, string> = {
 export const invoiceLineTitle = ({ kind, name }: Pick<InvoiceLine, "kind" | "name">) =>
   kind === InvoiceLineKind.USAGE ? capitalize(name) : kindLabels[kind];
 
+/** Returns whether a line is the usage that costs nothing, before the first tier with a price. */
+export const isFreeUsage = ({ kind, tier, unitPrice }: InvoiceLine) =>
+  kind === InvoiceLineKind.USAGE && tier === 0 && unitPrice === 0n;
+
 /** Returns the reason for each credit and commitment, by ID. */
 export const reasonsById = (credits: Credit[] = [], commitments: Commitment[] = []): ReadonlyMap<string, string> =>
   new Map([

@@ -51,7 +51,7 @@ export function BudgetsSection({ tenant }: { tenant: string }) {
         columns={columns}
         rows={data.budgets}
         id={({ of }) => of}
-        empty="No budgets. Set the limit budget.amount or budget.received_bytes to see a forecast for the month."
+        empty="No budget applies. Set the limit budget.received_bytes, or budget.amount if the tenant has a rate card."
       />
     </Section>
   );

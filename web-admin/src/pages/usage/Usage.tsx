@@ -100,8 +100,7 @@ export function UsagePage() {
           {!isPast &&
             rows &&
             rows.length > 0 &&
-            `${more ? `${formatCount(rows.length)}+ tenants` : formatRowCount(rows, ofTenants ? "tenant" : by)}, ${formatLastMonthTotal(rows)}`}
-          {by && " before credits and tax"}
+            `${more ? `${formatCount(rows.length)}+ tenants` : formatRowCount(rows, ofTenants ? "tenant" : by)}, ${formatLastMonthTotal(rows)}. Costs are before credits and tax.`}
         </span>
       </div>
       <div ref={scroller} className={page.body}>
@@ -127,7 +126,7 @@ export function UsagePage() {
 const formatRowCount = (rows: UsageRow[], what = "") =>
   pluralize(rows.filter(({ id }) => id !== MISSING_LABEL).length, what);
 const formatLastMonthTotal = (rows: UsageRow[]) =>
-  `${formatMonth(last)}: ${formatCurrencyTotals(rows.flatMap(({ last }) => [...(last?.amounts ?? [])])) || "nothing billed"}`;
+  `${formatMonth(last)}: ${formatCurrencyTotals(rows.flatMap(({ last }) => [...(last?.amounts ?? [])])) || "no costs"}`;
 
 const NoMatchesMessage = () => (
   <>

@@ -105,7 +105,7 @@ export function usageColumns(of: {
 }
 
 const forecast: Column<UsageRow> = {
-  name: "Forecast before tax",
+  name: "Forecast",
   hint: "Projected usage cost for this month, before credits and tax. Available from the fourth day of the month.",
   width: AMOUNT_WIDTH,
   number: true,
@@ -118,7 +118,8 @@ const receivableBalances = ({ account }: UsageRow) =>
 
 /** The column for the balance due, or for the credit if the tenant has overpaid. */
 const balanceDueColumn: Column<UsageRow> = {
-  name: "Balance due",
+  name: "Due, with tax",
+  hint: "The balance of the final invoices that are not paid yet.",
   width: AMOUNT_WIDTH,
   order: ["owes", (row) => receivableBalances(row).reduce((all, { amount }) => all + amount, 0n)],
   number: true,

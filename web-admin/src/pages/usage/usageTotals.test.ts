@@ -15,6 +15,7 @@ const costs = [
     currency: "EUR",
     receivedBytes: 100n,
     usage: 50n,
+    total: 59n,
     forecast: 80n,
     parts: [part({ team: "core", service: "cart" }, 60n, 24n), part({ team: "core", service: "pay" }, 30n, 12n)],
   }),
@@ -35,4 +36,8 @@ test("a tenant has the forecast that the server makes, and a team has none", () 
   const forecasts = (by?: string) => [...groupUsage(costs, by, undefined).values()].map(({ forecast }) => forecast);
   expect(forecasts()).toEqual([["EUR", 80n], undefined]);
   expect(forecasts("team")).toEqual([undefined, undefined]);
+});
+
+test("a tenant's cost excludes tax, like its forecast", () => {
+  expect(groupUsage(costs, undefined, undefined).get("shop")?.amounts.get("EUR")).toBe(50n);
 });

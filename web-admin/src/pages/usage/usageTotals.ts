@@ -18,14 +18,14 @@ export const groupUsage = (costs: readonly Cost[], by: string | undefined, of: s
     ? usageByTenant(costs)
     : usageByLabel(costs, by, (tenant, value) => (of === undefined ? value : value === of && tenant));
 
-/** Returns each tenant's monthly total, as on its invoice. */
+/** Returns each tenant's cost before credits and tax, which is also what its forecast and its labels measure. */
 const usageByTenant = (costs: readonly Cost[]): Map<string, UsageTotal> =>
   new Map(
-    costs.map(({ tenant, receivedBytes: bytes, currency, total, forecast }) => [
+    costs.map(({ tenant, receivedBytes: bytes, currency, usage, forecast }) => [
       tenant,
       {
         bytes,
-        amounts: new Map(currency ? [[currency, total]] : []),
+        amounts: new Map(currency ? [[currency, usage]] : []),
         ...(currency && forecast !== undefined && { forecast: [currency, forecast] as const }),
       },
     ]),
