@@ -18,6 +18,7 @@ import type { Column } from "../../ui/Table";
 import { TextWithCode } from "../../ui/TextWithCode";
 import css from "./cluster.module.css";
 import { describeJob } from "./describeJob";
+import { awaitsGracePeriod, canCancel, canRetry } from "./jobActions";
 import { jobStateBadges } from "./labels";
 
 const { POISONED, LEASED, WAITING, DONE, CANCELLED } = JobState;
@@ -105,7 +106,7 @@ export const jobColumns: readonly Column<Job>[] = [
   {
     name: "State",
     width: "24%",
-    cell: ({ state, since, total, done, worker, attempts, maxAttempts }) => (
+    cell: ({ state, since, notBefore, total, done, worker, attempts, maxAttempts }) => (
       <>
         {jobStateBadges[state]}
         {state === LEASED && (
@@ -114,7 +115,9 @@ export const jobColumns: readonly Column<Job>[] = [
             {worker}
           </small>
         )}
-        <small>{formatDateTime(since)}</small>
+        <small>
+          {state === WAITING && notBefore > since ? `until ${formatDateTime(notBefore)}` : formatDateTime(since)}
+        </small>
         {attempts > 1 && (
           <small>
             Attempt {attempts} of {maxAttempts}
@@ -129,12 +132,17 @@ export const jobColumns: readonly Column<Job>[] = [
     number: true,
     cell: (job) => (
       <span className={`${page.acts} ${job.state === POISONED ? "" : page.offer}`}>
-        {(job.state === POISONED || job.state === WAITING) && (
+        {canRetry(job) && (
           <ActionButton permission="job:write" form={(close) => <RetryJobForm job={job} onClose={close} />}>
             Retry
           </ActionButton>
         )}
-        {job.state !== DONE && job.state !== CANCELLED && (
+        {awaitsGracePeriod(job) && (
+          <Link to="/tenants/$tenant" params={{ tenant: job.tenant }} className={css.link}>
+            Restore on the tenant's page
+          </Link>
+        )}
+        {canCancel(job) && (
           <ActionButton permission="job:write" form={(close) => <CancelJobForm job={job} onClose={close} />}>
             Cancel
           </ActionButton>
