@@ -27,6 +27,9 @@ const passThroughMethods = new Set(
 const storedKinds = new Map(RowSchema.fields.map((field) => [field.message?.typeName, field]));
 const resources: Record<string, Resource> = { ...Resource, COMMITMENT: Resource.CREDIT };
 
+/** The kinds that a tenant's pages show, but that a filter by tenant would lose. Limits inherit from the defaults. */
+const sharedKinds = new Set([Resource.OVERRIDES, Resource.ACCESS_POLICY, Resource.TOKEN, Resource.RATE_CARD]);
+
 /**
  * Returns a transport that emulates the admin API at a past revision. It serves get and list calls from the resources
  * at that revision, and infers their kind from the response type. For calls that it cannot serve, it calls `onNotStored`
@@ -39,8 +42,7 @@ export function createPastTransport(
 ): Transport {
   const known = new Map<Resource, Promise<Thing[]>>();
   const things = (resource: Resource) => {
-    // Load all overrides, because a tenant's limits inherit from the defaults.
-    const tenant = resource === Resource.OVERRIDES ? "" : only;
+    const tenant = sharedKinds.has(resource) ? "" : only;
     const found = known.get(resource) ?? readResourcesAt(present, revision, [resource], tenant);
     known.set(resource, found);
     found.catch(() => known.delete(resource));

@@ -72,7 +72,9 @@ export function TokenList({ of, tenant }: Props) {
     name: "(Actions)",
     width: "152px",
     number: true,
-    cell: (token) => <TokenActions token={token} all={all} tenant={tenant} onReplaced={setNewToken} />,
+    cell: (token) => (
+      <TokenActions token={token} all={all} tenant={tenant} created={newToken?.created} onReplaced={setNewToken} />
+    ),
   };
   return (
     <div className={css.tokens}>
@@ -82,7 +84,7 @@ export function TokenList({ of, tenant }: Props) {
           created={newToken.created}
           onClose={() => setNewToken(undefined)}
         >
-          {replaced && <ReplacedToken token={replaced} />}
+          {replaced && <ReplacedToken token={replaced} created={newToken.created} />}
         </NewTokenSecret>
       )}
       <div className={css.tools}>
@@ -129,10 +131,11 @@ type ActionsProps = {
   token: Token;
   all: readonly Token[];
   tenant: string | undefined;
+  created: CreateTokenResponse | undefined;
   onReplaced: (token: NewToken) => void;
 };
 
-const TokenActions = ({ token, all, tenant, onReplaced }: ActionsProps) => (
+const TokenActions = ({ token, all, tenant, created, onReplaced }: ActionsProps) => (
   <span className={page.offer}>
     <ActionButton
       permission={PERMISSION}
@@ -160,7 +163,7 @@ const TokenActions = ({ token, all, tenant, onReplaced }: ActionsProps) => (
       <ActionButton
         key="revoke"
         permission={PERMISSION}
-        form={(close) => <RevokeTokenForm token={token} onClose={close} />}
+        form={(close) => <RevokeTokenForm token={token} created={created} onClose={close} />}
       >
         Revoke
       </ActionButton>
@@ -169,13 +172,16 @@ const TokenActions = ({ token, all, tenant, onReplaced }: ActionsProps) => (
 );
 
 /** The second step of a replacement. It is separate, so that senders can switch to the new token first. */
-const ReplacedToken = ({ token }: { token: Token }) => (
+const ReplacedToken = ({ token, created }: { token: Token; created: CreateTokenResponse }) => (
   <div>
     <p role="status">
       The old token <b>{token.name}</b> {token.revokedAt ? "is revoked." : "works until you revoke it."}
     </p>
     {!token.revokedAt && (
-      <ActionButton permission={PERMISSION} form={(close) => <RevokeTokenForm token={token} onClose={close} />}>
+      <ActionButton
+        permission={PERMISSION}
+        form={(close) => <RevokeTokenForm token={token} created={created} onClose={close} />}
+      >
         Revoke old token
       </ActionButton>
     )}
