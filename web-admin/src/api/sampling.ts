@@ -69,6 +69,13 @@ export const restoreTrace = (trace: string, tenant: string | undefined) =>
     body: new Uint8Array(),
   });
 
+/** Returns those of `ids` that sampling dropped and that are now among the kept traces too. */
+export async function findRestoredTraces(ids: string[], tenant: string | undefined, signal: AbortSignal) {
+  const body = new URLSearchParams({ ids: ids.join() });
+  const { traces } = await queryApi<{ traces: SamplingDecision[] }>("sampling/decisions", {}, tenant, { body, signal });
+  return ids.filter((_, at) => traces[at]?.restored);
+}
+
 type TrafficVolume = { traces: number; spans: number; bytes: number };
 
 /** The result of a backtest: what a set of policies would have kept in a time range. */
@@ -84,8 +91,11 @@ export type BacktestResult = {
   patterns: { seen: number; kept: number };
   /** Trace counts by root service and name, most frequent first. At most 100 entries. */
   kinds?: { rootServiceName?: string; rootTraceName?: string; traces: number; kept: number }[];
-  /** Trace counts by policy. `alone` counts the traces that no other policy keeps. */
-  policies?: { name: string; kept: number; alone: number }[];
+  /**
+   * Trace counts by policy. `alone` counts the traces that no other policy keeps. Only a shadow policy has `would`,
+   * the traces that it would keep or drop.
+   */
+  policies?: { name: string; kept: number; alone: number; dropped: number; would?: number }[];
   /** The fraction of traces that the backtest read. The counts are scaled up to all traces. */
   share: number;
 };
@@ -100,6 +110,8 @@ export type DailySamplingStats = {
 
 /** Delay in milliseconds before a row loads its data, so that rows that are only scrolled past send no request. */
 const SCROLL_DELAY_MS = 150;
+/** Decisions are not in the control log, so no live update announces them. */
+const STATS_REFRESH_MS = 15_000;
 
 type SamplingHistory = {
   /** Today and yesterday, newest first. Days without traces are omitted. */
@@ -117,6 +129,7 @@ export const useDailySamplingStats = (tenant: string, enabled = true) =>
       await delay(SCROLL_DELAY_MS, signal);
       return queryApi<SamplingHistory>("sampling/days", {}, tenant, { signal });
     },
+    refetchInterval: STATS_REFRESH_MS,
     retry: false,
   });
 

@@ -14,12 +14,22 @@ import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import css from "./Access.module.css";
 import { CreateTokenForm, NewTokenSecret } from "./CreateToken";
-import { choosePolicy, TRACE_READERS, toPolicySpec } from "./choosePolicy";
+import { choosePolicy, type ProposedPolicy, TRACE_READERS, TRACE_RESTORERS, toPolicySpec } from "./choosePolicy";
 
 const { createAccessPolicy, listAccessPolicies } = AccessPolicyService.method;
 
 /** Other processes learn of a new token within a second, so the first rejections are retried. */
 const RETRIES = { retry: 4, retryDelay: 500 };
+
+/** What a second token can be needed for, and the access policy that allows it. */
+const purposes = {
+  view: { policy: TRACE_READERS, allows: "reading the traces of all tenants", closeLabel: "Show traces" },
+  restore: {
+    policy: TRACE_RESTORERS,
+    allows: "reading, restoring and sending the traces of all tenants",
+    closeLabel: "Use token",
+  },
+};
 
 /** Replaces a trace page while the session's token cannot read traces. */
 export const TraceAccessPage = () => (
@@ -31,8 +41,11 @@ export const TraceAccessPage = () => (
   </div>
 );
 
-/** Offers to create or enter a second token for reading traces. The user stays signed in with the first one. */
-export function TraceTokenPrompt({ onDone }: { onDone?: () => void }) {
+type PromptProps = { purpose?: keyof typeof purposes; onDone?: () => void };
+
+/** Offers to create or enter a second token for the query API. The user stays signed in with the first one. */
+export function TraceTokenPrompt({ purpose = "view", onDone }: PromptProps) {
+  const { policy, allows, closeLabel } = purposes[purpose];
   const queries = useQueryClient();
   const mayCreate = useQuery(SessionService.method.whoAmI, {}).data?.may.includes("access:write");
   const [created, setCreated] = useState<CreateTokenResponse>();
@@ -55,17 +68,17 @@ export function TraceTokenPrompt({ onDone }: { onDone?: () => void }) {
   };
   return (
     <section className={css.traces} aria-label="Trace access" aria-busy={isPending}>
-      <h2>Add a token to view traces</h2>
+      <h2>Add a token to {purpose} traces</h2>
       <p>
-        The token that you signed in with cannot read traces. Add a second token with the scope <code>traces:read</code>
-        . This browser will use it for traces, and you stay signed in.
+        Your token cannot {purpose} traces. Add one with <code>{policy.scopes.join(", ")}</code>. This browser will use
+        it for traces, and you stay signed in.
       </p>
       {created ? (
-        <NewTokenSecret created={created} closeLabel="Show traces" onClose={() => mutate(created.secret)} />
+        <NewTokenSecret created={created} closeLabel={closeLabel} onClose={() => mutate(created.secret)} />
       ) : (
         <>
-          {mayCreate && <CreateTraceToken onCreated={setCreated} />}
-          {mayCreate === false && <p>Ask an administrator for a token that can read traces.</p>}
+          {mayCreate && <CreateTraceToken proposed={policy} allows={allows} onCreated={setCreated} />}
+          {mayCreate === false && <p>Ask an administrator for a token that can {purpose} traces.</p>}
           <form onSubmit={submit}>
             <TextField
               label="Existing token"
@@ -85,8 +98,10 @@ export function TraceTokenPrompt({ onDone }: { onDone?: () => void }) {
   );
 }
 
+type CreateProps = { proposed: ProposedPolicy; allows: string; onCreated: (created: CreateTokenResponse) => void };
+
 /** Creates the access policy if it is missing, then the token. Each step previews its change. */
-function CreateTraceToken({ onCreated }: { onCreated: (created: CreateTokenResponse) => void }) {
+function CreateTraceToken({ proposed, allows, onCreated }: CreateProps) {
   const { pages, more, error } = useAllPages(listAccessPolicies, {});
   const [policy, setPolicy] = useState<ReturnType<typeof choosePolicy>>();
   const [name] = useState(() => `console-${newCommandId().slice(0, 8)}`);
@@ -96,7 +111,7 @@ function CreateTraceToken({ onCreated }: { onCreated: (created: CreateTokenRespo
       <Button
         main
         disabled={!pages || more}
-        onClick={() => setPolicy(choosePolicy(pages?.flatMap((one) => one.accessPolicies) ?? [], TRACE_READERS))}
+        onClick={() => setPolicy(choosePolicy(pages?.flatMap((one) => one.accessPolicies) ?? [], proposed))}
       >
         Create a token for traces
       </Button>
@@ -104,15 +119,15 @@ function CreateTraceToken({ onCreated }: { onCreated: (created: CreateTokenRespo
         <ChangeForm
           title="Create an access policy"
           method={createAccessPolicy}
-          request={{ name: policy.name, spec: toPolicySpec(TRACE_READERS) }}
+          request={{ name: policy.name, spec: toPolicySpec(proposed) }}
           action="Create policy"
           onDone={() => setPolicy({ ...policy, exists: true })}
           // This also runs after `onDone`, when the next step must stay open.
           onClose={() => setPolicy((now) => (now?.exists ? now : undefined))}
         >
           <p>
-            A token gets its permissions from an access policy. This policy allows reading the traces of all tenants.
-            You create the token in the next step.
+            A token gets its permissions from an access policy. This policy allows {allows}. You create the token in the
+            next step.
           </p>
         </ChangeForm>
       )}

@@ -10,6 +10,13 @@ export const TRACE_READERS: ProposedPolicy = {
   tenant: "*",
 };
 
+export const TRACE_RESTORERS: ProposedPolicy = {
+  name: "trace-restorers",
+  displayName: "Trace restorers",
+  scopes: ["traces:read", "traces:write"],
+  tenant: "*",
+};
+
 export const toPolicySpec = ({ displayName, scopes, tenant }: ProposedPolicy) => ({
   displayName,
   scopes,

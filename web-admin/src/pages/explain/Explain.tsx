@@ -16,6 +16,7 @@ import page from "../../ui/Page.module.css";
 import { KeyValueList, Section, SectionList } from "../../ui/Section";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { useTimeZone } from "../../ui/useTimeZone";
+import { TraceTokenPrompt } from "../access/TraceAccess";
 import { TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
 import { describeMissingSpans, describeOutcome, describeRejection, describeSampleRate } from "./describeDecision";
 import css from "./Explain.module.css";
@@ -126,10 +127,13 @@ function DecisionSummary({ decision, id, tenant }: Props) {
 
 function RestoreTraceButton({ id, tenant }: Omit<Props, "decision">) {
   const queries = useQueryClient();
-  const { mutate, data, error, isPending } = useMutation({
+  const { mutate, reset, data, error, isPending } = useMutation({
     mutationFn: () => restoreTrace(id, tenant),
-    onSuccess: () => queries.invalidateQueries({ queryKey: decisionQueryKey(id) }),
+    onSuccess: () =>
+      Promise.all([decisionQueryKey(id), ["search"]].map((queryKey) => queries.invalidateQueries({ queryKey }))),
   });
+  if (error instanceof QueryApiError && error.status === 403 && error.message.includes("traces:write"))
+    return <TraceTokenPrompt purpose="restore" onDone={reset} />;
   return (
     <>
       <Button main disabled={isPending} onClick={() => mutate()}>

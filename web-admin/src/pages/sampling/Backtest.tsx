@@ -39,7 +39,7 @@ type Props = {
   /** The label before the choice of time range. */
   label?: string;
   tenant: string;
-  /** All policies to test, none of them in shadow mode. Undefined while one is incomplete. */
+  /** All policies to test. Undefined while one is incomplete. */
   specs: PolicySpec[] | undefined;
   /** Whether `specs` differs from the current policies. */
   isChange?: boolean;

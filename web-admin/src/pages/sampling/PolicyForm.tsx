@@ -8,8 +8,9 @@ import { TextField } from "../../ui/Dialog";
 import { useInitialValue } from "../../ui/useInitialValue";
 import { Backtest } from "./Backtest";
 import { BudgetField } from "./BudgetField";
+import { describeLastPolicy } from "./backtestSummary";
 import { describeRule } from "./describeRule";
-import { useOtherPolicies, withoutShadowMode } from "./otherPolicies";
+import { useOtherPolicies } from "./otherPolicies";
 import { type FieldDescription, PolicyTypesContext, ProtoMessageForm } from "./RuleForm";
 import { hasUnlimitedLatencyRule } from "./scalars";
 
@@ -55,7 +56,9 @@ export function SamplingPolicyForm({ tenant, policy, version, onClose }: Props) 
       {spec?.rule?.rule.case && (
         <>
           <p>{describeRule(spec.rule)}.</p>
-          <Backtest tenant={tenant} specs={others && [...others, ...withoutShadowMode({ spec })]} />
+          <Backtest tenant={tenant} specs={others && [...others, spec]}>
+            {(result) => <p>{describeLastPolicy(result)}</p>}
+          </Backtest>
         </>
       )}
       <BudgetField tenant={tenant} spec={json} onChange={setJson} />

@@ -20,8 +20,14 @@ export function PolicySetBacktest({ tenant, policies }: { tenant: string; polici
     >
       {({ policies: each = [] }) => {
         const kept = new Map(each.map((one) => [one.name, one]));
-        const number = (policy: Policy, of: "kept" | "alone") =>
+        const number = (policy: Policy, of: "kept" | "alone" | "dropped") =>
           isIncluded(policy) && formatCount(kept.get(policy.spec?.name ?? "")?.[of] ?? 0);
+        const droppedColumn = {
+          name: "Traces dropped",
+          width: "120px",
+          number: true,
+          cell: (policy: Policy) => number(policy, "dropped"),
+        };
         return (
           <SimpleTable
             label="Results per policy"
@@ -43,11 +49,13 @@ export function PolicySetBacktest({ tenant, policies }: { tenant: string; polici
                       }
                     />
                     {policy.spec?.name}
+                    {policy.spec?.shadow && (isIncluded(policy) ? " (as if it were active)" : " (shadow)")}
                   </label>
                 ),
               },
               { name: "Traces kept", width: "120px", number: true, cell: (policy) => number(policy, "kept") },
               { name: "Only by this policy", width: "120px", number: true, cell: (policy) => number(policy, "alone") },
+              ...(each.some(({ dropped }) => dropped > 0) ? [droppedColumn] : []),
             ]}
             rows={policies}
             id={({ id }) => String(id)}

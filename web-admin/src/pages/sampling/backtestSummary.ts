@@ -57,6 +57,14 @@ export function describeCostEstimate(error: Pick<ConnectError, "code" | "rawMess
   return `No cost is shown: ${error.rawMessage}.`;
 }
 
+/** Describes what the last of the tested policies does. A form puts its own policy there. */
+export function describeLastPolicy({ policies = [] }: BacktestResult): string {
+  const { kept = 0, dropped = 0, would } = policies.at(-1) ?? {};
+  if (would !== undefined)
+    return `In shadow mode, this policy keeps and drops nothing. It would decide on ${pluralize(would, "trace")}.`;
+  return `This policy ${dropped > 0 ? "drops" : "keeps"} ${pluralize(dropped || kept, "trace")}.`;
+}
+
 /** Describes how many of the call patterns the policies keep. */
 export const describePatternsKept = ({ patterns: { seen, kept } }: BacktestResult) =>
   kept >= seen

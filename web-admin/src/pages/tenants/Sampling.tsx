@@ -16,7 +16,7 @@ import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import { NoHistoryNotice } from "../NoHistoryNotice";
 import { AnomaliesSection } from "../sampling/Anomalies";
-import { formatKeptFraction, pickDayToShow } from "../sampling/dailyStats";
+import { describeDay, labelDays } from "../sampling/dailyStats";
 import { SamplingPolicyForm } from "../sampling/PolicyForm";
 import { PolicySetBacktest } from "../sampling/PolicySetBacktest";
 import { policyColumns } from "../sampling/policyColumns";
@@ -34,7 +34,7 @@ export function TenantSamplingTab() {
   const isNow = revisionTime === undefined;
   const isLive = useServesTenantTraces(tenant) && isNow;
   const stats = useDailySamplingStats(tenant, isLive);
-  const day = isLive ? pickDayToShow(stats.data?.days) : undefined;
+  const days = isLive ? labelDays(stats.data?.days) : [];
   const hasBudget = data?.set?.policies.some(({ spec }) => spec?.maxAmountPerMonth !== undefined) ?? false;
   const currency = useInvoicePreview(tenant, {}, isNow && hasBudget).bill?.currency;
   if (error) return <ErrorMessage error={error} />;
@@ -48,7 +48,6 @@ export function TenantSamplingTab() {
           {policies.length
             ? "A trace is kept if any policy keeps it, unless a drop policy matches it. While no active policy can keep traces, all that no policy drops are kept."
             : "All traces are kept. After you add a policy that keeps traces, those that no policy keeps are dropped."}
-          {day && policies.length > 0 && ` Kept ${day.when}: ${formatKeptFraction(day)}.`}
         </p>
         <ActionButton
           permission="sampling:write"
@@ -68,12 +67,13 @@ export function TenantSamplingTab() {
       {policies.length > 0 && (
         <SimpleTable
           label={`Sampling policies of ${tenant}`}
-          columns={policyColumns(findings, day, currency)}
+          columns={policyColumns(findings, days[0], currency)}
           rows={policies}
           id={({ id }) => String(id)}
           empty=""
         />
       )}
+      {policies.length > 0 && days.map((day) => <p key={day.start}>{describeDay(day)}</p>)}
       {policies.length > 0 && isLive && stats.data?.missing && (
         <p className={page.faint}>The counts may be too low: {stats.data.missing.join("; ")}.</p>
       )}
