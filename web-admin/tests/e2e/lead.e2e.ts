@@ -1,6 +1,7 @@
 import { createClient } from "@connectrpc/connect";
 import { TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
 import {
@@ -117,4 +118,35 @@ test("a team lead changes the budget and attribute rules, but no other limit", a
   const stored = await overrides.getOverrides({ scope: { scope: { case: "tenant", value: TENANT } } });
   expect(stored.overrides?.fields).toEqual({ "budget.amount": "200000000" });
   expect(await readAttributeRules(takt, TENANT)).toMatchObject([{ name: "bodies" }, { name: "email" }]);
+});
+
+test("a team lead replaces their own token, and keeps its secret and the session", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  await createClient(TenantService, adminTransport(takt.url, takt.token)).createTenant({ tenant: TENANT });
+  await signIn(page, takt, `tenants/${TENANT}/access`, await createLead(takt, TENANT));
+  const dialog = page.getByRole("dialog");
+  const banner = page.getByRole("region", { name: "New token" });
+
+  await page.getByRole("button", { name: "Replace" }).click();
+  await dialog.getByRole("button", { name: "Create token" }).click();
+  const secret = await banner.getByText(/^takt_/).innerText();
+  await banner.getByRole("button", { name: "Revoke old token" }).click();
+  await expect(dialog).toContainText("you stay signed in");
+  await dialog.getByRole("button", { name: "Revoke token" }).click();
+  await expect(banner).toContainText("The old token lead is revoked.");
+  await expect(banner).toContainText(secret);
+
+  await page.reload();
+  await expect(page.getByRole("row", { name: /^lead-2/ })).toBeVisible();
+});
+
+test("a team lead sees the policies and tokens of a past revision", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  const admin = adminTransport(takt.url, takt.token);
+  await createToken(takt, "earlier", ["traces:write"], TENANT);
+  const { outcome } = await createClient(TenantService, admin).createTenant({ tenant: TENANT });
+
+  await signIn(page, takt, `tenants/${TENANT}/access?at=${outcome?.revision}`, await createLead(takt, TENANT));
+  for (const name of ["Access policies", "Tokens"])
+    await expect(page.getByRole("table", { name }).locator("tbody tr")).toHaveText([/^earlier/]);
 });

@@ -8,6 +8,7 @@ import { PolicySpecSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb
 import { lastMonths } from "../../src/format/period";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
+import { createToken, settleSettings, signIn } from "./platformTeam";
 import { prices } from "./seed";
 import { expect, type Takt, test } from "./server";
 import { sendMany, sendOutage, sendTrace } from "./spans";
@@ -60,8 +61,10 @@ test("a dropped trace says why, and is brought back", async ({ page, start }) =>
   await page.getByRole("link", { name: /^available until/ }).click();
   await page.getByRole("button", { name: "Restore trace" }).click();
   await expect(page.getByRole("heading", { name: "Dropped, then restored" })).toBeVisible();
-  await page.goto(`${takt.console}traces`);
-  await expect(page.getByRole("row", { name: /GET \/dropped.* restored/ })).toBeVisible();
+  for (const query of ["{ } with (dropped=true)", "{ }"]) {
+    await page.goto(`${takt.console}traces?q=${encodeURIComponent(query)}`);
+    await expect(page.getByRole("row", { name: /GET \/dropped.* restored/ })).toBeVisible();
+  }
 
   await test.step("a late error brings one back by itself", async () => {
     const late = await sendTrace(takt.otlp, 0xd2, [undefined, { name: "query", parent: 0 }]);
@@ -274,4 +277,64 @@ control: { auth: { anonymous: admin } }`);
   await page.keyboard.type(id);
   await page.getByRole("option", { name: /Why it was kept or dropped/ }).click();
   await expect(page.getByRole("button", { name: "Restore trace" })).toBeVisible();
+});
+
+test("the counts add up and refresh, and a backtest shows drops but no saving from a shadow", async ({
+  page,
+  start,
+}) => {
+  const takt = await start(SOON);
+  await keepErrors(takt);
+  const probes = { string_attribute: { key: "service.name", values: ["probe"] } };
+  const spec = fromJson(PolicySpecSchema, { name: "probes", rule: { drop: { policies: [probes] } } });
+  await createClient(PolicyService, adminTransport(takt.url, takt.token)).createPolicy({ tenant, spec });
+  await takt.settle("settings");
+  await sendMany(takt.otlp, 1, 2, { name: "GET /health", service: "probe" });
+  await sendMany(takt.otlp, 10, 3, { name: "POST /pay", failed: true });
+  await takt.settle();
+  await page.clock.install();
+  await page.goto(`${takt.console}tenants/${tenant}/sampling`);
+  await expect(page.getByText("5 traces, 3 kept (60 %) and 2 dropped (2 by a drop policy).")).toBeVisible();
+
+  await sendMany(takt.otlp, 20, 5, { name: "GET /cart" });
+  await takt.settle();
+  await page.clock.fastForward("01:00");
+  await expect(page.getByText("7 dropped (2 by a drop policy, 5 because no policy kept them).")).toBeVisible();
+  await page.getByRole("button", { name: "1 hour" }).click();
+  await expect(page.getByRole("row", { name: "probes 0 0 2" })).toBeVisible();
+
+  await page.getByRole("button", { name: "Add policy" }).click();
+  const form = page.getByRole("dialog");
+  await form.getByLabel("Name").fill("rest");
+  await form.getByLabel("Type").selectOption("probabilistic");
+  await form.getByRole("textbox", { name: "Share" }).fill("150");
+  await expect(form.getByRole("alert")).toContainText("at most 100 %");
+  await form.getByRole("textbox", { name: "Share" }).fill("100");
+  await form.getByRole("button", { name: "1 hour" }).click();
+  await expect(form.getByRole("row", { name: "Traces kept 30 % 80 %" })).toBeVisible();
+  await form.getByLabel("Shadow mode").check();
+  await expect(form.getByRole("row", { name: "Traces kept 30 % 30 %" })).toBeVisible();
+  await expect(form.getByText("In shadow mode, this policy keeps and drops nothing.")).toBeVisible();
+});
+
+test("a token that cannot restore a trace is replaced on the page", async ({ page, start }) => {
+  const takt = await start("auth: required\ningest: { decision_wait: 100ms }");
+  const status = await createToken(takt, "observer", ["control:read"], "*");
+  const sender = await createToken(takt, "sender", ["traces:write"], "*");
+  const reader = await createToken(takt, "reader", ["traces:read"], "*");
+  await settleSettings(takt);
+  await keepErrors({ ...takt, settle: (work) => takt.settle(work, status) });
+  const id = await sendTrace(takt.otlp, 0xd0, [{ name: "GET /dropped" }], undefined, undefined, sender);
+  await takt.settle("decisions", status);
+
+  await signIn(page, takt, `explain/${id}`);
+  await page.getByLabel("Existing token").fill(reader);
+  await page.getByRole("button", { name: "Use token" }).click();
+  await page.getByRole("button", { name: "Restore trace" }).click();
+  await page.getByRole("button", { name: "Create a token for traces" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Create policy" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Create token" }).click();
+  await page.getByRole("region", { name: "New token" }).getByRole("button", { name: "Use token" }).click();
+  await page.getByRole("button", { name: "Restore trace" }).click();
+  await expect(page.getByRole("heading", { name: "Dropped, then restored" })).toBeVisible();
 });
