@@ -18,7 +18,7 @@ use takt_model::attribute_rules::AttributeRule;
 use crate::cluster::ClusterId;
 use crate::describe::DisplayReasonSuffix;
 use crate::details::rejections;
-use crate::ledger::EffectiveDate;
+use crate::ledger::{self, EffectiveDate};
 use crate::licences::TrustAnchors;
 use crate::{Event, EventBatch, RECONCILER, RejectionKind, ResourceKey, State, tenants};
 
@@ -195,7 +195,7 @@ impl Reversal {
     }
 }
 
-/// Returns the events that the caller asked for, without those that a tenant's life cycle implies.
+/// Returns the events that the caller asked for, without those that the command implies.
 fn intended_events(events: &[Event]) -> Result<Vec<&Event>, Obstacle> {
     use tenants::Event::{Created, Deleted, Undeleted};
     match events.first() {
@@ -210,7 +210,15 @@ fn intended_events(events: &[Event]) -> Result<Vec<&Event>, Obstacle> {
                 false => Ok(settings),
             }
         }
-        Some(_) | None => Ok(events.iter().collect()),
+        Some(Event::Ledger(
+            ledger::Event::InvoiceDiscarded { .. } | ledger::Event::InvoiceDrafted { .. },
+        )) => Ok(events.iter().collect()),
+        // A correction may replace a draft invoice, and its undo replaces that draft again.
+        Some(_) | None => {
+            let is_draft =
+                |it: &Event| matches!(it, Event::Ledger(ledger::Event::InvoiceDrafted { .. }));
+            Ok(events.iter().filter(|it| !is_draft(it)).collect())
+        }
     }
 }
 

@@ -106,8 +106,12 @@ fn the_draft_that_follows_a_voided_invoice_is_corrected_too() {
     office.ask(void(voided));
     office.ask(draft("2026-11"));
 
-    office.ask(terms("2026-11", taxed()));
+    let correction = office.ask(terms("2026-11", taxed()));
     assert_eq!(total(&mut office), 770);
+    let events = correction.into_iter().map(takt_domain::Event::from);
+    let reversal = takt_domain::undo::Reversal::of(&batch(1, 0, events.collect()));
+    assert!(reversal.is_ok(), "the new draft does not prevent an undo");
+
     let dearer = list([("ingest", price("bytes", 10, 0, &[(None, 8)]))]);
     office.ask(prices("2026-11", dearer));
     assert_eq!(total(&mut office), 880);
