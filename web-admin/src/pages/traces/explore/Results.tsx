@@ -14,6 +14,7 @@ import { searchResultColumns } from "./columns";
 import { ResultNotes } from "./Notes";
 import { type ResultRow, spanSetKeys, toResultRows } from "./rows";
 import type { SearchScope } from "./scope";
+import { useRestoredTraces } from "./useRestoredTraces";
 import { SPANS_PER_TRACE, useErrorOrigins, type useSearchHits } from "./useSearchHits";
 
 type Props = { scope: SearchScope; found: ReturnType<typeof useSearchHits>; hasDropped: boolean };
@@ -39,9 +40,10 @@ export function SearchResults({ scope, found, hasDropped }: Props) {
     };
   }, [pages]);
   const failuresOf = useErrorOrigins(fields.length + keys.length === 0 ? (pages ?? []) : [], scope);
+  const restored = useRestoredTraces(searched.traces === "dropped" ? (pages ?? []) : [], search.tenant);
   const columns = useMemo(
-    () => searchResultColumns({ scope, hits, fields, ambiguous, keys, failuresOf, zone }),
-    [scope, hits, fields, ambiguous, keys, failuresOf, zone],
+    () => searchResultColumns({ scope, hits, fields, ambiguous, keys, failuresOf, restored, zone }),
+    [scope, hits, fields, ambiguous, keys, failuresOf, restored, zone],
   );
   const to = useCallback(
     ({ hit, spanSet, span = spanSet?.spans?.[0] }: ResultRow) => ({

@@ -27,6 +27,8 @@ type ColumnOptions = {
   /** The `by()` expressions and aggregates. */
   keys: string[];
   failuresOf: (hit: SearchHit) => ErrorOrigin[];
+  /** The IDs of the dropped traces that have been restored. */
+  restored: ReadonlySet<string>;
   zone: TimeZone;
 };
 
@@ -41,6 +43,7 @@ export function searchResultColumns({
   ambiguous,
   keys,
   failuresOf,
+  restored,
   zone,
 }: ColumnOptions): Column<ResultRow>[] {
   const isPerTrace = fields.length === 0 && keys.length === 0;
@@ -125,7 +128,7 @@ export function searchResultColumns({
     ...selectColumns,
     ...(fields.length > 0 ? [spanDuration] : keys.length > 0 && !keys.includes("count()") ? [matched] : []),
     traceDuration,
-    ...(hits.some(formatSampleRate) ? [sampled] : []),
+    ...(restored.size > 0 || hits.some(formatSampleRate) ? [sampled(restored)] : []),
     ...(isPerTrace ? [spans, errors] : []),
     start,
   ];
@@ -171,14 +174,16 @@ const matched: Column<ResultRow> = {
   cell: ({ spanSet }) => spanSet && formatCount(spanSet.matched),
 };
 
-const sampled: Column<ResultRow> = {
+const sampled = (restored: ReadonlySet<string>): Column<ResultRow> => ({
   name: "Sampled",
-  hint: "Fraction of similar traces that sampling keeps. Empty if sampling keeps all similar traces",
+  hint: "Fraction of similar traces that sampling keeps. Empty if sampling keeps all similar traces. Charts of kept traces do not count restored ones",
   width: "minmax(52px, 84px)",
   small: false,
   number: true,
-  cell: ({ hit }) => <span className={page.faint}>{formatSampleRate(hit)}</span>,
-};
+  cell: ({ hit }) => (
+    <span className={page.faint}>{restored.has(hit.traceID) ? "restored" : formatSampleRate(hit)}</span>
+  ),
+});
 
 const spans: Column<ResultRow> = {
   name: "Spans",
