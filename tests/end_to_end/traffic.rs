@@ -90,6 +90,20 @@ async fn check_figures_of_a_throttled_tenant(servers: &[&Server], receivers: &[&
     assert!(!attention.contains("quiet"), "{attention}");
     let table = ctl(control, &["traffic", "list"]);
     assert!(table.contains("rate_limited: about"), "{table}");
+
+    let throttled = "Spans of shop are rejected";
+    for (limit, value, is_listed) in [
+        ("ingestion.max_attribute_bytes", "1MB", true),
+        ("ingestion.rate_limit_bytes", "50", true),
+        ("ingestion.rate_limit_bytes", "1MB", false),
+    ] {
+        admin
+            .set_overrides("shop", &[(limit, value)])
+            .await
+            .unwrap();
+        let attention = ctl(control, &["attention", "get"]);
+        assert_eq!(attention.contains(throttled), is_listed, "{attention}");
+    }
 }
 
 #[tokio::test]
@@ -173,5 +187,31 @@ async fn a_team_sees_only_its_own_traffic_and_problems() {
             text.contains("shop") && !text.contains("bank"),
             "{output:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_cost_budget_without_prices_is_reported() {
+    let dir = directory();
+    let server = start(&dir, MULTITENANT).await;
+    server.admin().create_tenant("shop").await.unwrap();
+    let set = |limit: &str| {
+        ctl(
+            &server,
+            &["overrides", "change", "--tenant", "shop", "--set", limit],
+        )
+    };
+    let attention = || ctl(&server, &["attention", "get"]);
+
+    let message = "The cost budget of shop has no effect";
+    for output in [set("budget.amount=200.00"), attention()] {
+        assert!(output.contains(message), "{output}");
+    }
+    for output in [
+        set("budget.received_bytes=1GB"),
+        set("budget.amount=0"),
+        attention(),
+    ] {
+        assert!(!output.contains(message), "{output}");
     }
 }
