@@ -49,11 +49,23 @@ type Services struct {
 	// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
 	// intervention.
 	Ring v1.RingServiceClient
+	// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+	// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+	// all tenants, and Takt's startup configuration.
+	Overrides v1.OverridesServiceClient
+	// Manages groups of alerting and recording rules. A tenant's groups come from four scopes. From highest to lowest
+	// priority, they are: the groups that the tenant sets for itself, those that an operator sets for it, the defaults, and
+	// Takt's startup configuration. A group hides the inherited groups of the same name.
+	RuleGroup v1.RuleGroupServiceClient
+	// Manages attribute rules, which drop, truncate, mask or hash values before spans are stored. The default rules apply to
+	// every tenant in addition to its own, unless an operator exempts the tenant from one. The scope `user_configurable`
+	// has no attribute rules.
+	AttributeRule v1.AttributeRuleServiceClient
 	// Manages the tenants of this installation.
 	//
 	// Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code.
 	Tenant v1.TenantServiceClient
-	// Watches control-plane resources of any kind and reads their change history.
+	// Watches control-plane resources of any kind, reads their change history, and undoes changes.
 	Resource v1.ResourceServiceClient
 	// Reads the audit log of changes and of rejected requests.
 	Audit v1.AuditServiceClient
@@ -70,10 +82,6 @@ type Services struct {
 	// `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
 	// `ResumeNode`.
 	Operation v1.OperationServiceClient
-	// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
-	// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
-	// all tenants, and Takt's startup configuration.
-	Overrides v1.OverridesServiceClient
 	// Shows who has read a tenant's traces, and cancels running queries. Every method needs the scope `queries:audit`.
 	Query v1.QueryServiceClient
 	// Signs users in and reports the caller's identity and permissions.
@@ -90,31 +98,33 @@ type Services struct {
 
 func newServices(conn grpc.ClientConnInterface) Services {
 	return Services{
-		AccessPolicy: v1.NewAccessPolicyServiceClient(conn),
-		Token:        v1.NewTokenServiceClient(conn),
-		OidcIssuer:   v1.NewOidcIssuerServiceClient(conn),
-		Policy:       v1.NewPolicyServiceClient(conn),
-		Attention:    v1.NewAttentionServiceClient(conn),
-		Decision:     v1.NewDecisionServiceClient(conn),
-		Job:          v1.NewJobServiceClient(conn),
-		Ledger:       v1.NewLedgerServiceClient(conn),
-		Billing:      v1.NewBillingServiceClient(conn),
-		Licence:      v1.NewLicenceServiceClient(conn),
-		Node:         v1.NewNodeServiceClient(conn),
-		Ring:         v1.NewRingServiceClient(conn),
-		Tenant:       v1.NewTenantServiceClient(conn),
-		Resource:     v1.NewResourceServiceClient(conn),
-		Audit:        v1.NewAuditServiceClient(conn),
-		Cluster:      v1.NewClusterServiceClient(conn),
-		Cost:         v1.NewCostServiceClient(conn),
-		Log:          v1.NewLogServiceClient(conn),
-		Operation:    v1.NewOperationServiceClient(conn),
-		Overrides:    v1.NewOverridesServiceClient(conn),
-		Query:        v1.NewQueryServiceClient(conn),
-		Session:      v1.NewSessionServiceClient(conn),
-		Status:       v1.NewStatusServiceClient(conn),
-		Traffic:      v1.NewTrafficServiceClient(conn),
-		Volume:       v1.NewVolumeServiceClient(conn),
+		AccessPolicy:  v1.NewAccessPolicyServiceClient(conn),
+		Token:         v1.NewTokenServiceClient(conn),
+		OidcIssuer:    v1.NewOidcIssuerServiceClient(conn),
+		Policy:        v1.NewPolicyServiceClient(conn),
+		Attention:     v1.NewAttentionServiceClient(conn),
+		Decision:      v1.NewDecisionServiceClient(conn),
+		Job:           v1.NewJobServiceClient(conn),
+		Ledger:        v1.NewLedgerServiceClient(conn),
+		Billing:       v1.NewBillingServiceClient(conn),
+		Licence:       v1.NewLicenceServiceClient(conn),
+		Node:          v1.NewNodeServiceClient(conn),
+		Ring:          v1.NewRingServiceClient(conn),
+		Overrides:     v1.NewOverridesServiceClient(conn),
+		RuleGroup:     v1.NewRuleGroupServiceClient(conn),
+		AttributeRule: v1.NewAttributeRuleServiceClient(conn),
+		Tenant:        v1.NewTenantServiceClient(conn),
+		Resource:      v1.NewResourceServiceClient(conn),
+		Audit:         v1.NewAuditServiceClient(conn),
+		Cluster:       v1.NewClusterServiceClient(conn),
+		Cost:          v1.NewCostServiceClient(conn),
+		Log:           v1.NewLogServiceClient(conn),
+		Operation:     v1.NewOperationServiceClient(conn),
+		Query:         v1.NewQueryServiceClient(conn),
+		Session:       v1.NewSessionServiceClient(conn),
+		Status:        v1.NewStatusServiceClient(conn),
+		Traffic:       v1.NewTrafficServiceClient(conn),
+		Volume:        v1.NewVolumeServiceClient(conn),
 	}
 }
 

@@ -84,9 +84,19 @@ pub enum AdminMethod {
     AccessPolicyListScopes,
     AccessPolicyUpdateAccessPolicy,
     AttentionGetAttention,
+    AttributeRuleAcknowledgeGainedRules,
+    AttributeRuleCreateAttributeRule,
+    AttributeRuleCreateExemption,
+    AttributeRuleDeleteAttributeRule,
+    AttributeRuleDeleteExemption,
+    AttributeRuleGetAttributeRule,
+    AttributeRuleListAttributeRules,
+    AttributeRuleReplaceAttributeRules,
+    AttributeRuleUpdateAttributeRule,
     AuditListEntries,
     AuditListRefusals,
     BillingCreateCommitment,
+    BillingCreateRateCard,
     BillingDeleteRateCard,
     BillingDraftInvoice,
     BillingFinaliseInvoice,
@@ -179,6 +189,7 @@ pub enum AdminMethod {
     QueryListQueries,
     QueryListRunningQueries,
     ResourceListHistory,
+    ResourceUndoChange,
     ResourceWatch,
     RingActivatePartition,
     RingAddPartitions,
@@ -195,6 +206,12 @@ pub enum AdminMethod {
     RingRemovePartition,
     RingUnassignPartition,
     RingUpdateRing,
+    RuleGroupCreateRuleGroup,
+    RuleGroupDeleteRuleGroup,
+    RuleGroupGetRuleGroup,
+    RuleGroupListRuleGroups,
+    RuleGroupReplaceRuleGroups,
+    RuleGroupUpdateRuleGroup,
     SessionExchangeCode,
     SessionListSignIns,
     SessionWhoAmI,
@@ -245,9 +262,19 @@ impl AdminMethod {
         Self::AccessPolicyListScopes,
         Self::AccessPolicyUpdateAccessPolicy,
         Self::AttentionGetAttention,
+        Self::AttributeRuleAcknowledgeGainedRules,
+        Self::AttributeRuleCreateAttributeRule,
+        Self::AttributeRuleCreateExemption,
+        Self::AttributeRuleDeleteAttributeRule,
+        Self::AttributeRuleDeleteExemption,
+        Self::AttributeRuleGetAttributeRule,
+        Self::AttributeRuleListAttributeRules,
+        Self::AttributeRuleReplaceAttributeRules,
+        Self::AttributeRuleUpdateAttributeRule,
         Self::AuditListEntries,
         Self::AuditListRefusals,
         Self::BillingCreateCommitment,
+        Self::BillingCreateRateCard,
         Self::BillingDeleteRateCard,
         Self::BillingDraftInvoice,
         Self::BillingFinaliseInvoice,
@@ -340,6 +367,7 @@ impl AdminMethod {
         Self::QueryListQueries,
         Self::QueryListRunningQueries,
         Self::ResourceListHistory,
+        Self::ResourceUndoChange,
         Self::ResourceWatch,
         Self::RingActivatePartition,
         Self::RingAddPartitions,
@@ -356,6 +384,12 @@ impl AdminMethod {
         Self::RingRemovePartition,
         Self::RingUnassignPartition,
         Self::RingUpdateRing,
+        Self::RuleGroupCreateRuleGroup,
+        Self::RuleGroupDeleteRuleGroup,
+        Self::RuleGroupGetRuleGroup,
+        Self::RuleGroupListRuleGroups,
+        Self::RuleGroupReplaceRuleGroups,
+        Self::RuleGroupUpdateRuleGroup,
         Self::SessionExchangeCode,
         Self::SessionListSignIns,
         Self::SessionWhoAmI,
@@ -407,9 +441,19 @@ impl AdminMethod {
             Self::AccessPolicyListScopes => "/takt.admin.v1.AccessPolicyService/ListScopes",
             Self::AccessPolicyUpdateAccessPolicy => "/takt.admin.v1.AccessPolicyService/UpdateAccessPolicy",
             Self::AttentionGetAttention => "/takt.admin.v1.AttentionService/GetAttention",
+            Self::AttributeRuleAcknowledgeGainedRules => "/takt.admin.v1.AttributeRuleService/AcknowledgeGainedRules",
+            Self::AttributeRuleCreateAttributeRule => "/takt.admin.v1.AttributeRuleService/CreateAttributeRule",
+            Self::AttributeRuleCreateExemption => "/takt.admin.v1.AttributeRuleService/CreateExemption",
+            Self::AttributeRuleDeleteAttributeRule => "/takt.admin.v1.AttributeRuleService/DeleteAttributeRule",
+            Self::AttributeRuleDeleteExemption => "/takt.admin.v1.AttributeRuleService/DeleteExemption",
+            Self::AttributeRuleGetAttributeRule => "/takt.admin.v1.AttributeRuleService/GetAttributeRule",
+            Self::AttributeRuleListAttributeRules => "/takt.admin.v1.AttributeRuleService/ListAttributeRules",
+            Self::AttributeRuleReplaceAttributeRules => "/takt.admin.v1.AttributeRuleService/ReplaceAttributeRules",
+            Self::AttributeRuleUpdateAttributeRule => "/takt.admin.v1.AttributeRuleService/UpdateAttributeRule",
             Self::AuditListEntries => "/takt.admin.v1.AuditService/ListEntries",
             Self::AuditListRefusals => "/takt.admin.v1.AuditService/ListRefusals",
             Self::BillingCreateCommitment => "/takt.admin.v1.BillingService/CreateCommitment",
+            Self::BillingCreateRateCard => "/takt.admin.v1.BillingService/CreateRateCard",
             Self::BillingDeleteRateCard => "/takt.admin.v1.BillingService/DeleteRateCard",
             Self::BillingDraftInvoice => "/takt.admin.v1.BillingService/DraftInvoice",
             Self::BillingFinaliseInvoice => "/takt.admin.v1.BillingService/FinaliseInvoice",
@@ -502,6 +546,7 @@ impl AdminMethod {
             Self::QueryListQueries => "/takt.admin.v1.QueryService/ListQueries",
             Self::QueryListRunningQueries => "/takt.admin.v1.QueryService/ListRunningQueries",
             Self::ResourceListHistory => "/takt.admin.v1.ResourceService/ListHistory",
+            Self::ResourceUndoChange => "/takt.admin.v1.ResourceService/UndoChange",
             Self::ResourceWatch => "/takt.admin.v1.ResourceService/Watch",
             Self::RingActivatePartition => "/takt.admin.v1.RingService/ActivatePartition",
             Self::RingAddPartitions => "/takt.admin.v1.RingService/AddPartitions",
@@ -518,6 +563,12 @@ impl AdminMethod {
             Self::RingRemovePartition => "/takt.admin.v1.RingService/RemovePartition",
             Self::RingUnassignPartition => "/takt.admin.v1.RingService/UnassignPartition",
             Self::RingUpdateRing => "/takt.admin.v1.RingService/UpdateRing",
+            Self::RuleGroupCreateRuleGroup => "/takt.admin.v1.RuleGroupService/CreateRuleGroup",
+            Self::RuleGroupDeleteRuleGroup => "/takt.admin.v1.RuleGroupService/DeleteRuleGroup",
+            Self::RuleGroupGetRuleGroup => "/takt.admin.v1.RuleGroupService/GetRuleGroup",
+            Self::RuleGroupListRuleGroups => "/takt.admin.v1.RuleGroupService/ListRuleGroups",
+            Self::RuleGroupReplaceRuleGroups => "/takt.admin.v1.RuleGroupService/ReplaceRuleGroups",
+            Self::RuleGroupUpdateRuleGroup => "/takt.admin.v1.RuleGroupService/UpdateRuleGroup",
             Self::SessionExchangeCode => "/takt.admin.v1.SessionService/ExchangeCode",
             Self::SessionListSignIns => "/takt.admin.v1.SessionService/ListSignIns",
             Self::SessionWhoAmI => "/takt.admin.v1.SessionService/WhoAmI",
@@ -570,9 +621,19 @@ impl AdminMethod {
             "/takt.admin.v1.AccessPolicyService/ListScopes" => Self::AccessPolicyListScopes,
             "/takt.admin.v1.AccessPolicyService/UpdateAccessPolicy" => Self::AccessPolicyUpdateAccessPolicy,
             "/takt.admin.v1.AttentionService/GetAttention" => Self::AttentionGetAttention,
+            "/takt.admin.v1.AttributeRuleService/AcknowledgeGainedRules" => Self::AttributeRuleAcknowledgeGainedRules,
+            "/takt.admin.v1.AttributeRuleService/CreateAttributeRule" => Self::AttributeRuleCreateAttributeRule,
+            "/takt.admin.v1.AttributeRuleService/CreateExemption" => Self::AttributeRuleCreateExemption,
+            "/takt.admin.v1.AttributeRuleService/DeleteAttributeRule" => Self::AttributeRuleDeleteAttributeRule,
+            "/takt.admin.v1.AttributeRuleService/DeleteExemption" => Self::AttributeRuleDeleteExemption,
+            "/takt.admin.v1.AttributeRuleService/GetAttributeRule" => Self::AttributeRuleGetAttributeRule,
+            "/takt.admin.v1.AttributeRuleService/ListAttributeRules" => Self::AttributeRuleListAttributeRules,
+            "/takt.admin.v1.AttributeRuleService/ReplaceAttributeRules" => Self::AttributeRuleReplaceAttributeRules,
+            "/takt.admin.v1.AttributeRuleService/UpdateAttributeRule" => Self::AttributeRuleUpdateAttributeRule,
             "/takt.admin.v1.AuditService/ListEntries" => Self::AuditListEntries,
             "/takt.admin.v1.AuditService/ListRefusals" => Self::AuditListRefusals,
             "/takt.admin.v1.BillingService/CreateCommitment" => Self::BillingCreateCommitment,
+            "/takt.admin.v1.BillingService/CreateRateCard" => Self::BillingCreateRateCard,
             "/takt.admin.v1.BillingService/DeleteRateCard" => Self::BillingDeleteRateCard,
             "/takt.admin.v1.BillingService/DraftInvoice" => Self::BillingDraftInvoice,
             "/takt.admin.v1.BillingService/FinaliseInvoice" => Self::BillingFinaliseInvoice,
@@ -665,6 +726,7 @@ impl AdminMethod {
             "/takt.admin.v1.QueryService/ListQueries" => Self::QueryListQueries,
             "/takt.admin.v1.QueryService/ListRunningQueries" => Self::QueryListRunningQueries,
             "/takt.admin.v1.ResourceService/ListHistory" => Self::ResourceListHistory,
+            "/takt.admin.v1.ResourceService/UndoChange" => Self::ResourceUndoChange,
             "/takt.admin.v1.ResourceService/Watch" => Self::ResourceWatch,
             "/takt.admin.v1.RingService/ActivatePartition" => Self::RingActivatePartition,
             "/takt.admin.v1.RingService/AddPartitions" => Self::RingAddPartitions,
@@ -681,6 +743,12 @@ impl AdminMethod {
             "/takt.admin.v1.RingService/RemovePartition" => Self::RingRemovePartition,
             "/takt.admin.v1.RingService/UnassignPartition" => Self::RingUnassignPartition,
             "/takt.admin.v1.RingService/UpdateRing" => Self::RingUpdateRing,
+            "/takt.admin.v1.RuleGroupService/CreateRuleGroup" => Self::RuleGroupCreateRuleGroup,
+            "/takt.admin.v1.RuleGroupService/DeleteRuleGroup" => Self::RuleGroupDeleteRuleGroup,
+            "/takt.admin.v1.RuleGroupService/GetRuleGroup" => Self::RuleGroupGetRuleGroup,
+            "/takt.admin.v1.RuleGroupService/ListRuleGroups" => Self::RuleGroupListRuleGroups,
+            "/takt.admin.v1.RuleGroupService/ReplaceRuleGroups" => Self::RuleGroupReplaceRuleGroups,
+            "/takt.admin.v1.RuleGroupService/UpdateRuleGroup" => Self::RuleGroupUpdateRuleGroup,
             "/takt.admin.v1.SessionService/ExchangeCode" => Self::SessionExchangeCode,
             "/takt.admin.v1.SessionService/ListSignIns" => Self::SessionListSignIns,
             "/takt.admin.v1.SessionService/WhoAmI" => Self::SessionWhoAmI,
@@ -730,7 +798,15 @@ impl AdminMethod {
             Self::AccessPolicyCreateAccessPolicy
             | Self::AccessPolicyDeleteAccessPolicy
             | Self::AccessPolicyUpdateAccessPolicy
+            | Self::AttributeRuleAcknowledgeGainedRules
+            | Self::AttributeRuleCreateAttributeRule
+            | Self::AttributeRuleCreateExemption
+            | Self::AttributeRuleDeleteAttributeRule
+            | Self::AttributeRuleDeleteExemption
+            | Self::AttributeRuleReplaceAttributeRules
+            | Self::AttributeRuleUpdateAttributeRule
             | Self::BillingCreateCommitment
+            | Self::BillingCreateRateCard
             | Self::BillingDeleteRateCard
             | Self::BillingDraftInvoice
             | Self::BillingFinaliseInvoice
@@ -770,6 +846,7 @@ impl AdminMethod {
             | Self::PolicyDismissRecommendation
             | Self::PolicyReplacePolicySet
             | Self::PolicyUpdatePolicy
+            | Self::ResourceUndoChange
             | Self::RingActivatePartition
             | Self::RingAddPartitions
             | Self::RingAssignPartition
@@ -779,6 +856,10 @@ impl AdminMethod {
             | Self::RingRemovePartition
             | Self::RingUnassignPartition
             | Self::RingUpdateRing
+            | Self::RuleGroupCreateRuleGroup
+            | Self::RuleGroupDeleteRuleGroup
+            | Self::RuleGroupReplaceRuleGroups
+            | Self::RuleGroupUpdateRuleGroup
             | Self::TenantCreateTenant
             | Self::TenantDeleteTenant
             | Self::TenantResumeTenant
@@ -806,6 +887,8 @@ impl AdminMethod {
             | Self::AccessPolicyListAccessPolicies
             | Self::AccessPolicyListScopes
             | Self::AttentionGetAttention
+            | Self::AttributeRuleGetAttributeRule
+            | Self::AttributeRuleListAttributeRules
             | Self::AuditListEntries
             | Self::AuditListRefusals
             | Self::BillingGetInvoice
@@ -868,6 +951,8 @@ impl AdminMethod {
             | Self::RingListPartitions
             | Self::RingListRings
             | Self::RingPreviewPlan
+            | Self::RuleGroupGetRuleGroup
+            | Self::RuleGroupListRuleGroups
             | Self::SessionExchangeCode
             | Self::SessionListSignIns
             | Self::SessionWhoAmI
@@ -893,7 +978,15 @@ impl AdminMethod {
             Self::AccessPolicyCreateAccessPolicy
             | Self::AccessPolicyDeleteAccessPolicy
             | Self::AccessPolicyUpdateAccessPolicy
+            | Self::AttributeRuleAcknowledgeGainedRules
+            | Self::AttributeRuleCreateAttributeRule
+            | Self::AttributeRuleCreateExemption
+            | Self::AttributeRuleDeleteAttributeRule
+            | Self::AttributeRuleDeleteExemption
+            | Self::AttributeRuleReplaceAttributeRules
+            | Self::AttributeRuleUpdateAttributeRule
             | Self::BillingCreateCommitment
+            | Self::BillingCreateRateCard
             | Self::BillingDeleteRateCard
             | Self::BillingDraftInvoice
             | Self::BillingFinaliseInvoice
@@ -933,6 +1026,7 @@ impl AdminMethod {
             | Self::PolicyDismissRecommendation
             | Self::PolicyReplacePolicySet
             | Self::PolicyUpdatePolicy
+            | Self::ResourceUndoChange
             | Self::RingActivatePartition
             | Self::RingAddPartitions
             | Self::RingAssignPartition
@@ -942,6 +1036,10 @@ impl AdminMethod {
             | Self::RingRemovePartition
             | Self::RingUnassignPartition
             | Self::RingUpdateRing
+            | Self::RuleGroupCreateRuleGroup
+            | Self::RuleGroupDeleteRuleGroup
+            | Self::RuleGroupReplaceRuleGroups
+            | Self::RuleGroupUpdateRuleGroup
             | Self::TenantCreateTenant
             | Self::TenantDeleteTenant
             | Self::TenantResumeTenant
@@ -959,6 +1057,8 @@ impl AdminMethod {
             | Self::AccessPolicyListAccessPolicies
             | Self::AccessPolicyListScopes
             | Self::AttentionGetAttention
+            | Self::AttributeRuleGetAttributeRule
+            | Self::AttributeRuleListAttributeRules
             | Self::AuditListEntries
             | Self::AuditListRefusals
             | Self::BillingGetInvoice
@@ -1021,6 +1121,8 @@ impl AdminMethod {
             | Self::RingListPartitions
             | Self::RingListRings
             | Self::RingPreviewPlan
+            | Self::RuleGroupGetRuleGroup
+            | Self::RuleGroupListRuleGroups
             | Self::SessionExchangeCode
             | Self::SessionListSignIns
             | Self::SessionWhoAmI
@@ -1126,6 +1228,87 @@ impl MethodRequest for crate::takt::admin::v1::GetAttentionRequest {
     }
 }
 
+impl MethodRequest for crate::takt::admin::v1::AcknowledgeGainedRulesRequest {
+    type Response = crate::takt::admin::v1::AcknowledgeGainedRulesResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleAcknowledgeGainedRules;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::CreateAttributeRuleRequest {
+    type Response = crate::takt::admin::v1::CreateAttributeRuleResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleCreateAttributeRule;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::CreateExemptionRequest {
+    type Response = crate::takt::admin::v1::CreateExemptionResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleCreateExemption;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::DeleteAttributeRuleRequest {
+    type Response = crate::takt::admin::v1::DeleteAttributeRuleResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleDeleteAttributeRule;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::DeleteExemptionRequest {
+    type Response = crate::takt::admin::v1::DeleteExemptionResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleDeleteExemption;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::GetAttributeRuleRequest {
+    type Response = crate::takt::admin::v1::GetAttributeRuleResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleGetAttributeRule;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ListAttributeRulesRequest {
+    type Response = crate::takt::admin::v1::ListAttributeRulesResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleListAttributeRules;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ReplaceAttributeRulesRequest {
+    type Response = crate::takt::admin::v1::ReplaceAttributeRulesResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleReplaceAttributeRules;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::UpdateAttributeRuleRequest {
+    type Response = crate::takt::admin::v1::UpdateAttributeRuleResponse;
+    const METHOD: AdminMethod = AdminMethod::AttributeRuleUpdateAttributeRule;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
 impl MethodRequest for crate::takt::admin::v1::ListEntriesRequest {
     type Response = crate::takt::admin::v1::ListEntriesResponse;
     const METHOD: AdminMethod = AdminMethod::AuditListEntries;
@@ -1147,6 +1330,15 @@ impl MethodRequest for crate::takt::admin::v1::ListRefusalsRequest {
 impl MethodRequest for crate::takt::admin::v1::CreateCommitmentRequest {
     type Response = crate::takt::admin::v1::CreateCommitmentResponse;
     const METHOD: AdminMethod = AdminMethod::BillingCreateCommitment;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::CreateRateCardRequest {
+    type Response = crate::takt::admin::v1::CreateRateCardResponse;
+    const METHOD: AdminMethod = AdminMethod::BillingCreateRateCard;
 
     fn change(&self) -> Change {
         self.change.clone().unwrap_or_default()
@@ -1981,6 +2173,15 @@ impl MethodRequest for crate::takt::admin::v1::ListHistoryRequest {
     }
 }
 
+impl MethodRequest for crate::takt::admin::v1::UndoChangeRequest {
+    type Response = crate::takt::admin::v1::UndoChangeResponse;
+    const METHOD: AdminMethod = AdminMethod::ResourceUndoChange;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
 impl MethodRequest for crate::takt::admin::v1::WatchRequest {
     type Response = crate::takt::admin::v1::WatchResponse;
     const METHOD: AdminMethod = AdminMethod::ResourceWatch;
@@ -2119,6 +2320,60 @@ impl MethodRequest for crate::takt::admin::v1::UnassignPartitionRequest {
 impl MethodRequest for crate::takt::admin::v1::UpdateRingRequest {
     type Response = crate::takt::admin::v1::UpdateRingResponse;
     const METHOD: AdminMethod = AdminMethod::RingUpdateRing;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::CreateRuleGroupRequest {
+    type Response = crate::takt::admin::v1::CreateRuleGroupResponse;
+    const METHOD: AdminMethod = AdminMethod::RuleGroupCreateRuleGroup;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::DeleteRuleGroupRequest {
+    type Response = crate::takt::admin::v1::DeleteRuleGroupResponse;
+    const METHOD: AdminMethod = AdminMethod::RuleGroupDeleteRuleGroup;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::GetRuleGroupRequest {
+    type Response = crate::takt::admin::v1::GetRuleGroupResponse;
+    const METHOD: AdminMethod = AdminMethod::RuleGroupGetRuleGroup;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ListRuleGroupsRequest {
+    type Response = crate::takt::admin::v1::ListRuleGroupsResponse;
+    const METHOD: AdminMethod = AdminMethod::RuleGroupListRuleGroups;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ReplaceRuleGroupsRequest {
+    type Response = crate::takt::admin::v1::ReplaceRuleGroupsResponse;
+    const METHOD: AdminMethod = AdminMethod::RuleGroupReplaceRuleGroups;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::UpdateRuleGroupRequest {
+    type Response = crate::takt::admin::v1::UpdateRuleGroupResponse;
+    const METHOD: AdminMethod = AdminMethod::RuleGroupUpdateRuleGroup;
 
     fn change(&self) -> Change {
         self.change.clone().unwrap_or_default()

@@ -35,7 +35,8 @@ pub struct Outcome {
     /// A human-readable sentence for each event.
     #[prost(string, repeated, tag = "5")]
     pub sentences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Consequences to read before you apply the change, such as how much data a shorter retention deletes. Set only for a dry run.
+    /// Harmful effects to read before you apply the change, such as alerts that stop or traces that expire. Most are set only
+    /// for a dry run.
     #[prost(string, repeated, tag = "6")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -109,7 +110,7 @@ pub struct Redaction {
     #[prost(enumeration = "RedactionMode", tag = "1")]
     pub mode: i32,
     /// Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
-    /// resource.service.name.
+    /// resource.service.name. The entry span:name keeps the names of those spans.
     #[prost(string, repeated, tag = "2")]
     pub reveal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -478,7 +479,7 @@ pub struct DeleteOidcIssuerResponse {
 pub enum RedactionMode {
     /// Same as ATTRIBUTES.
     Unspecified = 0,
-    /// Restricted spans keep only their IDs, name, kind, times and status.
+    /// Restricted spans keep only their IDs, kind, times and status.
     Attributes = 1,
     /// Restricted spans are omitted.
     Spans = 2,
@@ -2198,6 +2199,13 @@ pub enum Resource {
     Cluster = 17,
     Ring = 18,
     Lease = 19,
+    /// A rule group that an operator set, for a tenant or as a default.
+    RuleGroup = 20,
+    /// A rule group that a tenant set for itself.
+    UserRuleGroup = 21,
+    AttributeRule = 22,
+    /// A scope's exemptions, and whether it inherits rule groups. Its name is that of the scope's overrides.
+    RuleInheritance = 23,
 }
 impl Resource {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2226,6 +2234,10 @@ impl Resource {
             Self::Cluster => "RESOURCE_CLUSTER",
             Self::Ring => "RESOURCE_RING",
             Self::Lease => "RESOURCE_LEASE",
+            Self::RuleGroup => "RESOURCE_RULE_GROUP",
+            Self::UserRuleGroup => "RESOURCE_USER_RULE_GROUP",
+            Self::AttributeRule => "RESOURCE_ATTRIBUTE_RULE",
+            Self::RuleInheritance => "RESOURCE_RULE_INHERITANCE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2251,6 +2263,10 @@ impl Resource {
             "RESOURCE_CLUSTER" => Some(Self::Cluster),
             "RESOURCE_RING" => Some(Self::Ring),
             "RESOURCE_LEASE" => Some(Self::Lease),
+            "RESOURCE_RULE_GROUP" => Some(Self::RuleGroup),
+            "RESOURCE_USER_RULE_GROUP" => Some(Self::UserRuleGroup),
+            "RESOURCE_ATTRIBUTE_RULE" => Some(Self::AttributeRule),
+            "RESOURCE_RULE_INHERITANCE" => Some(Self::RuleInheritance),
             _ => None,
         }
     }
@@ -3150,8 +3166,8 @@ pub struct RedactAttributesRequest {
     /// Names of the tenant's attribute rules to apply. Set this, `rules`, or both.
     #[prost(string, repeated, tag = "3")]
     pub rule_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Attribute rules for this job only, as a JSON array like the override `ingestion.attribute_rules`. The control log
-    /// and the job do not record them, so a pattern may contain the value to erase.
+    /// Attribute rules for this job only, as a JSON array. The control log and the job do not record them, so a pattern
+    /// may contain the value to erase.
     #[prost(string, tag = "4")]
     pub rules: ::prost::alloc::string::String,
     /// A TraceQL filter that limits the job to the matching traces. The control log and the job do not record it.
@@ -4023,6 +4039,29 @@ pub struct GetRateCardResponse {
     pub card: ::core::option::Option<RateCard>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateRateCardRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(string, tag = "2")]
+    pub card: ::prost::alloc::string::String,
+    /// ISO 4217 currency code, such as `EUR`. It cannot be changed later.
+    #[prost(string, tag = "3")]
+    pub currency: ::prost::alloc::string::String,
+    /// First day on which the prices apply: `2026-11` for the first of a month, or a future day such as `2026-11-15`.
+    #[prost(string, tag = "4")]
+    pub from: ::prost::alloc::string::String,
+    /// The price list that applies from that day on.
+    #[prost(message, optional, tag = "5")]
+    pub list: ::core::option::Option<super::super::control::log::v1::PriceList>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateRateCardResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub card: ::core::option::Option<RateCard>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateRateCardRequest {
     #[prost(message, optional, tag = "1")]
     pub change: ::core::option::Option<Change>,
@@ -4854,6 +4893,33 @@ pub mod billing_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("takt.admin.v1.BillingService", "GetRateCard"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Creates a rate card with its first price list. Fails with `RATE_CARD_EXISTS` if the name is in use.
+        pub async fn create_rate_card(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateRateCardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateRateCardResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.BillingService/CreateRateCard",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.BillingService", "CreateRateCard"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
@@ -7124,6 +7190,1478 @@ pub mod ring_service_client {
         }
     }
 }
+/// Selects one layer of overrides.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Scope {
+    #[prost(oneof = "scope::Scope", tags = "1, 2, 3")]
+    pub scope: ::core::option::Option<scope::Scope>,
+}
+/// Nested message and enum types in `Scope`.
+pub mod scope {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Scope {
+        /// Select the overrides that an operator set for this tenant.
+        #[prost(string, tag = "1")]
+        Tenant(::prost::alloc::string::String),
+        /// Set to true to select the defaults that every tenant inherits. False is not allowed.
+        #[prost(bool, tag = "2")]
+        Defaults(bool),
+        /// Select the overrides that this tenant set for itself.
+        #[prost(string, tag = "3")]
+        UserConfigurable(::prost::alloc::string::String),
+    }
+}
+/// The overrides set in one layer.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Overrides {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Values by field name, such as `ingestion.rate_limit_bytes`.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Version of the layer; 0 if it was never changed. Pass it as `if_match` to detect concurrent changes.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+}
+/// The effective value of one field.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Override {
+    /// Field name, such as `ingestion.rate_limit_bytes`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The value, as text.
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+    #[prost(enumeration = "OverrideSource", tag = "3")]
+    pub source: i32,
+    /// Unit or format of the value, such as `bytes`, `duration`, `count` or `true or false`.
+    #[prost(string, tag = "4")]
+    pub unit: ::prost::alloc::string::String,
+}
+/// A field that can be overridden.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OverrideField {
+    /// Field name, such as `ingestion.rate_limit_bytes`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Unit or format of the field's values.
+    #[prost(string, tag = "2")]
+    pub unit: ::prost::alloc::string::String,
+    /// Description of the field.
+    #[prost(string, tag = "3")]
+    pub doc: ::prost::alloc::string::String,
+    /// Value that applies when no override sets the field. Empty if Takt does not implement the field.
+    #[prost(string, tag = "4")]
+    pub built_in: ::prost::alloc::string::String,
+    /// True if Takt implements the field. Otherwise its value is validated and stored but has no effect.
+    #[prost(bool, tag = "5")]
+    pub acted_on: bool,
+    /// True if a tenant may set the field for itself.
+    #[prost(bool, tag = "6")]
+    pub user_configurable: bool,
+    /// Time unit of a rate, such as `second`. Empty if the field is not a rate.
+    #[prost(string, tag = "7")]
+    pub per: ::prost::alloc::string::String,
+    /// True if 0 means unlimited.
+    #[prost(bool, tag = "8")]
+    pub zero_is_unbounded: bool,
+    /// The allowed values, if the field has a small fixed set of them.
+    #[prost(string, repeated, tag = "9")]
+    pub choices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub overrides: ::core::option::Option<Overrides>,
+    /// The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
+    #[prost(message, repeated, tag = "2")]
+    pub effective: ::prost::alloc::vec::Vec<Override>,
+    /// Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
+    /// value. The map gives the reason for each field.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub ignored: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListOverrideFieldsRequest {
+    /// Return only fields whose name starts with this prefix.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListOverrideFieldsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub fields: ::prost::alloc::vec::Vec<OverrideField>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Values to set, by field name, such as `ingestion.rate_limit_bytes=5MB`.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub set: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
+    #[prost(string, repeated, tag = "4")]
+    pub clear: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub overrides: ::core::option::Option<Overrides>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// New values by field name. Fields that are not listed are cleared.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub overrides: ::core::option::Option<Overrides>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RollbackOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Revision to restore. It must exist and still be retained; `takt ctl resource list-history` lists the revisions.
+    #[prost(uint64, tag = "3")]
+    pub to_revision: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RollbackOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub overrides: ::core::option::Option<Overrides>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewAttributeRulesRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// A JSON array of attribute rules. If empty, the ready-made rules are used.
+    #[prost(string, tag = "2")]
+    pub rules: ::prost::alloc::string::String,
+    /// TraceQL search that selects the traces to check. If empty, all traces match.
+    #[prost(string, tag = "3")]
+    pub query: ::prost::alloc::string::String,
+    /// Maximum number of traces to check, up to 1000. 0 means the default of 100.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewAttributeRulesResponse {
+    /// Number of traces that were checked.
+    #[prost(uint64, tag = "1")]
+    pub traces: u64,
+    /// Number of values that would change.
+    #[prost(uint64, tag = "2")]
+    pub values: u64,
+    /// The changes of up to 1000 keys, sorted by key.
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<AttributeChanges>,
+    /// Reasons why traces may be missing from the preview.
+    #[prost(string, repeated, tag = "4")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The number of values of one key that rules would change, and an example.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeChanges {
+    /// The attribute's key, or the name of a field such as `span:name`.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// Number of values that would change.
+    #[prost(uint64, tag = "2")]
+    pub values: u64,
+    /// ID of the trace that the example is from, in hexadecimal.
+    #[prost(string, tag = "3")]
+    pub trace: ::prost::alloc::string::String,
+    /// An excerpt of the value.
+    #[prost(string, tag = "4")]
+    pub before: ::prost::alloc::string::String,
+    /// The excerpt after the rules. Unset if the attribute is dropped. A hash differs from the real one.
+    #[prost(string, optional, tag = "5")]
+    pub after: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The layer that a value comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum OverrideSource {
+    Unspecified = 0,
+    /// Takt's startup configuration.
+    BuiltIn = 1,
+    /// The defaults for all tenants.
+    Defaults = 2,
+    /// The overrides that an operator set for the tenant.
+    Tenant = 3,
+    /// The overrides that the tenant set for itself.
+    UserConfigurable = 4,
+}
+impl OverrideSource {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "OVERRIDE_SOURCE_UNSPECIFIED",
+            Self::BuiltIn => "OVERRIDE_SOURCE_BUILT_IN",
+            Self::Defaults => "OVERRIDE_SOURCE_DEFAULTS",
+            Self::Tenant => "OVERRIDE_SOURCE_TENANT",
+            Self::UserConfigurable => "OVERRIDE_SOURCE_USER_CONFIGURABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OVERRIDE_SOURCE_UNSPECIFIED" => Some(Self::Unspecified),
+            "OVERRIDE_SOURCE_BUILT_IN" => Some(Self::BuiltIn),
+            "OVERRIDE_SOURCE_DEFAULTS" => Some(Self::Defaults),
+            "OVERRIDE_SOURCE_TENANT" => Some(Self::Tenant),
+            "OVERRIDE_SOURCE_USER_CONFIGURABLE" => Some(Self::UserConfigurable),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod overrides_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+    /// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+    /// all tenants, and Takt's startup configuration.
+    #[derive(Debug, Clone)]
+    pub struct OverridesServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl OverridesServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> OverridesServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> OverridesServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            OverridesServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
+        /// for all tenants.
+        pub async fn get_overrides(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetOverridesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetOverridesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.OverridesService/GetOverrides",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.OverridesService", "GetOverrides"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the fields that can be overridden.
+        pub async fn list_override_fields(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListOverrideFieldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListOverrideFieldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.OverridesService/ListOverrideFields",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.OverridesService",
+                        "ListOverrideFields",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Atomically sets and clears fields in a layer. Other fields stay unchanged.
+        pub async fn change_overrides(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeOverridesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeOverridesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.OverridesService/ChangeOverrides",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.OverridesService", "ChangeOverrides"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Replaces all fields in a layer.
+        pub async fn replace_overrides(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplaceOverridesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceOverridesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.OverridesService/ReplaceOverrides",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.OverridesService", "ReplaceOverrides"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Restores a layer to its state at an earlier revision.
+        pub async fn rollback_overrides(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RollbackOverridesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RollbackOverridesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.OverridesService/RollbackOverrides",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.OverridesService",
+                        "RollbackOverrides",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Shows what attribute rules would change in a tenant's newest traces. The caller must be allowed to read all of the
+        /// tenant's spans, or send a token that is in the metadata `takt-trace-token`.
+        pub async fn preview_attribute_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewAttributeRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewAttributeRulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.OverridesService/PreviewAttributeRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.OverridesService",
+                        "PreviewAttributeRules",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// A group of alerting and recording rules.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RuleGroup {
+    /// Name of the group, or `namespace/name` if it has a namespace. It is unique within its scope.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The group as a JSON object, in the format of one group of a Prometheus rule file.
+    #[prost(string, tag = "2")]
+    pub definition: ::prost::alloc::string::String,
+    /// The scope that the group is set in.
+    #[prost(enumeration = "OverrideSource", tag = "3")]
+    pub source: i32,
+    /// Version of the group; 0 for a group of the startup configuration. Pass it as `change.if_match` to detect concurrent
+    /// changes.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+/// A rule that drops, truncates, masks or hashes values.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeRule {
+    /// Name of the rule, unique within its scope.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The rule as a JSON object, such as `{"name": "email", "action": "mask", "detect": "email"}`.
+    #[prost(string, tag = "2")]
+    pub definition: ::prost::alloc::string::String,
+    /// The scope that the rule is set in.
+    #[prost(enumeration = "OverrideSource", tag = "3")]
+    pub source: i32,
+    /// Version of the rule; 0 for a rule of the startup configuration. Pass it as `change.if_match` to detect concurrent
+    /// changes.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+    /// True if a team lead made the last change to the rule. A lead can change or delete only such rules.
+    #[prost(bool, tag = "5")]
+    pub set_by_lead: bool,
+}
+/// The exceptions to the inheritance of rules in one scope.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RuleInheritance {
+    /// True if the scope inherits no rule groups, so that only its own apply.
+    #[prost(bool, tag = "1")]
+    pub replaces_groups: bool,
+    /// Names of the inherited attribute rules that do not apply, sorted.
+    #[prost(string, repeated, tag = "2")]
+    pub exemptions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Names of the default attribute rules that the tenant gained in the upgrade to 0.4.0, until they are acknowledged.
+    #[prost(string, repeated, tag = "3")]
+    pub gained_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Version of these settings; 0 if they were never changed.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRuleGroupsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRuleGroupsResponse {
+    /// The groups that are set in the scope, sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<RuleGroup>,
+    /// The groups that Takt evaluates for the tenant, from all scopes. For the defaults, those of a tenant that has no
+    /// groups of its own.
+    #[prost(message, repeated, tag = "2")]
+    pub effective: ::prost::alloc::vec::Vec<RuleGroup>,
+    #[prost(message, optional, tag = "3")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+    /// Version of the list; 0 if it was never changed. It changes whenever one of the scope's groups does.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the group, or `namespace/name`.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub group: ::core::option::Option<RuleGroup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The group as a JSON object, in the format of one group of a Prometheus rule file.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub group: ::core::option::Option<RuleGroup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The complete new group, as a JSON object.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub group: ::core::option::Option<RuleGroup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the group, or `namespace/name`.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceRuleGroupsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The new groups, each as a JSON object. The scope's other groups are deleted.
+    #[prost(string, repeated, tag = "3")]
+    pub definitions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If true, the inherited groups apply too. Otherwise only the given groups apply.
+    #[prost(bool, tag = "4")]
+    pub inherit: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceRuleGroupsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    /// The scope's groups after the change, sorted by name.
+    #[prost(message, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<RuleGroup>,
+    /// Version of the list.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListAttributeRulesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListAttributeRulesResponse {
+    /// The rules that are set in the scope, sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub rules: ::prost::alloc::vec::Vec<AttributeRule>,
+    /// The rules that apply, starting with the inherited ones. Rules of different scopes can have the same name, and then
+    /// both apply.
+    #[prost(message, repeated, tag = "2")]
+    pub effective: ::prost::alloc::vec::Vec<AttributeRule>,
+    #[prost(message, optional, tag = "3")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+    /// Version of the list; 0 if it was never changed. It changes whenever one of the scope's rules does.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the rule.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub rule: ::core::option::Option<AttributeRule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The rule as a JSON object, such as `{"name": "email", "action": "mask", "detect": "email"}`.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub rule: ::core::option::Option<AttributeRule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The complete new rule, as a JSON object.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub rule: ::core::option::Option<AttributeRule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the rule.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceAttributeRulesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The new rules, each as a JSON object. The scope's other rules are deleted.
+    #[prost(string, repeated, tag = "3")]
+    pub definitions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceAttributeRulesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    /// The scope's rules after the change, sorted by name.
+    #[prost(message, repeated, tag = "2")]
+    pub rules: ::prost::alloc::vec::Vec<AttributeRule>,
+    /// Version of the list.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateExemptionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the inherited rule.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateExemptionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteExemptionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the inherited rule.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteExemptionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcknowledgeGainedRulesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    /// Tenant ID. If empty, the notice is removed for all tenants.
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AcknowledgeGainedRulesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
+/// Generated client implementations.
+pub mod rule_group_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Manages groups of alerting and recording rules. A tenant's groups come from four scopes. From highest to lowest
+    /// priority, they are: the groups that the tenant sets for itself, those that an operator sets for it, the defaults, and
+    /// Takt's startup configuration. A group hides the inherited groups of the same name.
+    #[derive(Debug, Clone)]
+    pub struct RuleGroupServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RuleGroupServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RuleGroupServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RuleGroupServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RuleGroupServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the rule groups of a scope, and the groups that are in effect there.
+        pub async fn list_rule_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRuleGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRuleGroupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.RuleGroupService/ListRuleGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.RuleGroupService", "ListRuleGroups"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns one rule group of a scope.
+        pub async fn get_rule_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetRuleGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetRuleGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.RuleGroupService/GetRuleGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.RuleGroupService", "GetRuleGroup"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Creates a rule group. Fails if the scope has a group of that name.
+        pub async fn create_rule_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateRuleGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateRuleGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.RuleGroupService/CreateRuleGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.RuleGroupService", "CreateRuleGroup"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Replaces the rule group that the definition names. `change.if_match` is the version of the group.
+        pub async fn update_rule_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateRuleGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateRuleGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.RuleGroupService/UpdateRuleGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.RuleGroupService", "UpdateRuleGroup"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes a rule group, which resolves its alerts. `change.if_match` is the version of the group.
+        pub async fn delete_rule_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteRuleGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteRuleGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.RuleGroupService/DeleteRuleGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.RuleGroupService", "DeleteRuleGroup"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Atomically replaces all rule groups of a scope. `change.if_match` is the version of the list.
+        pub async fn replace_rule_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplaceRuleGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceRuleGroupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.RuleGroupService/ReplaceRuleGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.RuleGroupService",
+                        "ReplaceRuleGroups",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated client implementations.
+pub mod attribute_rule_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Manages attribute rules, which drop, truncate, mask or hash values before spans are stored. The default rules apply to
+    /// every tenant in addition to its own, unless an operator exempts the tenant from one. The scope `user_configurable`
+    /// has no attribute rules.
+    #[derive(Debug, Clone)]
+    pub struct AttributeRuleServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl AttributeRuleServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> AttributeRuleServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AttributeRuleServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            AttributeRuleServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the attribute rules and exemptions of a scope, and the rules that are in effect there.
+        pub async fn list_attribute_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListAttributeRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListAttributeRulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/ListAttributeRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "ListAttributeRules",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns one attribute rule of a scope.
+        pub async fn get_attribute_rule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetAttributeRuleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetAttributeRuleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/GetAttributeRule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "GetAttributeRule",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Creates an attribute rule. Fails if the scope has a rule of that name.
+        pub async fn create_attribute_rule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateAttributeRuleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateAttributeRuleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/CreateAttributeRule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "CreateAttributeRule",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Replaces the attribute rule that the definition names. `change.if_match` is the version of the rule.
+        pub async fn update_attribute_rule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateAttributeRuleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateAttributeRuleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/UpdateAttributeRule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "UpdateAttributeRule",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes an attribute rule. `change.if_match` is the version of the rule.
+        pub async fn delete_attribute_rule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteAttributeRuleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteAttributeRuleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/DeleteAttributeRule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "DeleteAttributeRule",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Atomically replaces all attribute rules of a scope, and keeps its exemptions. `change.if_match` is the version of
+        /// the list.
+        pub async fn replace_attribute_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplaceAttributeRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceAttributeRulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/ReplaceAttributeRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "ReplaceAttributeRules",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Exempts a tenant from a default rule, or the defaults from a rule of the startup configuration. Only an operator
+        /// may do this. `change.if_match` is the version of the scope's `inheritance`.
+        pub async fn create_exemption(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateExemptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateExemptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/CreateExemption",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "CreateExemption",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends an exemption, so that the inherited rule applies again. `change.if_match` is the version of the scope's
+        /// `inheritance`.
+        pub async fn delete_exemption(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteExemptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteExemptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/DeleteExemption",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "DeleteExemption",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes the notice that tenants have gained default rules in the upgrade to 0.4.0. The rules stay in effect.
+        pub async fn acknowledge_gained_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AcknowledgeGainedRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AcknowledgeGainedRulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.AttributeRuleService/AcknowledgeGainedRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.AttributeRuleService",
+                        "AcknowledgeGainedRules",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
 /// A team or customer whose traces and settings are separate from those of others.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Tenant {
@@ -7775,7 +9313,7 @@ pub mod tenant_service_client {
 pub struct Row {
     #[prost(
         oneof = "row::Row",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
     )]
     pub row: ::core::option::Option<row::Row>,
 }
@@ -7822,6 +9360,13 @@ pub mod row {
         Lease(super::Lease),
         #[prost(message, tag = "19")]
         Cluster(super::Founding),
+        /// A rule group. Its resource kind is `RESOURCE_RULE_GROUP` or `RESOURCE_USER_RULE_GROUP`.
+        #[prost(message, tag = "20")]
+        RuleGroup(super::RuleGroup),
+        #[prost(message, tag = "21")]
+        AttributeRule(super::AttributeRule),
+        #[prost(message, tag = "22")]
+        RuleInheritance(super::RuleInheritance),
     }
 }
 /// The identity of the cluster. For its current members, call `GetCluster`.
@@ -7916,7 +9461,8 @@ pub struct ListHistoryRequest {
     /// Return only changes to these resource kinds. Cannot be combined with `subject`.
     #[prost(enumeration = "Resource", repeated, tag = "2")]
     pub resources: ::prost::alloc::vec::Vec<i32>,
-    /// Return only changes to this tenant's resources. Cannot be combined with `subject`.
+    /// Return only changes to this tenant's resources. They include its access policies and their tokens, as far as the
+    /// caller may see those. Cannot be combined with `subject`.
     #[prost(string, tag = "3")]
     pub tenant: ::prost::alloc::string::String,
     /// Maximum number of results per page, up to 1000. 0 means the default of 100.
@@ -7970,6 +9516,81 @@ pub struct AuditEntry {
     /// A human-readable sentence for each event.
     #[prost(string, repeated, tag = "7")]
     pub sentences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the change can be undone. Set only by `ListHistory`.
+    #[prost(message, optional, tag = "8")]
+    pub undo: ::core::option::Option<Undoability>,
+}
+/// Whether a change can be undone.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Undoability {
+    #[prost(enumeration = "UndoStatus", tag = "1")]
+    pub status: i32,
+    /// A sentence that says why the change cannot be undone. Empty if it can.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// A sentence that says what to do instead. Empty if the change can be undone, or if nothing needs to be done.
+    #[prost(string, tag = "3")]
+    pub remedy: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoChangeRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    /// Revision of the change, as the history lists it.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UndoChangeResponse {
+    /// The reverse change. It has no events unless the status is `UNDO_STATUS_POSSIBLE`.
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    /// Whether the change could be undone when the request arrived.
+    #[prost(message, optional, tag = "2")]
+    pub undo: ::core::option::Option<Undoability>,
+    /// The later changes that conflict, newest first, with only their conflicting events. At most 20 are listed.
+    #[prost(message, repeated, tag = "3")]
+    pub conflicts: ::prost::alloc::vec::Vec<AuditEntry>,
+}
+/// Whether a change can be undone, regardless of the caller's rights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum UndoStatus {
+    Unspecified = 0,
+    /// Nothing is known to prevent the undo. The reverse change must still be valid.
+    Possible = 1,
+    /// Later changes have replaced the change or depend on it. A dry run of `UndoChange` lists them.
+    Conflict = 2,
+    /// Undoing the change is impossible or unsafe.
+    Impossible = 3,
+    /// The settings already have the values that they had before the change.
+    Undone = 4,
+}
+impl UndoStatus {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "UNDO_STATUS_UNSPECIFIED",
+            Self::Possible => "UNDO_STATUS_POSSIBLE",
+            Self::Conflict => "UNDO_STATUS_CONFLICT",
+            Self::Impossible => "UNDO_STATUS_IMPOSSIBLE",
+            Self::Undone => "UNDO_STATUS_UNDONE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "UNDO_STATUS_UNSPECIFIED" => Some(Self::Unspecified),
+            "UNDO_STATUS_POSSIBLE" => Some(Self::Possible),
+            "UNDO_STATUS_CONFLICT" => Some(Self::Conflict),
+            "UNDO_STATUS_IMPOSSIBLE" => Some(Self::Impossible),
+            "UNDO_STATUS_UNDONE" => Some(Self::Undone),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 pub mod resource_service_client {
@@ -7983,7 +9604,7 @@ pub mod resource_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Watches control-plane resources of any kind and reads their change history.
+    /// Watches control-plane resources of any kind, reads their change history, and undoes changes.
     #[derive(Debug, Clone)]
     pub struct ResourceServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -8114,6 +9735,33 @@ pub mod resource_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("takt.admin.v1.ResourceService", "ListHistory"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reverts one past change, and keeps all others. The caller needs the rights that the reverse change would need.
+        /// Fails with `UNDO_CONFLICT` if later changes conflict, and with `UNDO_IMPOSSIBLE` if the change cannot be undone. A
+        /// dry run reports these two cases in its response instead.
+        pub async fn undo_change(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UndoChangeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndoChangeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.ResourceService/UndoChange",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.ResourceService", "UndoChange"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -9560,537 +11208,6 @@ pub mod operation_service_client {
         }
     }
 }
-/// Selects one layer of overrides.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Scope {
-    #[prost(oneof = "scope::Scope", tags = "1, 2, 3")]
-    pub scope: ::core::option::Option<scope::Scope>,
-}
-/// Nested message and enum types in `Scope`.
-pub mod scope {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Scope {
-        /// Select the overrides that an operator set for this tenant.
-        #[prost(string, tag = "1")]
-        Tenant(::prost::alloc::string::String),
-        /// Set to true to select the defaults that every tenant inherits. False is not allowed.
-        #[prost(bool, tag = "2")]
-        Defaults(bool),
-        /// Select the overrides that this tenant set for itself.
-        #[prost(string, tag = "3")]
-        UserConfigurable(::prost::alloc::string::String),
-    }
-}
-/// The overrides set in one layer.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Overrides {
-    #[prost(message, optional, tag = "1")]
-    pub scope: ::core::option::Option<Scope>,
-    /// Values by field name, such as `ingestion.rate_limit_bytes`.
-    #[prost(btree_map = "string, string", tag = "2")]
-    pub fields: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Version of the layer; 0 if it was never changed. Pass it as `if_match` to detect concurrent changes.
-    #[prost(uint64, tag = "3")]
-    pub version: u64,
-}
-/// The effective value of one field.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Override {
-    /// Field name, such as `ingestion.rate_limit_bytes`.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// The value, as text.
-    #[prost(string, tag = "2")]
-    pub value: ::prost::alloc::string::String,
-    #[prost(enumeration = "OverrideSource", tag = "3")]
-    pub source: i32,
-    /// Unit or format of the value, such as `bytes`, `duration`, `count` or `true or false`.
-    #[prost(string, tag = "4")]
-    pub unit: ::prost::alloc::string::String,
-}
-/// A field that can be overridden.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OverrideField {
-    /// Field name, such as `ingestion.rate_limit_bytes`.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Unit or format of the field's values.
-    #[prost(string, tag = "2")]
-    pub unit: ::prost::alloc::string::String,
-    /// Description of the field.
-    #[prost(string, tag = "3")]
-    pub doc: ::prost::alloc::string::String,
-    /// Value that applies when no override sets the field. Empty if Takt does not implement the field.
-    #[prost(string, tag = "4")]
-    pub built_in: ::prost::alloc::string::String,
-    /// True if Takt implements the field. Otherwise its value is validated and stored but has no effect.
-    #[prost(bool, tag = "5")]
-    pub acted_on: bool,
-    /// True if a tenant may set the field for itself.
-    #[prost(bool, tag = "6")]
-    pub user_configurable: bool,
-    /// Time unit of a rate, such as `second`. Empty if the field is not a rate.
-    #[prost(string, tag = "7")]
-    pub per: ::prost::alloc::string::String,
-    /// True if 0 means unlimited.
-    #[prost(bool, tag = "8")]
-    pub zero_is_unbounded: bool,
-    /// The allowed values, if the field has a small fixed set of them.
-    #[prost(string, repeated, tag = "9")]
-    pub choices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub scope: ::core::option::Option<Scope>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub overrides: ::core::option::Option<Overrides>,
-    /// The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
-    #[prost(message, repeated, tag = "2")]
-    pub effective: ::prost::alloc::vec::Vec<Override>,
-    /// Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
-    /// value. The map gives the reason for each field.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub ignored: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListOverrideFieldsRequest {
-    /// Return only fields whose name starts with this prefix.
-    #[prost(string, tag = "1")]
-    pub prefix: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListOverrideFieldsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub fields: ::prost::alloc::vec::Vec<OverrideField>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ChangeOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub change: ::core::option::Option<Change>,
-    #[prost(message, optional, tag = "2")]
-    pub scope: ::core::option::Option<Scope>,
-    /// Values to set, by field name, such as `ingestion.rate_limit_bytes=5MB`.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub set: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
-    #[prost(string, repeated, tag = "4")]
-    pub clear: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ChangeOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-    #[prost(message, optional, tag = "2")]
-    pub overrides: ::core::option::Option<Overrides>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReplaceOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub change: ::core::option::Option<Change>,
-    #[prost(message, optional, tag = "2")]
-    pub scope: ::core::option::Option<Scope>,
-    /// New values by field name. Fields that are not listed are cleared.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub fields: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReplaceOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-    #[prost(message, optional, tag = "2")]
-    pub overrides: ::core::option::Option<Overrides>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RollbackOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub change: ::core::option::Option<Change>,
-    #[prost(message, optional, tag = "2")]
-    pub scope: ::core::option::Option<Scope>,
-    /// Revision to restore. It must exist and still be retained; `takt ctl resource list-history` lists the revisions.
-    #[prost(uint64, tag = "3")]
-    pub to_revision: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RollbackOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-    #[prost(message, optional, tag = "2")]
-    pub overrides: ::core::option::Option<Overrides>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PreviewAttributeRulesRequest {
-    #[prost(string, tag = "1")]
-    pub tenant: ::prost::alloc::string::String,
-    /// A JSON array of rules, as in the override `ingestion.attribute_rules`. If empty, the ready-made rules are used.
-    #[prost(string, tag = "2")]
-    pub rules: ::prost::alloc::string::String,
-    /// TraceQL search that selects the traces to check. If empty, all traces match.
-    #[prost(string, tag = "3")]
-    pub query: ::prost::alloc::string::String,
-    /// Maximum number of traces to check, up to 1000. 0 means the default of 100.
-    #[prost(uint32, tag = "4")]
-    pub limit: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PreviewAttributeRulesResponse {
-    /// Number of traces that were checked.
-    #[prost(uint64, tag = "1")]
-    pub traces: u64,
-    /// Number of values that would change.
-    #[prost(uint64, tag = "2")]
-    pub values: u64,
-    /// The changes of up to 1000 keys, sorted by key.
-    #[prost(message, repeated, tag = "3")]
-    pub keys: ::prost::alloc::vec::Vec<AttributeChanges>,
-    /// Reasons why traces may be missing from the preview.
-    #[prost(string, repeated, tag = "4")]
-    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// The number of values of one key that rules would change, and an example.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AttributeChanges {
-    /// The attribute's key, or the name of a field such as `span:name`.
-    #[prost(string, tag = "1")]
-    pub key: ::prost::alloc::string::String,
-    /// Number of values that would change.
-    #[prost(uint64, tag = "2")]
-    pub values: u64,
-    /// ID of the trace that the example is from, in hexadecimal.
-    #[prost(string, tag = "3")]
-    pub trace: ::prost::alloc::string::String,
-    /// An excerpt of the value.
-    #[prost(string, tag = "4")]
-    pub before: ::prost::alloc::string::String,
-    /// The excerpt after the rules. Unset if the attribute is dropped. A hash differs from the real one.
-    #[prost(string, optional, tag = "5")]
-    pub after: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// The layer that a value comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum OverrideSource {
-    Unspecified = 0,
-    /// Takt's startup configuration.
-    BuiltIn = 1,
-    /// The defaults for all tenants.
-    Defaults = 2,
-    /// The overrides that an operator set for the tenant.
-    Tenant = 3,
-    /// The overrides that the tenant set for itself.
-    UserConfigurable = 4,
-}
-impl OverrideSource {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "OVERRIDE_SOURCE_UNSPECIFIED",
-            Self::BuiltIn => "OVERRIDE_SOURCE_BUILT_IN",
-            Self::Defaults => "OVERRIDE_SOURCE_DEFAULTS",
-            Self::Tenant => "OVERRIDE_SOURCE_TENANT",
-            Self::UserConfigurable => "OVERRIDE_SOURCE_USER_CONFIGURABLE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "OVERRIDE_SOURCE_UNSPECIFIED" => Some(Self::Unspecified),
-            "OVERRIDE_SOURCE_BUILT_IN" => Some(Self::BuiltIn),
-            "OVERRIDE_SOURCE_DEFAULTS" => Some(Self::Defaults),
-            "OVERRIDE_SOURCE_TENANT" => Some(Self::Tenant),
-            "OVERRIDE_SOURCE_USER_CONFIGURABLE" => Some(Self::UserConfigurable),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod overrides_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
-    /// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
-    /// all tenants, and Takt's startup configuration.
-    #[derive(Debug, Clone)]
-    pub struct OverridesServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl OverridesServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> OverridesServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> OverridesServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            OverridesServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
-        /// for all tenants.
-        pub async fn get_overrides(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetOverridesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetOverridesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.OverridesService/GetOverrides",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("takt.admin.v1.OverridesService", "GetOverrides"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the fields that can be overridden.
-        pub async fn list_override_fields(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListOverrideFieldsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListOverrideFieldsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.OverridesService/ListOverrideFields",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "takt.admin.v1.OverridesService",
-                        "ListOverrideFields",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Atomically sets and clears fields in a layer. Other fields stay unchanged.
-        pub async fn change_overrides(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ChangeOverridesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeOverridesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.OverridesService/ChangeOverrides",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("takt.admin.v1.OverridesService", "ChangeOverrides"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Replaces all fields in a layer.
-        pub async fn replace_overrides(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReplaceOverridesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReplaceOverridesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.OverridesService/ReplaceOverrides",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("takt.admin.v1.OverridesService", "ReplaceOverrides"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Restores a layer to its state at an earlier revision.
-        pub async fn rollback_overrides(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RollbackOverridesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RollbackOverridesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.OverridesService/RollbackOverrides",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "takt.admin.v1.OverridesService",
-                        "RollbackOverrides",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Shows what attribute rules would change in a tenant's newest traces. The caller must be allowed to read all of the
-        /// tenant's spans, or send a token that is in the metadata `takt-trace-token`.
-        pub async fn preview_attribute_rules(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PreviewAttributeRulesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PreviewAttributeRulesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/takt.admin.v1.OverridesService/PreviewAttributeRules",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "takt.admin.v1.OverridesService",
-                        "PreviewAttributeRules",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
 /// One read of a tenant's traces. The tenant's attribute rules and redactions apply to its texts.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QueryRecord {
@@ -11274,7 +12391,7 @@ pub struct Remedy {
     /// What the remedy does. Names are in backquotes.
     #[prost(string, tag = "1")]
     pub description: ::prost::alloc::string::String,
-    /// The attribute rule to add to the override `ingestion.attribute_rules`, as JSON. Empty for a sampling remedy.
+    /// The attribute rule to pass to `CreateAttributeRule`, as JSON. Empty for a sampling remedy.
     #[prost(string, tag = "2")]
     pub attribute_rule: ::prost::alloc::string::String,
     /// The action to pass to `ApplySamplingRemedy`. Unset for an attribute rule.

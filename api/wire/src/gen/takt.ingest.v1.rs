@@ -76,6 +76,30 @@ pub struct LiveTraceCounts {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// The traces that exceed `global.max_bytes_per_trace`, by tenant.
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub oversized: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        OversizedTraces,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OversizedTraces {
+    #[prost(message, repeated, tag = "1")]
+    pub traces: ::prost::alloc::vec::Vec<OversizedTrace>,
+}
+/// A trace that exceeds its size limit, with the numbers of spans that it has received from its reserves since then.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OversizedTrace {
+    #[prost(bytes = "vec", tag = "1")]
+    pub trace_id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint32, tag = "2")]
+    pub roots: u32,
+    #[prost(uint32, tag = "3")]
+    pub failures: u32,
+    /// Server and consumer spans.
+    #[prost(uint32, tag = "4")]
+    pub requests: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProbeBucketRequest {}
@@ -85,8 +109,15 @@ pub struct ProbeBucketResponse {
     #[prost(uint64, optional, tag = "1")]
     pub latency_nanoseconds: ::core::option::Option<u64>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FlushRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FlushRequest {
+    /// The only tenant whose spans are flushed. If it is empty, all spans are.
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Leaves the tenant's records in the logs, for a redaction that only counts.
+    #[prost(bool, tag = "2")]
+    pub keeps_copies: bool,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FlushResponse {
     /// The logs that were flushed.
@@ -231,7 +262,7 @@ pub mod ingest_service_client {
                 .insert(GrpcMethod::new("takt.ingest.v1.IngestService", "Greet"));
             self.inner.unary(req, path, codec).await
         }
-        /// Brings everything that was acknowledged here into blocks, and out of the logs.
+        /// Writes the spans that were acknowledged here to blocks, and removes them from the logs.
         pub async fn flush(
             &mut self,
             request: impl tonic::IntoRequest<super::FlushRequest>,
@@ -305,7 +336,7 @@ pub mod ingest_service_server {
             &self,
             request: tonic::Request<super::GreetRequest>,
         ) -> std::result::Result<tonic::Response<super::GreetResponse>, tonic::Status>;
-        /// Brings everything that was acknowledged here into blocks, and out of the logs.
+        /// Writes the spans that were acknowledged here to blocks, and removes them from the logs.
         async fn flush(
             &self,
             request: tonic::Request<super::FlushRequest>,

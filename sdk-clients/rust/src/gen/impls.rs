@@ -494,6 +494,15 @@ impl crate::Method for admin::v1::GetRateCardRequest {
 }
 impl crate::Unary for admin::v1::GetRateCardRequest {}
 
+impl crate::Method for admin::v1::CreateRateCardRequest {
+    type Response = admin::v1::CreateRateCardResponse;
+    const PATH: &'static str = "/takt.admin.v1.BillingService/CreateRateCard";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::CreateRateCardRequest {}
+
 impl crate::Method for admin::v1::UpdateRateCardRequest {
     type Response = admin::v1::UpdateRateCardResponse;
     const PATH: &'static str = "/takt.admin.v1.BillingService/UpdateRateCard";
@@ -917,6 +926,180 @@ impl crate::Method for admin::v1::GetTenantShardRequest {
 }
 impl crate::Unary for admin::v1::GetTenantShardRequest {}
 
+impl crate::Method for admin::v1::GetOverridesRequest {
+    type Response = admin::v1::GetOverridesResponse;
+    const PATH: &'static str = "/takt.admin.v1.OverridesService/GetOverrides";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::GetOverridesRequest {}
+
+impl crate::Method for admin::v1::ListOverrideFieldsRequest {
+    type Response = admin::v1::ListOverrideFieldsResponse;
+    const PATH: &'static str = "/takt.admin.v1.OverridesService/ListOverrideFields";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListOverrideFieldsRequest {}
+
+impl crate::Method for admin::v1::ChangeOverridesRequest {
+    type Response = admin::v1::ChangeOverridesResponse;
+    const PATH: &'static str = "/takt.admin.v1.OverridesService/ChangeOverrides";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::ChangeOverridesRequest {}
+
+impl crate::Method for admin::v1::ReplaceOverridesRequest {
+    type Response = admin::v1::ReplaceOverridesResponse;
+    const PATH: &'static str = "/takt.admin.v1.OverridesService/ReplaceOverrides";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::ReplaceOverridesRequest {}
+
+impl crate::Method for admin::v1::RollbackOverridesRequest {
+    type Response = admin::v1::RollbackOverridesResponse;
+    const PATH: &'static str = "/takt.admin.v1.OverridesService/RollbackOverrides";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::RollbackOverridesRequest {}
+
+impl crate::Method for admin::v1::PreviewAttributeRulesRequest {
+    type Response = admin::v1::PreviewAttributeRulesResponse;
+    const PATH: &'static str = "/takt.admin.v1.OverridesService/PreviewAttributeRules";
+}
+impl crate::Unary for admin::v1::PreviewAttributeRulesRequest {}
+
+impl crate::Method for admin::v1::ListRuleGroupsRequest {
+    type Response = admin::v1::ListRuleGroupsResponse;
+    const PATH: &'static str = "/takt.admin.v1.RuleGroupService/ListRuleGroups";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListRuleGroupsRequest {}
+
+impl crate::Method for admin::v1::GetRuleGroupRequest {
+    type Response = admin::v1::GetRuleGroupResponse;
+    const PATH: &'static str = "/takt.admin.v1.RuleGroupService/GetRuleGroup";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::GetRuleGroupRequest {}
+
+impl crate::Method for admin::v1::CreateRuleGroupRequest {
+    type Response = admin::v1::CreateRuleGroupResponse;
+    const PATH: &'static str = "/takt.admin.v1.RuleGroupService/CreateRuleGroup";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::CreateRuleGroupRequest {}
+
+impl crate::Method for admin::v1::UpdateRuleGroupRequest {
+    type Response = admin::v1::UpdateRuleGroupResponse;
+    const PATH: &'static str = "/takt.admin.v1.RuleGroupService/UpdateRuleGroup";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::UpdateRuleGroupRequest {}
+
+impl crate::Method for admin::v1::DeleteRuleGroupRequest {
+    type Response = admin::v1::DeleteRuleGroupResponse;
+    const PATH: &'static str = "/takt.admin.v1.RuleGroupService/DeleteRuleGroup";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::DeleteRuleGroupRequest {}
+
+impl crate::Method for admin::v1::ReplaceRuleGroupsRequest {
+    type Response = admin::v1::ReplaceRuleGroupsResponse;
+    const PATH: &'static str = "/takt.admin.v1.RuleGroupService/ReplaceRuleGroups";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::ReplaceRuleGroupsRequest {}
+
+impl crate::Method for admin::v1::ListAttributeRulesRequest {
+    type Response = admin::v1::ListAttributeRulesResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/ListAttributeRules";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::ListAttributeRulesRequest {}
+
+impl crate::Method for admin::v1::GetAttributeRuleRequest {
+    type Response = admin::v1::GetAttributeRuleResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/GetAttributeRule";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::GetAttributeRuleRequest {}
+
+impl crate::Method for admin::v1::CreateAttributeRuleRequest {
+    type Response = admin::v1::CreateAttributeRuleResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/CreateAttributeRule";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::CreateAttributeRuleRequest {}
+
+impl crate::Method for admin::v1::UpdateAttributeRuleRequest {
+    type Response = admin::v1::UpdateAttributeRuleResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/UpdateAttributeRule";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::UpdateAttributeRuleRequest {}
+
+impl crate::Method for admin::v1::DeleteAttributeRuleRequest {
+    type Response = admin::v1::DeleteAttributeRuleResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/DeleteAttributeRule";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::DeleteAttributeRuleRequest {}
+
+impl crate::Method for admin::v1::ReplaceAttributeRulesRequest {
+    type Response = admin::v1::ReplaceAttributeRulesResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/ReplaceAttributeRules";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::ReplaceAttributeRulesRequest {}
+
+impl crate::Method for admin::v1::CreateExemptionRequest {
+    type Response = admin::v1::CreateExemptionResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/CreateExemption";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::CreateExemptionRequest {}
+
+impl crate::Method for admin::v1::DeleteExemptionRequest {
+    type Response = admin::v1::DeleteExemptionResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/DeleteExemption";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::DeleteExemptionRequest {}
+
+impl crate::Method for admin::v1::AcknowledgeGainedRulesRequest {
+    type Response = admin::v1::AcknowledgeGainedRulesResponse;
+    const PATH: &'static str = "/takt.admin.v1.AttributeRuleService/AcknowledgeGainedRules";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::AcknowledgeGainedRulesRequest {}
+
 impl crate::Method for admin::v1::CreateTenantRequest {
     type Response = admin::v1::CreateTenantResponse;
     const PATH: &'static str = "/takt.admin.v1.TenantService/CreateTenant";
@@ -1015,6 +1198,15 @@ impl crate::Paged for admin::v1::ListHistoryRequest {
         (page.entries, page.next_page_token)
     }
 }
+
+impl crate::Method for admin::v1::UndoChangeRequest {
+    type Response = admin::v1::UndoChangeResponse;
+    const PATH: &'static str = "/takt.admin.v1.ResourceService/UndoChange";
+    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
+        Some(self.change.get_or_insert_default())
+    }
+}
+impl crate::Unary for admin::v1::UndoChangeRequest {}
 
 impl crate::Method for admin::v1::ListEntriesRequest {
     type Response = admin::v1::ListEntriesResponse;
@@ -1144,53 +1336,6 @@ impl crate::Method for admin::v1::WaitOperationRequest {
     const PATH: &'static str = "/takt.admin.v1.OperationService/WaitOperation";
 }
 impl crate::Unary for admin::v1::WaitOperationRequest {}
-
-impl crate::Method for admin::v1::GetOverridesRequest {
-    type Response = admin::v1::GetOverridesResponse;
-    const PATH: &'static str = "/takt.admin.v1.OverridesService/GetOverrides";
-    const READS: bool = true;
-}
-impl crate::Unary for admin::v1::GetOverridesRequest {}
-
-impl crate::Method for admin::v1::ListOverrideFieldsRequest {
-    type Response = admin::v1::ListOverrideFieldsResponse;
-    const PATH: &'static str = "/takt.admin.v1.OverridesService/ListOverrideFields";
-    const READS: bool = true;
-}
-impl crate::Unary for admin::v1::ListOverrideFieldsRequest {}
-
-impl crate::Method for admin::v1::ChangeOverridesRequest {
-    type Response = admin::v1::ChangeOverridesResponse;
-    const PATH: &'static str = "/takt.admin.v1.OverridesService/ChangeOverrides";
-    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
-        Some(self.change.get_or_insert_default())
-    }
-}
-impl crate::Unary for admin::v1::ChangeOverridesRequest {}
-
-impl crate::Method for admin::v1::ReplaceOverridesRequest {
-    type Response = admin::v1::ReplaceOverridesResponse;
-    const PATH: &'static str = "/takt.admin.v1.OverridesService/ReplaceOverrides";
-    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
-        Some(self.change.get_or_insert_default())
-    }
-}
-impl crate::Unary for admin::v1::ReplaceOverridesRequest {}
-
-impl crate::Method for admin::v1::RollbackOverridesRequest {
-    type Response = admin::v1::RollbackOverridesResponse;
-    const PATH: &'static str = "/takt.admin.v1.OverridesService/RollbackOverrides";
-    fn change_mut(&mut self) -> Option<&mut admin::v1::Change> {
-        Some(self.change.get_or_insert_default())
-    }
-}
-impl crate::Unary for admin::v1::RollbackOverridesRequest {}
-
-impl crate::Method for admin::v1::PreviewAttributeRulesRequest {
-    type Response = admin::v1::PreviewAttributeRulesResponse;
-    const PATH: &'static str = "/takt.admin.v1.OverridesService/PreviewAttributeRules";
-}
-impl crate::Unary for admin::v1::PreviewAttributeRulesRequest {}
 
 impl crate::Method for admin::v1::ListQueriesRequest {
     type Response = admin::v1::ListQueriesResponse;

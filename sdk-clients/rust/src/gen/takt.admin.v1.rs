@@ -35,7 +35,8 @@ pub struct Outcome {
     /// A human-readable sentence for each event.
     #[prost(string, repeated, tag = "5")]
     pub sentences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Consequences to read before you apply the change, such as how much data a shorter retention deletes. Set only for a dry run.
+    /// Harmful effects to read before you apply the change, such as alerts that stop or traces that expire. Most are set only
+    /// for a dry run.
     #[prost(string, repeated, tag = "6")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -109,7 +110,7 @@ pub struct Redaction {
     #[prost(enumeration = "RedactionMode", tag = "1")]
     pub mode: i32,
     /// Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
-    /// resource.service.name.
+    /// resource.service.name. The entry span:name keeps the names of those spans.
     #[prost(string, repeated, tag = "2")]
     pub reveal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -479,7 +480,7 @@ pub struct DeleteOidcIssuerResponse {
 pub enum RedactionMode {
     /// Same as ATTRIBUTES.
     Unspecified = 0,
-    /// Restricted spans keep only their IDs, name, kind, times and status.
+    /// Restricted spans keep only their IDs, kind, times and status.
     Attributes = 1,
     /// Restricted spans are omitted.
     Spans = 2,
@@ -1049,6 +1050,13 @@ pub enum Resource {
     Cluster = 17,
     Ring = 18,
     Lease = 19,
+    /// A rule group that an operator set, for a tenant or as a default.
+    RuleGroup = 20,
+    /// A rule group that a tenant set for itself.
+    UserRuleGroup = 21,
+    AttributeRule = 22,
+    /// A scope's exemptions, and whether it inherits rule groups. Its name is that of the scope's overrides.
+    RuleInheritance = 23,
 }
 impl Resource {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1077,6 +1085,10 @@ impl Resource {
             Self::Cluster => "RESOURCE_CLUSTER",
             Self::Ring => "RESOURCE_RING",
             Self::Lease => "RESOURCE_LEASE",
+            Self::RuleGroup => "RESOURCE_RULE_GROUP",
+            Self::UserRuleGroup => "RESOURCE_USER_RULE_GROUP",
+            Self::AttributeRule => "RESOURCE_ATTRIBUTE_RULE",
+            Self::RuleInheritance => "RESOURCE_RULE_INHERITANCE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1102,6 +1114,10 @@ impl Resource {
             "RESOURCE_CLUSTER" => Some(Self::Cluster),
             "RESOURCE_RING" => Some(Self::Ring),
             "RESOURCE_LEASE" => Some(Self::Lease),
+            "RESOURCE_RULE_GROUP" => Some(Self::RuleGroup),
+            "RESOURCE_USER_RULE_GROUP" => Some(Self::UserRuleGroup),
+            "RESOURCE_ATTRIBUTE_RULE" => Some(Self::AttributeRule),
+            "RESOURCE_RULE_INHERITANCE" => Some(Self::RuleInheritance),
             _ => None,
         }
     }
@@ -1651,8 +1667,8 @@ pub struct RedactAttributesRequest {
     /// Names of the tenant's attribute rules to apply. Set this, `rules`, or both.
     #[prost(string, repeated, tag = "3")]
     pub rule_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Attribute rules for this job only, as a JSON array like the override `ingestion.attribute_rules`. The control log
-    /// and the job do not record them, so a pattern may contain the value to erase.
+    /// Attribute rules for this job only, as a JSON array. The control log and the job do not record them, so a pattern
+    /// may contain the value to erase.
     #[prost(string, tag = "4")]
     pub rules: ::prost::alloc::string::String,
     /// A TraceQL filter that limits the job to the matching traces. The control log and the job do not record it.
@@ -2224,6 +2240,29 @@ pub struct GetRateCardRequest {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetRateCardResponse {
     #[prost(message, optional, tag = "1")]
+    pub card: ::core::option::Option<RateCard>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateRateCardRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(string, tag = "2")]
+    pub card: ::prost::alloc::string::String,
+    /// ISO 4217 currency code, such as `EUR`. It cannot be changed later.
+    #[prost(string, tag = "3")]
+    pub currency: ::prost::alloc::string::String,
+    /// First day on which the prices apply: `2026-11` for the first of a month, or a future day such as `2026-11-15`.
+    #[prost(string, tag = "4")]
+    pub from: ::prost::alloc::string::String,
+    /// The price list that applies from that day on.
+    #[prost(message, optional, tag = "5")]
+    pub list: ::core::option::Option<super::super::control::log::v1::PriceList>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateRateCardResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
     pub card: ::core::option::Option<RateCard>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3442,6 +3481,576 @@ impl PartitionState {
         }
     }
 }
+/// Selects one layer of overrides.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Scope {
+    #[prost(oneof = "scope::Scope", tags = "1, 2, 3")]
+    pub scope: ::core::option::Option<scope::Scope>,
+}
+/// Nested message and enum types in `Scope`.
+pub mod scope {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Scope {
+        /// Select the overrides that an operator set for this tenant.
+        #[prost(string, tag = "1")]
+        Tenant(::prost::alloc::string::String),
+        /// Set to true to select the defaults that every tenant inherits. False is not allowed.
+        #[prost(bool, tag = "2")]
+        Defaults(bool),
+        /// Select the overrides that this tenant set for itself.
+        #[prost(string, tag = "3")]
+        UserConfigurable(::prost::alloc::string::String),
+    }
+}
+/// The overrides set in one layer.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Overrides {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Values by field name, such as `ingestion.rate_limit_bytes`.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Version of the layer; 0 if it was never changed. Pass it as `if_match` to detect concurrent changes.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+}
+/// The effective value of one field.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Override {
+    /// Field name, such as `ingestion.rate_limit_bytes`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The value, as text.
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+    #[prost(enumeration = "OverrideSource", tag = "3")]
+    pub source: i32,
+    /// Unit or format of the value, such as `bytes`, `duration`, `count` or `true or false`.
+    #[prost(string, tag = "4")]
+    pub unit: ::prost::alloc::string::String,
+}
+/// A field that can be overridden.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OverrideField {
+    /// Field name, such as `ingestion.rate_limit_bytes`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Unit or format of the field's values.
+    #[prost(string, tag = "2")]
+    pub unit: ::prost::alloc::string::String,
+    /// Description of the field.
+    #[prost(string, tag = "3")]
+    pub doc: ::prost::alloc::string::String,
+    /// Value that applies when no override sets the field. Empty if Takt does not implement the field.
+    #[prost(string, tag = "4")]
+    pub built_in: ::prost::alloc::string::String,
+    /// True if Takt implements the field. Otherwise its value is validated and stored but has no effect.
+    #[prost(bool, tag = "5")]
+    pub acted_on: bool,
+    /// True if a tenant may set the field for itself.
+    #[prost(bool, tag = "6")]
+    pub user_configurable: bool,
+    /// Time unit of a rate, such as `second`. Empty if the field is not a rate.
+    #[prost(string, tag = "7")]
+    pub per: ::prost::alloc::string::String,
+    /// True if 0 means unlimited.
+    #[prost(bool, tag = "8")]
+    pub zero_is_unbounded: bool,
+    /// The allowed values, if the field has a small fixed set of them.
+    #[prost(string, repeated, tag = "9")]
+    pub choices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub overrides: ::core::option::Option<Overrides>,
+    /// The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
+    #[prost(message, repeated, tag = "2")]
+    pub effective: ::prost::alloc::vec::Vec<Override>,
+    /// Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
+    /// value. The map gives the reason for each field.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub ignored: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListOverrideFieldsRequest {
+    /// Return only fields whose name starts with this prefix.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListOverrideFieldsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub fields: ::prost::alloc::vec::Vec<OverrideField>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Values to set, by field name, such as `ingestion.rate_limit_bytes=5MB`.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub set: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
+    #[prost(string, repeated, tag = "4")]
+    pub clear: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub overrides: ::core::option::Option<Overrides>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// New values by field name. Fields that are not listed are cleared.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub overrides: ::core::option::Option<Overrides>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RollbackOverridesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Revision to restore. It must exist and still be retained; `takt ctl resource list-history` lists the revisions.
+    #[prost(uint64, tag = "3")]
+    pub to_revision: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RollbackOverridesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub overrides: ::core::option::Option<Overrides>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewAttributeRulesRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// A JSON array of attribute rules. If empty, the ready-made rules are used.
+    #[prost(string, tag = "2")]
+    pub rules: ::prost::alloc::string::String,
+    /// TraceQL search that selects the traces to check. If empty, all traces match.
+    #[prost(string, tag = "3")]
+    pub query: ::prost::alloc::string::String,
+    /// Maximum number of traces to check, up to 1000. 0 means the default of 100.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewAttributeRulesResponse {
+    /// Number of traces that were checked.
+    #[prost(uint64, tag = "1")]
+    pub traces: u64,
+    /// Number of values that would change.
+    #[prost(uint64, tag = "2")]
+    pub values: u64,
+    /// The changes of up to 1000 keys, sorted by key.
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<AttributeChanges>,
+    /// Reasons why traces may be missing from the preview.
+    #[prost(string, repeated, tag = "4")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The number of values of one key that rules would change, and an example.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeChanges {
+    /// The attribute's key, or the name of a field such as `span:name`.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// Number of values that would change.
+    #[prost(uint64, tag = "2")]
+    pub values: u64,
+    /// ID of the trace that the example is from, in hexadecimal.
+    #[prost(string, tag = "3")]
+    pub trace: ::prost::alloc::string::String,
+    /// An excerpt of the value.
+    #[prost(string, tag = "4")]
+    pub before: ::prost::alloc::string::String,
+    /// The excerpt after the rules. Unset if the attribute is dropped. A hash differs from the real one.
+    #[prost(string, optional, tag = "5")]
+    pub after: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The layer that a value comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum OverrideSource {
+    Unspecified = 0,
+    /// Takt's startup configuration.
+    BuiltIn = 1,
+    /// The defaults for all tenants.
+    Defaults = 2,
+    /// The overrides that an operator set for the tenant.
+    Tenant = 3,
+    /// The overrides that the tenant set for itself.
+    UserConfigurable = 4,
+}
+impl OverrideSource {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "OVERRIDE_SOURCE_UNSPECIFIED",
+            Self::BuiltIn => "OVERRIDE_SOURCE_BUILT_IN",
+            Self::Defaults => "OVERRIDE_SOURCE_DEFAULTS",
+            Self::Tenant => "OVERRIDE_SOURCE_TENANT",
+            Self::UserConfigurable => "OVERRIDE_SOURCE_USER_CONFIGURABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OVERRIDE_SOURCE_UNSPECIFIED" => Some(Self::Unspecified),
+            "OVERRIDE_SOURCE_BUILT_IN" => Some(Self::BuiltIn),
+            "OVERRIDE_SOURCE_DEFAULTS" => Some(Self::Defaults),
+            "OVERRIDE_SOURCE_TENANT" => Some(Self::Tenant),
+            "OVERRIDE_SOURCE_USER_CONFIGURABLE" => Some(Self::UserConfigurable),
+            _ => None,
+        }
+    }
+}
+/// A group of alerting and recording rules.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RuleGroup {
+    /// Name of the group, or `namespace/name` if it has a namespace. It is unique within its scope.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The group as a JSON object, in the format of one group of a Prometheus rule file.
+    #[prost(string, tag = "2")]
+    pub definition: ::prost::alloc::string::String,
+    /// The scope that the group is set in.
+    #[prost(enumeration = "OverrideSource", tag = "3")]
+    pub source: i32,
+    /// Version of the group; 0 for a group of the startup configuration. Pass it as `change.if_match` to detect concurrent
+    /// changes.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+/// A rule that drops, truncates, masks or hashes values.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeRule {
+    /// Name of the rule, unique within its scope.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The rule as a JSON object, such as `{"name": "email", "action": "mask", "detect": "email"}`.
+    #[prost(string, tag = "2")]
+    pub definition: ::prost::alloc::string::String,
+    /// The scope that the rule is set in.
+    #[prost(enumeration = "OverrideSource", tag = "3")]
+    pub source: i32,
+    /// Version of the rule; 0 for a rule of the startup configuration. Pass it as `change.if_match` to detect concurrent
+    /// changes.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+    /// True if a team lead made the last change to the rule. A lead can change or delete only such rules.
+    #[prost(bool, tag = "5")]
+    pub set_by_lead: bool,
+}
+/// The exceptions to the inheritance of rules in one scope.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RuleInheritance {
+    /// True if the scope inherits no rule groups, so that only its own apply.
+    #[prost(bool, tag = "1")]
+    pub replaces_groups: bool,
+    /// Names of the inherited attribute rules that do not apply, sorted.
+    #[prost(string, repeated, tag = "2")]
+    pub exemptions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Names of the default attribute rules that the tenant gained in the upgrade to 0.4.0, until they are acknowledged.
+    #[prost(string, repeated, tag = "3")]
+    pub gained_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Version of these settings; 0 if they were never changed.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRuleGroupsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRuleGroupsResponse {
+    /// The groups that are set in the scope, sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<RuleGroup>,
+    /// The groups that Takt evaluates for the tenant, from all scopes. For the defaults, those of a tenant that has no
+    /// groups of its own.
+    #[prost(message, repeated, tag = "2")]
+    pub effective: ::prost::alloc::vec::Vec<RuleGroup>,
+    #[prost(message, optional, tag = "3")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+    /// Version of the list; 0 if it was never changed. It changes whenever one of the scope's groups does.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the group, or `namespace/name`.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub group: ::core::option::Option<RuleGroup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The group as a JSON object, in the format of one group of a Prometheus rule file.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub group: ::core::option::Option<RuleGroup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The complete new group, as a JSON object.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub group: ::core::option::Option<RuleGroup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteRuleGroupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the group, or `namespace/name`.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteRuleGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceRuleGroupsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The new groups, each as a JSON object. The scope's other groups are deleted.
+    #[prost(string, repeated, tag = "3")]
+    pub definitions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If true, the inherited groups apply too. Otherwise only the given groups apply.
+    #[prost(bool, tag = "4")]
+    pub inherit: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceRuleGroupsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    /// The scope's groups after the change, sorted by name.
+    #[prost(message, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<RuleGroup>,
+    /// Version of the list.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListAttributeRulesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListAttributeRulesResponse {
+    /// The rules that are set in the scope, sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub rules: ::prost::alloc::vec::Vec<AttributeRule>,
+    /// The rules that apply, starting with the inherited ones. Rules of different scopes can have the same name, and then
+    /// both apply.
+    #[prost(message, repeated, tag = "2")]
+    pub effective: ::prost::alloc::vec::Vec<AttributeRule>,
+    #[prost(message, optional, tag = "3")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+    /// Version of the list; 0 if it was never changed. It changes whenever one of the scope's rules does.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the rule.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub rule: ::core::option::Option<AttributeRule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The rule as a JSON object, such as `{"name": "email", "action": "mask", "detect": "email"}`.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub rule: ::core::option::Option<AttributeRule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The complete new rule, as a JSON object.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub rule: ::core::option::Option<AttributeRule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteAttributeRuleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the rule.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteAttributeRuleResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceAttributeRulesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// The new rules, each as a JSON object. The scope's other rules are deleted.
+    #[prost(string, repeated, tag = "3")]
+    pub definitions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceAttributeRulesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    /// The scope's rules after the change, sorted by name.
+    #[prost(message, repeated, tag = "2")]
+    pub rules: ::prost::alloc::vec::Vec<AttributeRule>,
+    /// Version of the list.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateExemptionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the inherited rule.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateExemptionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteExemptionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<Scope>,
+    /// Name of the inherited rule.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteExemptionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub inheritance: ::core::option::Option<RuleInheritance>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcknowledgeGainedRulesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    /// Tenant ID. If empty, the notice is removed for all tenants.
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AcknowledgeGainedRulesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
 /// A team or customer whose traces and settings are separate from those of others.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Tenant {
@@ -3792,7 +4401,7 @@ impl TenantOrder {
 pub struct Row {
     #[prost(
         oneof = "row::Row",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
     )]
     pub row: ::core::option::Option<row::Row>,
 }
@@ -3839,6 +4448,13 @@ pub mod row {
         Lease(super::Lease),
         #[prost(message, tag = "19")]
         Cluster(super::Founding),
+        /// A rule group. Its resource kind is `RESOURCE_RULE_GROUP` or `RESOURCE_USER_RULE_GROUP`.
+        #[prost(message, tag = "20")]
+        RuleGroup(super::RuleGroup),
+        #[prost(message, tag = "21")]
+        AttributeRule(super::AttributeRule),
+        #[prost(message, tag = "22")]
+        RuleInheritance(super::RuleInheritance),
     }
 }
 /// The identity of the cluster. For its current members, call `GetCluster`.
@@ -3933,7 +4549,8 @@ pub struct ListHistoryRequest {
     /// Return only changes to these resource kinds. Cannot be combined with `subject`.
     #[prost(enumeration = "Resource", repeated, tag = "2")]
     pub resources: ::prost::alloc::vec::Vec<i32>,
-    /// Return only changes to this tenant's resources. Cannot be combined with `subject`.
+    /// Return only changes to this tenant's resources. They include its access policies and their tokens, as far as the
+    /// caller may see those. Cannot be combined with `subject`.
     #[prost(string, tag = "3")]
     pub tenant: ::prost::alloc::string::String,
     /// Maximum number of results per page, up to 1000. 0 means the default of 100.
@@ -3987,6 +4604,81 @@ pub struct AuditEntry {
     /// A human-readable sentence for each event.
     #[prost(string, repeated, tag = "7")]
     pub sentences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the change can be undone. Set only by `ListHistory`.
+    #[prost(message, optional, tag = "8")]
+    pub undo: ::core::option::Option<Undoability>,
+}
+/// Whether a change can be undone.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Undoability {
+    #[prost(enumeration = "UndoStatus", tag = "1")]
+    pub status: i32,
+    /// A sentence that says why the change cannot be undone. Empty if it can.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// A sentence that says what to do instead. Empty if the change can be undone, or if nothing needs to be done.
+    #[prost(string, tag = "3")]
+    pub remedy: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoChangeRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    /// Revision of the change, as the history lists it.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UndoChangeResponse {
+    /// The reverse change. It has no events unless the status is `UNDO_STATUS_POSSIBLE`.
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    /// Whether the change could be undone when the request arrived.
+    #[prost(message, optional, tag = "2")]
+    pub undo: ::core::option::Option<Undoability>,
+    /// The later changes that conflict, newest first, with only their conflicting events. At most 20 are listed.
+    #[prost(message, repeated, tag = "3")]
+    pub conflicts: ::prost::alloc::vec::Vec<AuditEntry>,
+}
+/// Whether a change can be undone, regardless of the caller's rights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum UndoStatus {
+    Unspecified = 0,
+    /// Nothing is known to prevent the undo. The reverse change must still be valid.
+    Possible = 1,
+    /// Later changes have replaced the change or depend on it. A dry run of `UndoChange` lists them.
+    Conflict = 2,
+    /// Undoing the change is impossible or unsafe.
+    Impossible = 3,
+    /// The settings already have the values that they had before the change.
+    Undone = 4,
+}
+impl UndoStatus {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "UNDO_STATUS_UNSPECIFIED",
+            Self::Possible => "UNDO_STATUS_POSSIBLE",
+            Self::Conflict => "UNDO_STATUS_CONFLICT",
+            Self::Impossible => "UNDO_STATUS_IMPOSSIBLE",
+            Self::Undone => "UNDO_STATUS_UNDONE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "UNDO_STATUS_UNSPECIFIED" => Some(Self::Unspecified),
+            "UNDO_STATUS_POSSIBLE" => Some(Self::Possible),
+            "UNDO_STATUS_CONFLICT" => Some(Self::Conflict),
+            "UNDO_STATUS_IMPOSSIBLE" => Some(Self::Impossible),
+            "UNDO_STATUS_UNDONE" => Some(Self::Undone),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListEntriesRequest {
@@ -4528,267 +5220,6 @@ impl OperationState {
             "OPERATION_STATE_DONE" => Some(Self::Done),
             "OPERATION_STATE_FAILED" => Some(Self::Failed),
             "OPERATION_STATE_CANCELLED" => Some(Self::Cancelled),
-            _ => None,
-        }
-    }
-}
-/// Selects one layer of overrides.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Scope {
-    #[prost(oneof = "scope::Scope", tags = "1, 2, 3")]
-    pub scope: ::core::option::Option<scope::Scope>,
-}
-/// Nested message and enum types in `Scope`.
-pub mod scope {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Scope {
-        /// Select the overrides that an operator set for this tenant.
-        #[prost(string, tag = "1")]
-        Tenant(::prost::alloc::string::String),
-        /// Set to true to select the defaults that every tenant inherits. False is not allowed.
-        #[prost(bool, tag = "2")]
-        Defaults(bool),
-        /// Select the overrides that this tenant set for itself.
-        #[prost(string, tag = "3")]
-        UserConfigurable(::prost::alloc::string::String),
-    }
-}
-/// The overrides set in one layer.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Overrides {
-    #[prost(message, optional, tag = "1")]
-    pub scope: ::core::option::Option<Scope>,
-    /// Values by field name, such as `ingestion.rate_limit_bytes`.
-    #[prost(btree_map = "string, string", tag = "2")]
-    pub fields: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Version of the layer; 0 if it was never changed. Pass it as `if_match` to detect concurrent changes.
-    #[prost(uint64, tag = "3")]
-    pub version: u64,
-}
-/// The effective value of one field.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Override {
-    /// Field name, such as `ingestion.rate_limit_bytes`.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// The value, as text.
-    #[prost(string, tag = "2")]
-    pub value: ::prost::alloc::string::String,
-    #[prost(enumeration = "OverrideSource", tag = "3")]
-    pub source: i32,
-    /// Unit or format of the value, such as `bytes`, `duration`, `count` or `true or false`.
-    #[prost(string, tag = "4")]
-    pub unit: ::prost::alloc::string::String,
-}
-/// A field that can be overridden.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OverrideField {
-    /// Field name, such as `ingestion.rate_limit_bytes`.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Unit or format of the field's values.
-    #[prost(string, tag = "2")]
-    pub unit: ::prost::alloc::string::String,
-    /// Description of the field.
-    #[prost(string, tag = "3")]
-    pub doc: ::prost::alloc::string::String,
-    /// Value that applies when no override sets the field. Empty if Takt does not implement the field.
-    #[prost(string, tag = "4")]
-    pub built_in: ::prost::alloc::string::String,
-    /// True if Takt implements the field. Otherwise its value is validated and stored but has no effect.
-    #[prost(bool, tag = "5")]
-    pub acted_on: bool,
-    /// True if a tenant may set the field for itself.
-    #[prost(bool, tag = "6")]
-    pub user_configurable: bool,
-    /// Time unit of a rate, such as `second`. Empty if the field is not a rate.
-    #[prost(string, tag = "7")]
-    pub per: ::prost::alloc::string::String,
-    /// True if 0 means unlimited.
-    #[prost(bool, tag = "8")]
-    pub zero_is_unbounded: bool,
-    /// The allowed values, if the field has a small fixed set of them.
-    #[prost(string, repeated, tag = "9")]
-    pub choices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub scope: ::core::option::Option<Scope>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub overrides: ::core::option::Option<Overrides>,
-    /// The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
-    #[prost(message, repeated, tag = "2")]
-    pub effective: ::prost::alloc::vec::Vec<Override>,
-    /// Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
-    /// value. The map gives the reason for each field.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub ignored: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListOverrideFieldsRequest {
-    /// Return only fields whose name starts with this prefix.
-    #[prost(string, tag = "1")]
-    pub prefix: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListOverrideFieldsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub fields: ::prost::alloc::vec::Vec<OverrideField>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ChangeOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub change: ::core::option::Option<Change>,
-    #[prost(message, optional, tag = "2")]
-    pub scope: ::core::option::Option<Scope>,
-    /// Values to set, by field name, such as `ingestion.rate_limit_bytes=5MB`.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub set: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
-    #[prost(string, repeated, tag = "4")]
-    pub clear: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ChangeOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-    #[prost(message, optional, tag = "2")]
-    pub overrides: ::core::option::Option<Overrides>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReplaceOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub change: ::core::option::Option<Change>,
-    #[prost(message, optional, tag = "2")]
-    pub scope: ::core::option::Option<Scope>,
-    /// New values by field name. Fields that are not listed are cleared.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub fields: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReplaceOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-    #[prost(message, optional, tag = "2")]
-    pub overrides: ::core::option::Option<Overrides>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RollbackOverridesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub change: ::core::option::Option<Change>,
-    #[prost(message, optional, tag = "2")]
-    pub scope: ::core::option::Option<Scope>,
-    /// Revision to restore. It must exist and still be retained; `takt ctl resource list-history` lists the revisions.
-    #[prost(uint64, tag = "3")]
-    pub to_revision: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RollbackOverridesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-    #[prost(message, optional, tag = "2")]
-    pub overrides: ::core::option::Option<Overrides>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PreviewAttributeRulesRequest {
-    #[prost(string, tag = "1")]
-    pub tenant: ::prost::alloc::string::String,
-    /// A JSON array of rules, as in the override `ingestion.attribute_rules`. If empty, the ready-made rules are used.
-    #[prost(string, tag = "2")]
-    pub rules: ::prost::alloc::string::String,
-    /// TraceQL search that selects the traces to check. If empty, all traces match.
-    #[prost(string, tag = "3")]
-    pub query: ::prost::alloc::string::String,
-    /// Maximum number of traces to check, up to 1000. 0 means the default of 100.
-    #[prost(uint32, tag = "4")]
-    pub limit: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PreviewAttributeRulesResponse {
-    /// Number of traces that were checked.
-    #[prost(uint64, tag = "1")]
-    pub traces: u64,
-    /// Number of values that would change.
-    #[prost(uint64, tag = "2")]
-    pub values: u64,
-    /// The changes of up to 1000 keys, sorted by key.
-    #[prost(message, repeated, tag = "3")]
-    pub keys: ::prost::alloc::vec::Vec<AttributeChanges>,
-    /// Reasons why traces may be missing from the preview.
-    #[prost(string, repeated, tag = "4")]
-    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// The number of values of one key that rules would change, and an example.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AttributeChanges {
-    /// The attribute's key, or the name of a field such as `span:name`.
-    #[prost(string, tag = "1")]
-    pub key: ::prost::alloc::string::String,
-    /// Number of values that would change.
-    #[prost(uint64, tag = "2")]
-    pub values: u64,
-    /// ID of the trace that the example is from, in hexadecimal.
-    #[prost(string, tag = "3")]
-    pub trace: ::prost::alloc::string::String,
-    /// An excerpt of the value.
-    #[prost(string, tag = "4")]
-    pub before: ::prost::alloc::string::String,
-    /// The excerpt after the rules. Unset if the attribute is dropped. A hash differs from the real one.
-    #[prost(string, optional, tag = "5")]
-    pub after: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// The layer that a value comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum OverrideSource {
-    Unspecified = 0,
-    /// Takt's startup configuration.
-    BuiltIn = 1,
-    /// The defaults for all tenants.
-    Defaults = 2,
-    /// The overrides that an operator set for the tenant.
-    Tenant = 3,
-    /// The overrides that the tenant set for itself.
-    UserConfigurable = 4,
-}
-impl OverrideSource {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "OVERRIDE_SOURCE_UNSPECIFIED",
-            Self::BuiltIn => "OVERRIDE_SOURCE_BUILT_IN",
-            Self::Defaults => "OVERRIDE_SOURCE_DEFAULTS",
-            Self::Tenant => "OVERRIDE_SOURCE_TENANT",
-            Self::UserConfigurable => "OVERRIDE_SOURCE_USER_CONFIGURABLE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "OVERRIDE_SOURCE_UNSPECIFIED" => Some(Self::Unspecified),
-            "OVERRIDE_SOURCE_BUILT_IN" => Some(Self::BuiltIn),
-            "OVERRIDE_SOURCE_DEFAULTS" => Some(Self::Defaults),
-            "OVERRIDE_SOURCE_TENANT" => Some(Self::Tenant),
-            "OVERRIDE_SOURCE_USER_CONFIGURABLE" => Some(Self::UserConfigurable),
             _ => None,
         }
     }
@@ -5373,7 +5804,7 @@ pub struct Remedy {
     /// What the remedy does. Names are in backquotes.
     #[prost(string, tag = "1")]
     pub description: ::prost::alloc::string::String,
-    /// The attribute rule to add to the override `ingestion.attribute_rules`, as JSON. Empty for a sampling remedy.
+    /// The attribute rule to pass to `CreateAttributeRule`, as JSON. Empty for a sampling remedy.
     #[prost(string, tag = "2")]
     pub attribute_rule: ::prost::alloc::string::String,
     /// The action to pass to `ApplySamplingRemedy`. Unset for an attribute rule.

@@ -1194,7 +1194,7 @@ pub struct NameLevel {
 pub struct LedgerEvent {
     #[prost(
         oneof = "ledger_event::Event",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
     )]
     pub event: ::core::option::Option<ledger_event::Event>,
 }
@@ -1240,6 +1240,10 @@ pub mod ledger_event {
         InvoiceVoided(super::InvoiceVoided),
         #[prost(message, tag = "19")]
         CommitmentVoided(super::CommitmentVoided),
+        #[prost(message, tag = "20")]
+        PricesDeleted(super::PricesDeleted),
+        #[prost(message, tag = "21")]
+        TermsDeleted(super::TermsDeleted),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1441,6 +1445,22 @@ pub struct PriceTier {
     /// Price per unit, in micro-units.
     #[prost(int64, tag = "2")]
     pub unit_price: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PricesDeleted {
+    #[prost(string, tag = "1")]
+    pub card: ::prost::alloc::string::String,
+    /// First day on which the deleted prices applied.
+    #[prost(uint32, tag = "2")]
+    pub from: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TermsDeleted {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// First period in which the deleted terms applied.
+    #[prost(uint32, tag = "2")]
+    pub from: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CardDeleted {
@@ -4284,6 +4304,157 @@ impl PartitionStanding {
         }
     }
 }
+/// A change to the rules of one scope.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RuleEvent {
+    /// Empty for the defaults.
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// True for the rule groups that the tenant sets for itself.
+    #[prost(bool, tag = "2")]
+    pub user_configurable: bool,
+    #[prost(oneof = "rule_event::Event", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    pub event: ::core::option::Option<rule_event::Event>,
+}
+/// Nested message and enum types in `RuleEvent`.
+pub mod rule_event {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Event {
+        #[prost(message, tag = "3")]
+        Created(super::RuleWritten),
+        #[prost(message, tag = "4")]
+        Changed(super::RuleWritten),
+        #[prost(message, tag = "5")]
+        Deleted(super::RuleDeleted),
+        #[prost(message, tag = "6")]
+        GroupInheritanceSet(super::GroupInheritanceSet),
+        #[prost(message, tag = "7")]
+        Exempted(super::ExemptionChanged),
+        #[prost(message, tag = "8")]
+        ExemptionEnded(super::ExemptionChanged),
+        #[prost(message, tag = "9")]
+        Migrated(super::RulesMigrated),
+        #[prost(message, tag = "10")]
+        GainedRulesAcknowledged(super::GainedRulesAcknowledged),
+        #[prost(message, tag = "11")]
+        Cleared(super::RulesCleared),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RuleWritten {
+    #[prost(enumeration = "RuleType", tag = "1")]
+    pub rule_type: i32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The complete definition, as a JSON object.
+    #[prost(string, tag = "3")]
+    pub definition: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub set_by_lead: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RuleDeleted {
+    #[prost(enumeration = "RuleType", tag = "1")]
+    pub rule_type: i32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupInheritanceSet {
+    /// True if only the scope's own rule groups apply.
+    #[prost(bool, tag = "1")]
+    pub replaces_groups: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExemptionChanged {
+    /// Name of the inherited attribute rule.
+    #[prost(string, tag = "1")]
+    pub rule: ::prost::alloc::string::String,
+}
+/// The scope's rules have moved out of its overrides, whose copies no longer apply.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RulesMigrated {
+    /// Names of the default attribute rules that apply to the tenant from now on.
+    #[prost(string, repeated, tag = "1")]
+    pub gained_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GainedRulesAcknowledged {}
+/// The tenant was deleted, together with its rules and exemptions.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RulesCleared {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredRuleSet {
+    /// Empty for the defaults.
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub user_configurable: bool,
+    #[prost(message, optional, tag = "3")]
+    pub groups: ::core::option::Option<StoredRuleList>,
+    #[prost(message, optional, tag = "4")]
+    pub attribute_rules: ::core::option::Option<StoredRuleList>,
+    #[prost(bool, tag = "5")]
+    pub replaces_groups: bool,
+    /// Sorted.
+    #[prost(string, repeated, tag = "6")]
+    pub exemptions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Sorted.
+    #[prost(string, repeated, tag = "7")]
+    pub gained_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Version of the three fields above.
+    #[prost(uint64, tag = "8")]
+    pub inheritance_version: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredRuleList {
+    /// Sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub rules: ::prost::alloc::vec::Vec<StoredRule>,
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredRule {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub definition: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub set_by_lead: bool,
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+/// The two kinds of named rules.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RuleType {
+    Unspecified = 0,
+    Group = 1,
+    Attribute = 2,
+}
+impl RuleType {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RULE_TYPE_UNSPECIFIED",
+            Self::Group => "RULE_TYPE_GROUP",
+            Self::Attribute => "RULE_TYPE_ATTRIBUTE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RULE_TYPE_UNSPECIFIED" => Some(Self::Unspecified),
+            "RULE_TYPE_GROUP" => Some(Self::Group),
+            "RULE_TYPE_ATTRIBUTE" => Some(Self::Attribute),
+            _ => None,
+        }
+    }
+}
 /// Facts after the first release; the first ones stand in `Event` itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantEvent {
@@ -4552,7 +4723,7 @@ pub struct Batch {
 pub struct Event {
     #[prost(
         oneof = "event::Event",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
     )]
     pub event: ::core::option::Option<event::Event>,
 }
@@ -4596,6 +4767,8 @@ pub mod event {
         Nodes(super::NodeEvent),
         #[prost(message, tag = "18")]
         Cluster(super::ClusterEvent),
+        #[prost(message, tag = "19")]
+        Rules(super::RuleEvent),
     }
 }
 /// An entry of the Raft log.
@@ -4776,6 +4949,8 @@ pub struct State {
     /// Absent while no clock is further ahead than it can be.
     #[prost(message, optional, tag = "19")]
     pub ahead: ::core::option::Option<ClockAhead>,
+    #[prost(message, repeated, tag = "20")]
+    pub rule_sets: ::prost::alloc::vec::Vec<StoredRuleSet>,
 }
 /// A leader's clock that jumped ahead and is not believed yet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

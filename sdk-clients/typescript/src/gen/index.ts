@@ -17,6 +17,7 @@ export * from "./takt/admin/v1/policies_pb.js";
 export * from "./takt/admin/v1/queries_pb.js";
 export * from "./takt/admin/v1/resources_pb.js";
 export * from "./takt/admin/v1/ring_pb.js";
+export * from "./takt/admin/v1/rules_pb.js";
 export * from "./takt/admin/v1/session_pb.js";
 export * from "./takt/admin/v1/status_pb.js";
 export * from "./takt/admin/v1/subjects_pb.js";

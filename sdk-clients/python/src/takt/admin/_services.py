@@ -18,6 +18,7 @@ import takt.admin.v1.policies_pb2
 import takt.admin.v1.queries_pb2
 import takt.admin.v1.resources_pb2
 import takt.admin.v1.ring_pb2
+import takt.admin.v1.rules_pb2
 import takt.admin.v1.session_pb2
 import takt.admin.v1.status_pb2
 import takt.admin.v1.subjects_pb2
@@ -37,6 +38,7 @@ import takt.control.log.v1.nodes_pb2
 import takt.control.log.v1.overrides_pb2
 import takt.control.log.v1.policies_pb2
 import takt.control.log.v1.ring_pb2
+import takt.control.log.v1.rules_pb2
 import takt.control.log.v1.tenants_pb2
 import takt.reasons.v1.reasons_pb2
 from takt.admin._caller import Caller
@@ -197,6 +199,8 @@ class BillingService:
         """Lists all rate cards. A rate card defines the prices of usage."""
         self.get_rate_card = Unary(caller, "/takt.admin.v1.BillingService/GetRateCard", takt.admin.v1.ledger_pb2.GetRateCardRequest, takt.admin.v1.ledger_pb2.GetRateCardResponse)
         """Returns one rate card."""
+        self.create_rate_card = Unary(caller, "/takt.admin.v1.BillingService/CreateRateCard", takt.admin.v1.ledger_pb2.CreateRateCardRequest, takt.admin.v1.ledger_pb2.CreateRateCardResponse)
+        """Creates a rate card with its first price list. Fails with `RATE_CARD_EXISTS` if the name is in use."""
         self.update_rate_card = Unary(caller, "/takt.admin.v1.BillingService/UpdateRateCard", takt.admin.v1.ledger_pb2.UpdateRateCardRequest, takt.admin.v1.ledger_pb2.UpdateRateCardResponse)
         """Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
         from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
@@ -366,6 +370,10 @@ class ResourceService:
         only the latest state. Any node can serve this call."""
         self.list_history = Paged(caller, "/takt.admin.v1.ResourceService/ListHistory", takt.admin.v1.resources_pb2.ListHistoryRequest, takt.admin.v1.resources_pb2.ListHistoryResponse, takt.admin.v1.resources_pb2.AuditEntry)
         """Lists past changes with their actor and time, newest first. Any node can serve this call."""
+        self.undo_change = Unary(caller, "/takt.admin.v1.ResourceService/UndoChange", takt.admin.v1.resources_pb2.UndoChangeRequest, takt.admin.v1.resources_pb2.UndoChangeResponse)
+        """Reverts one past change, and keeps all others. The caller needs the rights that the reverse change would need.
+        Fails with `UNDO_CONFLICT` if later changes conflict, and with `UNDO_IMPOSSIBLE` if the change cannot be undone. A
+        dry run reports these two cases in its response instead."""
 
 
 class RingService:
@@ -404,6 +412,47 @@ class RingService:
         """Returns the steps that the control plane would take next, given the nodes' current state. Changes nothing."""
         self.get_tenant_shard = Unary(caller, "/takt.admin.v1.RingService/GetTenantShard", takt.admin.v1.ring_pb2.GetTenantShardRequest, takt.admin.v1.ring_pb2.GetTenantShardResponse)
         """Returns the partitions that receive a tenant's spans, or may have received them."""
+
+
+class RuleGroupService:
+    def __init__(self, caller: Caller) -> None:
+        self.list_rule_groups = Unary(caller, "/takt.admin.v1.RuleGroupService/ListRuleGroups", takt.admin.v1.rules_pb2.ListRuleGroupsRequest, takt.admin.v1.rules_pb2.ListRuleGroupsResponse)
+        """Lists the rule groups of a scope, and the groups that are in effect there."""
+        self.get_rule_group = Unary(caller, "/takt.admin.v1.RuleGroupService/GetRuleGroup", takt.admin.v1.rules_pb2.GetRuleGroupRequest, takt.admin.v1.rules_pb2.GetRuleGroupResponse)
+        """Returns one rule group of a scope."""
+        self.create_rule_group = Unary(caller, "/takt.admin.v1.RuleGroupService/CreateRuleGroup", takt.admin.v1.rules_pb2.CreateRuleGroupRequest, takt.admin.v1.rules_pb2.CreateRuleGroupResponse)
+        """Creates a rule group. Fails if the scope has a group of that name."""
+        self.update_rule_group = Unary(caller, "/takt.admin.v1.RuleGroupService/UpdateRuleGroup", takt.admin.v1.rules_pb2.UpdateRuleGroupRequest, takt.admin.v1.rules_pb2.UpdateRuleGroupResponse)
+        """Replaces the rule group that the definition names. `change.if_match` is the version of the group."""
+        self.delete_rule_group = Unary(caller, "/takt.admin.v1.RuleGroupService/DeleteRuleGroup", takt.admin.v1.rules_pb2.DeleteRuleGroupRequest, takt.admin.v1.rules_pb2.DeleteRuleGroupResponse)
+        """Deletes a rule group, which resolves its alerts. `change.if_match` is the version of the group."""
+        self.replace_rule_groups = Unary(caller, "/takt.admin.v1.RuleGroupService/ReplaceRuleGroups", takt.admin.v1.rules_pb2.ReplaceRuleGroupsRequest, takt.admin.v1.rules_pb2.ReplaceRuleGroupsResponse)
+        """Atomically replaces all rule groups of a scope. `change.if_match` is the version of the list."""
+
+
+class AttributeRuleService:
+    def __init__(self, caller: Caller) -> None:
+        self.list_attribute_rules = Unary(caller, "/takt.admin.v1.AttributeRuleService/ListAttributeRules", takt.admin.v1.rules_pb2.ListAttributeRulesRequest, takt.admin.v1.rules_pb2.ListAttributeRulesResponse)
+        """Lists the attribute rules and exemptions of a scope, and the rules that are in effect there."""
+        self.get_attribute_rule = Unary(caller, "/takt.admin.v1.AttributeRuleService/GetAttributeRule", takt.admin.v1.rules_pb2.GetAttributeRuleRequest, takt.admin.v1.rules_pb2.GetAttributeRuleResponse)
+        """Returns one attribute rule of a scope."""
+        self.create_attribute_rule = Unary(caller, "/takt.admin.v1.AttributeRuleService/CreateAttributeRule", takt.admin.v1.rules_pb2.CreateAttributeRuleRequest, takt.admin.v1.rules_pb2.CreateAttributeRuleResponse)
+        """Creates an attribute rule. Fails if the scope has a rule of that name."""
+        self.update_attribute_rule = Unary(caller, "/takt.admin.v1.AttributeRuleService/UpdateAttributeRule", takt.admin.v1.rules_pb2.UpdateAttributeRuleRequest, takt.admin.v1.rules_pb2.UpdateAttributeRuleResponse)
+        """Replaces the attribute rule that the definition names. `change.if_match` is the version of the rule."""
+        self.delete_attribute_rule = Unary(caller, "/takt.admin.v1.AttributeRuleService/DeleteAttributeRule", takt.admin.v1.rules_pb2.DeleteAttributeRuleRequest, takt.admin.v1.rules_pb2.DeleteAttributeRuleResponse)
+        """Deletes an attribute rule. `change.if_match` is the version of the rule."""
+        self.replace_attribute_rules = Unary(caller, "/takt.admin.v1.AttributeRuleService/ReplaceAttributeRules", takt.admin.v1.rules_pb2.ReplaceAttributeRulesRequest, takt.admin.v1.rules_pb2.ReplaceAttributeRulesResponse)
+        """Atomically replaces all attribute rules of a scope, and keeps its exemptions. `change.if_match` is the version of
+        the list."""
+        self.create_exemption = Unary(caller, "/takt.admin.v1.AttributeRuleService/CreateExemption", takt.admin.v1.rules_pb2.CreateExemptionRequest, takt.admin.v1.rules_pb2.CreateExemptionResponse)
+        """Exempts a tenant from a default rule, or the defaults from a rule of the startup configuration. Only an operator
+        may do this. `change.if_match` is the version of the scope's `inheritance`."""
+        self.delete_exemption = Unary(caller, "/takt.admin.v1.AttributeRuleService/DeleteExemption", takt.admin.v1.rules_pb2.DeleteExemptionRequest, takt.admin.v1.rules_pb2.DeleteExemptionResponse)
+        """Ends an exemption, so that the inherited rule applies again. `change.if_match` is the version of the scope's
+        `inheritance`."""
+        self.acknowledge_gained_rules = Unary(caller, "/takt.admin.v1.AttributeRuleService/AcknowledgeGainedRules", takt.admin.v1.rules_pb2.AcknowledgeGainedRulesRequest, takt.admin.v1.rules_pb2.AcknowledgeGainedRulesResponse)
+        """Removes the notice that tenants have gained default rules in the upgrade to 0.4.0. The rules stay in effect."""
 
 
 class SessionService:
@@ -522,13 +571,21 @@ class Services:
         self.query = QueryService(caller)
         """Shows who has read a tenant's traces, and cancels running queries. Every method needs the scope `queries:audit`."""
         self.resource = ResourceService(caller)
-        """Watches control-plane resources of any kind and reads their change history."""
+        """Watches control-plane resources of any kind, reads their change history, and undoes changes."""
         self.ring = RingService(caller)
         """Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
         ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
         serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
         automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
         intervention."""
+        self.rule_group = RuleGroupService(caller)
+        """Manages groups of alerting and recording rules. A tenant's groups come from four scopes. From highest to lowest
+        priority, they are: the groups that the tenant sets for itself, those that an operator sets for it, the defaults, and
+        Takt's startup configuration. A group hides the inherited groups of the same name."""
+        self.attribute_rule = AttributeRuleService(caller)
+        """Manages attribute rules, which drop, truncate, mask or hash values before spans are stored. The default rules apply to
+        every tenant in addition to its own, unless an operator exempts the tenant from one. The scope `user_configurable`
+        has no attribute rules."""
         self.session = SessionService(caller)
         """Signs users in and reports the caller's identity and permissions."""
         self.status = StatusService(caller)

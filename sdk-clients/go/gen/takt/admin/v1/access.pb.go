@@ -27,7 +27,7 @@ type RedactionMode int32
 const (
 	// Same as ATTRIBUTES.
 	RedactionMode_REDACTION_MODE_UNSPECIFIED RedactionMode = 0
-	// Restricted spans keep only their IDs, name, kind, times and status.
+	// Restricted spans keep only their IDs, kind, times and status.
 	RedactionMode_REDACTION_MODE_ATTRIBUTES RedactionMode = 1
 	// Restricted spans are omitted.
 	RedactionMode_REDACTION_MODE_SPANS RedactionMode = 2
@@ -392,7 +392,7 @@ type Redaction struct {
 	// How much to hide when a trace contains restricted spans.
 	Mode RedactionMode `protobuf:"varint,1,opt,name=mode,proto3,enum=takt.admin.v1.RedactionMode" json:"mode,omitempty"`
 	// Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
-	// resource.service.name.
+	// resource.service.name. The entry span:name keeps the names of those spans.
 	Reveal        []string `protobuf:"bytes,2,rep,name=reveal,proto3" json:"reveal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

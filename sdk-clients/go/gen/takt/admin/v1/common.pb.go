@@ -104,7 +104,8 @@ type Outcome struct {
 	Repeated bool `protobuf:"varint,4,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// A human-readable sentence for each event.
 	Sentences []string `protobuf:"bytes,5,rep,name=sentences,proto3" json:"sentences,omitempty"`
-	// Consequences to read before you apply the change, such as how much data a shorter retention deletes. Set only for a dry run.
+	// Harmful effects to read before you apply the change, such as alerts that stop or traces that expire. Most are set only
+	// for a dry run.
 	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

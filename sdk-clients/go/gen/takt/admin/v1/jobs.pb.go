@@ -1071,8 +1071,8 @@ type RedactAttributesRequest struct {
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Names of the tenant's attribute rules to apply. Set this, `rules`, or both.
 	RuleNames []string `protobuf:"bytes,3,rep,name=rule_names,json=ruleNames,proto3" json:"rule_names,omitempty"`
-	// Attribute rules for this job only, as a JSON array like the override `ingestion.attribute_rules`. The control log
-	// and the job do not record them, so a pattern may contain the value to erase.
+	// Attribute rules for this job only, as a JSON array. The control log and the job do not record them, so a pattern
+	// may contain the value to erase.
 	Rules string `protobuf:"bytes,4,opt,name=rules,proto3" json:"rules,omitempty"`
 	// A TraceQL filter that limits the job to the matching traces. The control log and the job do not record it.
 	Query string `protobuf:"bytes,5,opt,name=query,proto3" json:"query,omitempty"`

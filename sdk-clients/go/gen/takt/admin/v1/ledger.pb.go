@@ -2354,6 +2354,137 @@ func (x *GetRateCardResponse) GetCard() *RateCard {
 	return nil
 }
 
+type CreateRateCardRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	Card   string                 `protobuf:"bytes,2,opt,name=card,proto3" json:"card,omitempty"`
+	// ISO 4217 currency code, such as `EUR`. It cannot be changed later.
+	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
+	// First day on which the prices apply: `2026-11` for the first of a month, or a future day such as `2026-11-15`.
+	From string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
+	// The price list that applies from that day on.
+	List          *v1.PriceList `protobuf:"bytes,5,opt,name=list,proto3" json:"list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateRateCardRequest) Reset() {
+	*x = CreateRateCardRequest{}
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateRateCardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateRateCardRequest) ProtoMessage() {}
+
+func (x *CreateRateCardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateRateCardRequest.ProtoReflect.Descriptor instead.
+func (*CreateRateCardRequest) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *CreateRateCardRequest) GetChange() *Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *CreateRateCardRequest) GetCard() string {
+	if x != nil {
+		return x.Card
+	}
+	return ""
+}
+
+func (x *CreateRateCardRequest) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *CreateRateCardRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *CreateRateCardRequest) GetList() *v1.PriceList {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+type CreateRateCardResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Outcome       *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Card          *RateCard              `protobuf:"bytes,2,opt,name=card,proto3" json:"card,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateRateCardResponse) Reset() {
+	*x = CreateRateCardResponse{}
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateRateCardResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateRateCardResponse) ProtoMessage() {}
+
+func (x *CreateRateCardResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateRateCardResponse.ProtoReflect.Descriptor instead.
+func (*CreateRateCardResponse) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *CreateRateCardResponse) GetOutcome() *Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return nil
+}
+
+func (x *CreateRateCardResponse) GetCard() *RateCard {
+	if x != nil {
+		return x.Card
+	}
+	return nil
+}
+
 type UpdateRateCardRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
@@ -2370,7 +2501,7 @@ type UpdateRateCardRequest struct {
 
 func (x *UpdateRateCardRequest) Reset() {
 	*x = UpdateRateCardRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[32]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2513,7 @@ func (x *UpdateRateCardRequest) String() string {
 func (*UpdateRateCardRequest) ProtoMessage() {}
 
 func (x *UpdateRateCardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[32]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2526,7 @@ func (x *UpdateRateCardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRateCardRequest.ProtoReflect.Descriptor instead.
 func (*UpdateRateCardRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{32}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UpdateRateCardRequest) GetChange() *Change {
@@ -2443,7 +2574,7 @@ type UpdateRateCardResponse struct {
 
 func (x *UpdateRateCardResponse) Reset() {
 	*x = UpdateRateCardResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[33]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2586,7 @@ func (x *UpdateRateCardResponse) String() string {
 func (*UpdateRateCardResponse) ProtoMessage() {}
 
 func (x *UpdateRateCardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[33]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2599,7 @@ func (x *UpdateRateCardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRateCardResponse.ProtoReflect.Descriptor instead.
 func (*UpdateRateCardResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{33}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UpdateRateCardResponse) GetOutcome() *Outcome {
@@ -2495,7 +2626,7 @@ type DeleteRateCardRequest struct {
 
 func (x *DeleteRateCardRequest) Reset() {
 	*x = DeleteRateCardRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[34]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2507,7 +2638,7 @@ func (x *DeleteRateCardRequest) String() string {
 func (*DeleteRateCardRequest) ProtoMessage() {}
 
 func (x *DeleteRateCardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[34]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2520,7 +2651,7 @@ func (x *DeleteRateCardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRateCardRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRateCardRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{34}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteRateCardRequest) GetChange() *Change {
@@ -2546,7 +2677,7 @@ type DeleteRateCardResponse struct {
 
 func (x *DeleteRateCardResponse) Reset() {
 	*x = DeleteRateCardResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[35]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2689,7 @@ func (x *DeleteRateCardResponse) String() string {
 func (*DeleteRateCardResponse) ProtoMessage() {}
 
 func (x *DeleteRateCardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[35]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2702,7 @@ func (x *DeleteRateCardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRateCardResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRateCardResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{35}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteRateCardResponse) GetOutcome() *Outcome {
@@ -2594,7 +2725,7 @@ type SetTermsRequest struct {
 
 func (x *SetTermsRequest) Reset() {
 	*x = SetTermsRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[36]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2737,7 @@ func (x *SetTermsRequest) String() string {
 func (*SetTermsRequest) ProtoMessage() {}
 
 func (x *SetTermsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[36]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2750,7 @@ func (x *SetTermsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTermsRequest.ProtoReflect.Descriptor instead.
 func (*SetTermsRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{36}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetTermsRequest) GetChange() *Change {
@@ -2662,7 +2793,7 @@ type SetTermsResponse struct {
 
 func (x *SetTermsResponse) Reset() {
 	*x = SetTermsResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[37]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2805,7 @@ func (x *SetTermsResponse) String() string {
 func (*SetTermsResponse) ProtoMessage() {}
 
 func (x *SetTermsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[37]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2818,7 @@ func (x *SetTermsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTermsResponse.ProtoReflect.Descriptor instead.
 func (*SetTermsResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{37}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetTermsResponse) GetOutcome() *Outcome {
@@ -2723,7 +2854,7 @@ type GrantCreditRequest struct {
 
 func (x *GrantCreditRequest) Reset() {
 	*x = GrantCreditRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[38]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2866,7 @@ func (x *GrantCreditRequest) String() string {
 func (*GrantCreditRequest) ProtoMessage() {}
 
 func (x *GrantCreditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[38]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2879,7 @@ func (x *GrantCreditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantCreditRequest.ProtoReflect.Descriptor instead.
 func (*GrantCreditRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{38}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GrantCreditRequest) GetChange() *Change {
@@ -2782,7 +2913,7 @@ type GrantCreditResponse struct {
 
 func (x *GrantCreditResponse) Reset() {
 	*x = GrantCreditResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[39]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2925,7 @@ func (x *GrantCreditResponse) String() string {
 func (*GrantCreditResponse) ProtoMessage() {}
 
 func (x *GrantCreditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[39]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2938,7 @@ func (x *GrantCreditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantCreditResponse.ProtoReflect.Descriptor instead.
 func (*GrantCreditResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{39}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GrantCreditResponse) GetOutcome() *Outcome {
@@ -2838,7 +2969,7 @@ type ListCreditsRequest struct {
 
 func (x *ListCreditsRequest) Reset() {
 	*x = ListCreditsRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[40]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +2981,7 @@ func (x *ListCreditsRequest) String() string {
 func (*ListCreditsRequest) ProtoMessage() {}
 
 func (x *ListCreditsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[40]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +2994,7 @@ func (x *ListCreditsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCreditsRequest.ProtoReflect.Descriptor instead.
 func (*ListCreditsRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{40}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListCreditsRequest) GetTenant() string {
@@ -2899,7 +3030,7 @@ type ListCreditsResponse struct {
 
 func (x *ListCreditsResponse) Reset() {
 	*x = ListCreditsResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[41]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +3042,7 @@ func (x *ListCreditsResponse) String() string {
 func (*ListCreditsResponse) ProtoMessage() {}
 
 func (x *ListCreditsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[41]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +3055,7 @@ func (x *ListCreditsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCreditsResponse.ProtoReflect.Descriptor instead.
 func (*ListCreditsResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{41}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListCreditsResponse) GetCredits() []*Credit {
@@ -2953,7 +3084,7 @@ type VoidCreditRequest struct {
 
 func (x *VoidCreditRequest) Reset() {
 	*x = VoidCreditRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[42]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3096,7 @@ func (x *VoidCreditRequest) String() string {
 func (*VoidCreditRequest) ProtoMessage() {}
 
 func (x *VoidCreditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[42]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3109,7 @@ func (x *VoidCreditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidCreditRequest.ProtoReflect.Descriptor instead.
 func (*VoidCreditRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{42}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VoidCreditRequest) GetChange() *Change {
@@ -3019,7 +3150,7 @@ type VoidCreditResponse struct {
 
 func (x *VoidCreditResponse) Reset() {
 	*x = VoidCreditResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[43]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3162,7 @@ func (x *VoidCreditResponse) String() string {
 func (*VoidCreditResponse) ProtoMessage() {}
 
 func (x *VoidCreditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[43]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3175,7 @@ func (x *VoidCreditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidCreditResponse.ProtoReflect.Descriptor instead.
 func (*VoidCreditResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{43}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *VoidCreditResponse) GetOutcome() *Outcome {
@@ -3078,7 +3209,7 @@ type CreateCommitmentRequest struct {
 
 func (x *CreateCommitmentRequest) Reset() {
 	*x = CreateCommitmentRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[44]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3221,7 @@ func (x *CreateCommitmentRequest) String() string {
 func (*CreateCommitmentRequest) ProtoMessage() {}
 
 func (x *CreateCommitmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[44]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3234,7 @@ func (x *CreateCommitmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCommitmentRequest.ProtoReflect.Descriptor instead.
 func (*CreateCommitmentRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{44}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CreateCommitmentRequest) GetChange() *Change {
@@ -3165,7 +3296,7 @@ type CreateCommitmentResponse struct {
 
 func (x *CreateCommitmentResponse) Reset() {
 	*x = CreateCommitmentResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[45]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3177,7 +3308,7 @@ func (x *CreateCommitmentResponse) String() string {
 func (*CreateCommitmentResponse) ProtoMessage() {}
 
 func (x *CreateCommitmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[45]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3190,7 +3321,7 @@ func (x *CreateCommitmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCommitmentResponse.ProtoReflect.Descriptor instead.
 func (*CreateCommitmentResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{45}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CreateCommitmentResponse) GetOutcome() *Outcome {
@@ -3219,7 +3350,7 @@ type VoidCommitmentRequest struct {
 
 func (x *VoidCommitmentRequest) Reset() {
 	*x = VoidCommitmentRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[46]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3231,7 +3362,7 @@ func (x *VoidCommitmentRequest) String() string {
 func (*VoidCommitmentRequest) ProtoMessage() {}
 
 func (x *VoidCommitmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[46]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3244,7 +3375,7 @@ func (x *VoidCommitmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidCommitmentRequest.ProtoReflect.Descriptor instead.
 func (*VoidCommitmentRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{46}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *VoidCommitmentRequest) GetChange() *Change {
@@ -3284,7 +3415,7 @@ type VoidCommitmentResponse struct {
 
 func (x *VoidCommitmentResponse) Reset() {
 	*x = VoidCommitmentResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[47]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3427,7 @@ func (x *VoidCommitmentResponse) String() string {
 func (*VoidCommitmentResponse) ProtoMessage() {}
 
 func (x *VoidCommitmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[47]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3440,7 @@ func (x *VoidCommitmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidCommitmentResponse.ProtoReflect.Descriptor instead.
 func (*VoidCommitmentResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{47}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *VoidCommitmentResponse) GetOutcome() *Outcome {
@@ -3333,7 +3464,7 @@ type ListCommitmentsRequest struct {
 
 func (x *ListCommitmentsRequest) Reset() {
 	*x = ListCommitmentsRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[48]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3476,7 @@ func (x *ListCommitmentsRequest) String() string {
 func (*ListCommitmentsRequest) ProtoMessage() {}
 
 func (x *ListCommitmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[48]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3489,7 @@ func (x *ListCommitmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCommitmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListCommitmentsRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{48}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListCommitmentsRequest) GetTenant() string {
@@ -3394,7 +3525,7 @@ type ListCommitmentsResponse struct {
 
 func (x *ListCommitmentsResponse) Reset() {
 	*x = ListCommitmentsResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[49]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3537,7 @@ func (x *ListCommitmentsResponse) String() string {
 func (*ListCommitmentsResponse) ProtoMessage() {}
 
 func (x *ListCommitmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[49]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3550,7 @@ func (x *ListCommitmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCommitmentsResponse.ProtoReflect.Descriptor instead.
 func (*ListCommitmentsResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{49}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListCommitmentsResponse) GetCommitments() []*Commitment {
@@ -3454,7 +3585,7 @@ type ListInvoicesRequest struct {
 
 func (x *ListInvoicesRequest) Reset() {
 	*x = ListInvoicesRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[50]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3466,7 +3597,7 @@ func (x *ListInvoicesRequest) String() string {
 func (*ListInvoicesRequest) ProtoMessage() {}
 
 func (x *ListInvoicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[50]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3479,7 +3610,7 @@ func (x *ListInvoicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvoicesRequest.ProtoReflect.Descriptor instead.
 func (*ListInvoicesRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{50}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListInvoicesRequest) GetTenant() string {
@@ -3533,7 +3664,7 @@ type ListInvoicesResponse struct {
 
 func (x *ListInvoicesResponse) Reset() {
 	*x = ListInvoicesResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[51]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3676,7 @@ func (x *ListInvoicesResponse) String() string {
 func (*ListInvoicesResponse) ProtoMessage() {}
 
 func (x *ListInvoicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[51]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3689,7 @@ func (x *ListInvoicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvoicesResponse.ProtoReflect.Descriptor instead.
 func (*ListInvoicesResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{51}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListInvoicesResponse) GetInvoices() []*Invoice {
@@ -3599,7 +3730,7 @@ type GetInvoiceRequest struct {
 
 func (x *GetInvoiceRequest) Reset() {
 	*x = GetInvoiceRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[52]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3742,7 @@ func (x *GetInvoiceRequest) String() string {
 func (*GetInvoiceRequest) ProtoMessage() {}
 
 func (x *GetInvoiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[52]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3755,7 @@ func (x *GetInvoiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInvoiceRequest.ProtoReflect.Descriptor instead.
 func (*GetInvoiceRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{52}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GetInvoiceRequest) GetTenant() string {
@@ -3650,7 +3781,7 @@ type GetInvoiceResponse struct {
 
 func (x *GetInvoiceResponse) Reset() {
 	*x = GetInvoiceResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[53]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3793,7 @@ func (x *GetInvoiceResponse) String() string {
 func (*GetInvoiceResponse) ProtoMessage() {}
 
 func (x *GetInvoiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[53]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3806,7 @@ func (x *GetInvoiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInvoiceResponse.ProtoReflect.Descriptor instead.
 func (*GetInvoiceResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{53}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GetInvoiceResponse) GetInvoice() *Invoice {
@@ -3700,7 +3831,7 @@ type PreviewInvoiceRequest struct {
 
 func (x *PreviewInvoiceRequest) Reset() {
 	*x = PreviewInvoiceRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[54]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3843,7 @@ func (x *PreviewInvoiceRequest) String() string {
 func (*PreviewInvoiceRequest) ProtoMessage() {}
 
 func (x *PreviewInvoiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[54]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3856,7 @@ func (x *PreviewInvoiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewInvoiceRequest.ProtoReflect.Descriptor instead.
 func (*PreviewInvoiceRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{54}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PreviewInvoiceRequest) GetTenant() string {
@@ -3765,7 +3896,7 @@ type PreviewInvoiceResponse struct {
 
 func (x *PreviewInvoiceResponse) Reset() {
 	*x = PreviewInvoiceResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[55]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3908,7 @@ func (x *PreviewInvoiceResponse) String() string {
 func (*PreviewInvoiceResponse) ProtoMessage() {}
 
 func (x *PreviewInvoiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[55]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3921,7 @@ func (x *PreviewInvoiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewInvoiceResponse.ProtoReflect.Descriptor instead.
 func (*PreviewInvoiceResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{55}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PreviewInvoiceResponse) GetInvoice() *Invoice {
@@ -3811,7 +3942,7 @@ type DraftInvoiceRequest struct {
 
 func (x *DraftInvoiceRequest) Reset() {
 	*x = DraftInvoiceRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[56]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3954,7 @@ func (x *DraftInvoiceRequest) String() string {
 func (*DraftInvoiceRequest) ProtoMessage() {}
 
 func (x *DraftInvoiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[56]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3967,7 @@ func (x *DraftInvoiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftInvoiceRequest.ProtoReflect.Descriptor instead.
 func (*DraftInvoiceRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{56}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DraftInvoiceRequest) GetChange() *Change {
@@ -3870,7 +4001,7 @@ type DraftInvoiceResponse struct {
 
 func (x *DraftInvoiceResponse) Reset() {
 	*x = DraftInvoiceResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[57]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3882,7 +4013,7 @@ func (x *DraftInvoiceResponse) String() string {
 func (*DraftInvoiceResponse) ProtoMessage() {}
 
 func (x *DraftInvoiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[57]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3895,7 +4026,7 @@ func (x *DraftInvoiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftInvoiceResponse.ProtoReflect.Descriptor instead.
 func (*DraftInvoiceResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{57}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DraftInvoiceResponse) GetOutcome() *Outcome {
@@ -3923,7 +4054,7 @@ type FinaliseInvoiceRequest struct {
 
 func (x *FinaliseInvoiceRequest) Reset() {
 	*x = FinaliseInvoiceRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[58]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +4066,7 @@ func (x *FinaliseInvoiceRequest) String() string {
 func (*FinaliseInvoiceRequest) ProtoMessage() {}
 
 func (x *FinaliseInvoiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[58]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3948,7 +4079,7 @@ func (x *FinaliseInvoiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinaliseInvoiceRequest.ProtoReflect.Descriptor instead.
 func (*FinaliseInvoiceRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{58}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FinaliseInvoiceRequest) GetChange() *Change {
@@ -3982,7 +4113,7 @@ type FinaliseInvoiceResponse struct {
 
 func (x *FinaliseInvoiceResponse) Reset() {
 	*x = FinaliseInvoiceResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[59]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3994,7 +4125,7 @@ func (x *FinaliseInvoiceResponse) String() string {
 func (*FinaliseInvoiceResponse) ProtoMessage() {}
 
 func (x *FinaliseInvoiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[59]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4007,7 +4138,7 @@ func (x *FinaliseInvoiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinaliseInvoiceResponse.ProtoReflect.Descriptor instead.
 func (*FinaliseInvoiceResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{59}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FinaliseInvoiceResponse) GetOutcome() *Outcome {
@@ -4037,7 +4168,7 @@ type PayInvoiceRequest struct {
 
 func (x *PayInvoiceRequest) Reset() {
 	*x = PayInvoiceRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[60]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4180,7 @@ func (x *PayInvoiceRequest) String() string {
 func (*PayInvoiceRequest) ProtoMessage() {}
 
 func (x *PayInvoiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[60]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4193,7 @@ func (x *PayInvoiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PayInvoiceRequest.ProtoReflect.Descriptor instead.
 func (*PayInvoiceRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{60}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PayInvoiceRequest) GetChange() *Change {
@@ -4103,7 +4234,7 @@ type PayInvoiceResponse struct {
 
 func (x *PayInvoiceResponse) Reset() {
 	*x = PayInvoiceResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[61]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4246,7 @@ func (x *PayInvoiceResponse) String() string {
 func (*PayInvoiceResponse) ProtoMessage() {}
 
 func (x *PayInvoiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[61]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4259,7 @@ func (x *PayInvoiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PayInvoiceResponse.ProtoReflect.Descriptor instead.
 func (*PayInvoiceResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{61}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PayInvoiceResponse) GetOutcome() *Outcome {
@@ -4157,7 +4288,7 @@ type WriteOffInvoiceRequest struct {
 
 func (x *WriteOffInvoiceRequest) Reset() {
 	*x = WriteOffInvoiceRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[62]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4169,7 +4300,7 @@ func (x *WriteOffInvoiceRequest) String() string {
 func (*WriteOffInvoiceRequest) ProtoMessage() {}
 
 func (x *WriteOffInvoiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[62]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4182,7 +4313,7 @@ func (x *WriteOffInvoiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteOffInvoiceRequest.ProtoReflect.Descriptor instead.
 func (*WriteOffInvoiceRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{62}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WriteOffInvoiceRequest) GetChange() *Change {
@@ -4223,7 +4354,7 @@ type WriteOffInvoiceResponse struct {
 
 func (x *WriteOffInvoiceResponse) Reset() {
 	*x = WriteOffInvoiceResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[63]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4235,7 +4366,7 @@ func (x *WriteOffInvoiceResponse) String() string {
 func (*WriteOffInvoiceResponse) ProtoMessage() {}
 
 func (x *WriteOffInvoiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[63]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4248,7 +4379,7 @@ func (x *WriteOffInvoiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteOffInvoiceResponse.ProtoReflect.Descriptor instead.
 func (*WriteOffInvoiceResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{63}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *WriteOffInvoiceResponse) GetOutcome() *Outcome {
@@ -4277,7 +4408,7 @@ type VoidInvoiceRequest struct {
 
 func (x *VoidInvoiceRequest) Reset() {
 	*x = VoidInvoiceRequest{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[64]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4289,7 +4420,7 @@ func (x *VoidInvoiceRequest) String() string {
 func (*VoidInvoiceRequest) ProtoMessage() {}
 
 func (x *VoidInvoiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[64]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4302,7 +4433,7 @@ func (x *VoidInvoiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidInvoiceRequest.ProtoReflect.Descriptor instead.
 func (*VoidInvoiceRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{64}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *VoidInvoiceRequest) GetChange() *Change {
@@ -4343,7 +4474,7 @@ type VoidInvoiceResponse struct {
 
 func (x *VoidInvoiceResponse) Reset() {
 	*x = VoidInvoiceResponse{}
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[65]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4355,7 +4486,7 @@ func (x *VoidInvoiceResponse) String() string {
 func (*VoidInvoiceResponse) ProtoMessage() {}
 
 func (x *VoidInvoiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_ledger_proto_msgTypes[65]
+	mi := &file_takt_admin_v1_ledger_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4368,7 +4499,7 @@ func (x *VoidInvoiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidInvoiceResponse.ProtoReflect.Descriptor instead.
 func (*VoidInvoiceResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{65}
+	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *VoidInvoiceResponse) GetOutcome() *Outcome {
@@ -4574,6 +4705,15 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\x04card\x18\x01 \x01(\tR\x04card\"B\n" +
 	"\x13GetRateCardResponse\x12+\n" +
 	"\x04card\x18\x01 \x01(\v2\x17.takt.admin.v1.RateCardR\x04card\"\xbe\x01\n" +
+	"\x15CreateRateCardRequest\x12-\n" +
+	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x12\n" +
+	"\x04card\x18\x02 \x01(\tR\x04card\x12\x1a\n" +
+	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\x122\n" +
+	"\x04list\x18\x05 \x01(\v2\x1e.takt.control.log.v1.PriceListR\x04list\"w\n" +
+	"\x16CreateRateCardResponse\x120\n" +
+	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome\x12+\n" +
+	"\x04card\x18\x02 \x01(\v2\x17.takt.admin.v1.RateCardR\x04card\"\xbe\x01\n" +
 	"\x15UpdateRateCardRequest\x12-\n" +
 	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x12\n" +
 	"\x04card\x18\x02 \x01(\tR\x04card\x12\x1a\n" +
@@ -4736,10 +4876,11 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\vClosePeriod\x12!.takt.admin.v1.ClosePeriodRequest\x1a\".takt.admin.v1.ClosePeriodResponse\x12]\n" +
 	"\x0ePostAdjustment\x12$.takt.admin.v1.PostAdjustmentRequest\x1a%.takt.admin.v1.PostAdjustmentResponse\x12W\n" +
 	"\fCorrectEntry\x12\".takt.admin.v1.CorrectEntryRequest\x1a#.takt.admin.v1.CorrectEntryResponse\x12f\n" +
-	"\x11RetireUsageSource\x12'.takt.admin.v1.RetireUsageSourceRequest\x1a(.takt.admin.v1.RetireUsageSourceResponse2\xc3\r\n" +
+	"\x11RetireUsageSource\x12'.takt.admin.v1.RetireUsageSourceRequest\x1a(.takt.admin.v1.RetireUsageSourceResponse2\xa2\x0e\n" +
 	"\x0eBillingService\x12Z\n" +
 	"\rListRateCards\x12#.takt.admin.v1.ListRateCardsRequest\x1a$.takt.admin.v1.ListRateCardsResponse\x12T\n" +
 	"\vGetRateCard\x12!.takt.admin.v1.GetRateCardRequest\x1a\".takt.admin.v1.GetRateCardResponse\x12]\n" +
+	"\x0eCreateRateCard\x12$.takt.admin.v1.CreateRateCardRequest\x1a%.takt.admin.v1.CreateRateCardResponse\x12]\n" +
 	"\x0eUpdateRateCard\x12$.takt.admin.v1.UpdateRateCardRequest\x1a%.takt.admin.v1.UpdateRateCardResponse\x12]\n" +
 	"\x0eDeleteRateCard\x12$.takt.admin.v1.DeleteRateCardRequest\x1a%.takt.admin.v1.DeleteRateCardResponse\x12K\n" +
 	"\bSetTerms\x12\x1e.takt.admin.v1.SetTermsRequest\x1a\x1f.takt.admin.v1.SetTermsResponse\x12T\n" +
@@ -4775,7 +4916,7 @@ func file_takt_admin_v1_ledger_proto_rawDescGZIP() []byte {
 }
 
 var file_takt_admin_v1_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_takt_admin_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_takt_admin_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_takt_admin_v1_ledger_proto_goTypes = []any{
 	(InvoiceLineKind)(0),              // 0: takt.admin.v1.InvoiceLineKind
 	(*Account)(nil),                   // 1: takt.admin.v1.Account
@@ -4810,195 +4951,203 @@ var file_takt_admin_v1_ledger_proto_goTypes = []any{
 	(*ListRateCardsResponse)(nil),     // 30: takt.admin.v1.ListRateCardsResponse
 	(*GetRateCardRequest)(nil),        // 31: takt.admin.v1.GetRateCardRequest
 	(*GetRateCardResponse)(nil),       // 32: takt.admin.v1.GetRateCardResponse
-	(*UpdateRateCardRequest)(nil),     // 33: takt.admin.v1.UpdateRateCardRequest
-	(*UpdateRateCardResponse)(nil),    // 34: takt.admin.v1.UpdateRateCardResponse
-	(*DeleteRateCardRequest)(nil),     // 35: takt.admin.v1.DeleteRateCardRequest
-	(*DeleteRateCardResponse)(nil),    // 36: takt.admin.v1.DeleteRateCardResponse
-	(*SetTermsRequest)(nil),           // 37: takt.admin.v1.SetTermsRequest
-	(*SetTermsResponse)(nil),          // 38: takt.admin.v1.SetTermsResponse
-	(*GrantCreditRequest)(nil),        // 39: takt.admin.v1.GrantCreditRequest
-	(*GrantCreditResponse)(nil),       // 40: takt.admin.v1.GrantCreditResponse
-	(*ListCreditsRequest)(nil),        // 41: takt.admin.v1.ListCreditsRequest
-	(*ListCreditsResponse)(nil),       // 42: takt.admin.v1.ListCreditsResponse
-	(*VoidCreditRequest)(nil),         // 43: takt.admin.v1.VoidCreditRequest
-	(*VoidCreditResponse)(nil),        // 44: takt.admin.v1.VoidCreditResponse
-	(*CreateCommitmentRequest)(nil),   // 45: takt.admin.v1.CreateCommitmentRequest
-	(*CreateCommitmentResponse)(nil),  // 46: takt.admin.v1.CreateCommitmentResponse
-	(*VoidCommitmentRequest)(nil),     // 47: takt.admin.v1.VoidCommitmentRequest
-	(*VoidCommitmentResponse)(nil),    // 48: takt.admin.v1.VoidCommitmentResponse
-	(*ListCommitmentsRequest)(nil),    // 49: takt.admin.v1.ListCommitmentsRequest
-	(*ListCommitmentsResponse)(nil),   // 50: takt.admin.v1.ListCommitmentsResponse
-	(*ListInvoicesRequest)(nil),       // 51: takt.admin.v1.ListInvoicesRequest
-	(*ListInvoicesResponse)(nil),      // 52: takt.admin.v1.ListInvoicesResponse
-	(*GetInvoiceRequest)(nil),         // 53: takt.admin.v1.GetInvoiceRequest
-	(*GetInvoiceResponse)(nil),        // 54: takt.admin.v1.GetInvoiceResponse
-	(*PreviewInvoiceRequest)(nil),     // 55: takt.admin.v1.PreviewInvoiceRequest
-	(*PreviewInvoiceResponse)(nil),    // 56: takt.admin.v1.PreviewInvoiceResponse
-	(*DraftInvoiceRequest)(nil),       // 57: takt.admin.v1.DraftInvoiceRequest
-	(*DraftInvoiceResponse)(nil),      // 58: takt.admin.v1.DraftInvoiceResponse
-	(*FinaliseInvoiceRequest)(nil),    // 59: takt.admin.v1.FinaliseInvoiceRequest
-	(*FinaliseInvoiceResponse)(nil),   // 60: takt.admin.v1.FinaliseInvoiceResponse
-	(*PayInvoiceRequest)(nil),         // 61: takt.admin.v1.PayInvoiceRequest
-	(*PayInvoiceResponse)(nil),        // 62: takt.admin.v1.PayInvoiceResponse
-	(*WriteOffInvoiceRequest)(nil),    // 63: takt.admin.v1.WriteOffInvoiceRequest
-	(*WriteOffInvoiceResponse)(nil),   // 64: takt.admin.v1.WriteOffInvoiceResponse
-	(*VoidInvoiceRequest)(nil),        // 65: takt.admin.v1.VoidInvoiceRequest
-	(*VoidInvoiceResponse)(nil),       // 66: takt.admin.v1.VoidInvoiceResponse
-	nil,                               // 67: takt.admin.v1.Usage.QuantitiesEntry
-	nil,                               // 68: takt.admin.v1.UsagePart.LabelsEntry
-	nil,                               // 69: takt.admin.v1.InvoicePart.LabelsEntry
-	nil,                               // 70: takt.admin.v1.ListInvoicesResponse.SumsEntry
-	nil,                               // 71: takt.admin.v1.PreviewInvoiceRequest.UsageEntry
-	(*v1.EntryLine)(nil),              // 72: takt.control.log.v1.EntryLine
-	(*v1.Terms)(nil),                  // 73: takt.control.log.v1.Terms
-	(*v1.PriceList)(nil),              // 74: takt.control.log.v1.PriceList
-	(*v1.CreditGrant)(nil),            // 75: takt.control.log.v1.CreditGrant
-	(v1.CreditStanding)(0),            // 76: takt.control.log.v1.CreditStanding
-	(v1.InvoiceStanding)(0),           // 77: takt.control.log.v1.InvoiceStanding
-	(*v1.Posting)(nil),                // 78: takt.control.log.v1.Posting
-	(*Change)(nil),                    // 79: takt.admin.v1.Change
-	(*Outcome)(nil),                   // 80: takt.admin.v1.Outcome
+	(*CreateRateCardRequest)(nil),     // 33: takt.admin.v1.CreateRateCardRequest
+	(*CreateRateCardResponse)(nil),    // 34: takt.admin.v1.CreateRateCardResponse
+	(*UpdateRateCardRequest)(nil),     // 35: takt.admin.v1.UpdateRateCardRequest
+	(*UpdateRateCardResponse)(nil),    // 36: takt.admin.v1.UpdateRateCardResponse
+	(*DeleteRateCardRequest)(nil),     // 37: takt.admin.v1.DeleteRateCardRequest
+	(*DeleteRateCardResponse)(nil),    // 38: takt.admin.v1.DeleteRateCardResponse
+	(*SetTermsRequest)(nil),           // 39: takt.admin.v1.SetTermsRequest
+	(*SetTermsResponse)(nil),          // 40: takt.admin.v1.SetTermsResponse
+	(*GrantCreditRequest)(nil),        // 41: takt.admin.v1.GrantCreditRequest
+	(*GrantCreditResponse)(nil),       // 42: takt.admin.v1.GrantCreditResponse
+	(*ListCreditsRequest)(nil),        // 43: takt.admin.v1.ListCreditsRequest
+	(*ListCreditsResponse)(nil),       // 44: takt.admin.v1.ListCreditsResponse
+	(*VoidCreditRequest)(nil),         // 45: takt.admin.v1.VoidCreditRequest
+	(*VoidCreditResponse)(nil),        // 46: takt.admin.v1.VoidCreditResponse
+	(*CreateCommitmentRequest)(nil),   // 47: takt.admin.v1.CreateCommitmentRequest
+	(*CreateCommitmentResponse)(nil),  // 48: takt.admin.v1.CreateCommitmentResponse
+	(*VoidCommitmentRequest)(nil),     // 49: takt.admin.v1.VoidCommitmentRequest
+	(*VoidCommitmentResponse)(nil),    // 50: takt.admin.v1.VoidCommitmentResponse
+	(*ListCommitmentsRequest)(nil),    // 51: takt.admin.v1.ListCommitmentsRequest
+	(*ListCommitmentsResponse)(nil),   // 52: takt.admin.v1.ListCommitmentsResponse
+	(*ListInvoicesRequest)(nil),       // 53: takt.admin.v1.ListInvoicesRequest
+	(*ListInvoicesResponse)(nil),      // 54: takt.admin.v1.ListInvoicesResponse
+	(*GetInvoiceRequest)(nil),         // 55: takt.admin.v1.GetInvoiceRequest
+	(*GetInvoiceResponse)(nil),        // 56: takt.admin.v1.GetInvoiceResponse
+	(*PreviewInvoiceRequest)(nil),     // 57: takt.admin.v1.PreviewInvoiceRequest
+	(*PreviewInvoiceResponse)(nil),    // 58: takt.admin.v1.PreviewInvoiceResponse
+	(*DraftInvoiceRequest)(nil),       // 59: takt.admin.v1.DraftInvoiceRequest
+	(*DraftInvoiceResponse)(nil),      // 60: takt.admin.v1.DraftInvoiceResponse
+	(*FinaliseInvoiceRequest)(nil),    // 61: takt.admin.v1.FinaliseInvoiceRequest
+	(*FinaliseInvoiceResponse)(nil),   // 62: takt.admin.v1.FinaliseInvoiceResponse
+	(*PayInvoiceRequest)(nil),         // 63: takt.admin.v1.PayInvoiceRequest
+	(*PayInvoiceResponse)(nil),        // 64: takt.admin.v1.PayInvoiceResponse
+	(*WriteOffInvoiceRequest)(nil),    // 65: takt.admin.v1.WriteOffInvoiceRequest
+	(*WriteOffInvoiceResponse)(nil),   // 66: takt.admin.v1.WriteOffInvoiceResponse
+	(*VoidInvoiceRequest)(nil),        // 67: takt.admin.v1.VoidInvoiceRequest
+	(*VoidInvoiceResponse)(nil),       // 68: takt.admin.v1.VoidInvoiceResponse
+	nil,                               // 69: takt.admin.v1.Usage.QuantitiesEntry
+	nil,                               // 70: takt.admin.v1.UsagePart.LabelsEntry
+	nil,                               // 71: takt.admin.v1.InvoicePart.LabelsEntry
+	nil,                               // 72: takt.admin.v1.ListInvoicesResponse.SumsEntry
+	nil,                               // 73: takt.admin.v1.PreviewInvoiceRequest.UsageEntry
+	(*v1.EntryLine)(nil),              // 74: takt.control.log.v1.EntryLine
+	(*v1.Terms)(nil),                  // 75: takt.control.log.v1.Terms
+	(*v1.PriceList)(nil),              // 76: takt.control.log.v1.PriceList
+	(*v1.CreditGrant)(nil),            // 77: takt.control.log.v1.CreditGrant
+	(v1.CreditStanding)(0),            // 78: takt.control.log.v1.CreditStanding
+	(v1.InvoiceStanding)(0),           // 79: takt.control.log.v1.InvoiceStanding
+	(*v1.Posting)(nil),                // 80: takt.control.log.v1.Posting
+	(*Change)(nil),                    // 81: takt.admin.v1.Change
+	(*Outcome)(nil),                   // 82: takt.admin.v1.Outcome
 }
 var file_takt_admin_v1_ledger_proto_depIdxs = []int32{
-	72,  // 0: takt.admin.v1.Account.balances:type_name -> takt.control.log.v1.EntryLine
+	74,  // 0: takt.admin.v1.Account.balances:type_name -> takt.control.log.v1.EntryLine
 	2,   // 1: takt.admin.v1.Account.terms:type_name -> takt.admin.v1.DatedTerms
-	73,  // 2: takt.admin.v1.DatedTerms.terms:type_name -> takt.control.log.v1.Terms
-	67,  // 3: takt.admin.v1.Usage.quantities:type_name -> takt.admin.v1.Usage.QuantitiesEntry
+	75,  // 2: takt.admin.v1.DatedTerms.terms:type_name -> takt.control.log.v1.Terms
+	69,  // 3: takt.admin.v1.Usage.quantities:type_name -> takt.admin.v1.Usage.QuantitiesEntry
 	4,   // 4: takt.admin.v1.Usage.parts:type_name -> takt.admin.v1.UsagePart
-	68,  // 5: takt.admin.v1.UsagePart.labels:type_name -> takt.admin.v1.UsagePart.LabelsEntry
+	70,  // 5: takt.admin.v1.UsagePart.labels:type_name -> takt.admin.v1.UsagePart.LabelsEntry
 	6,   // 6: takt.admin.v1.RateCard.prices:type_name -> takt.admin.v1.DatedPrices
-	74,  // 7: takt.admin.v1.DatedPrices.list:type_name -> takt.control.log.v1.PriceList
-	75,  // 8: takt.admin.v1.Credit.grant:type_name -> takt.control.log.v1.CreditGrant
-	76,  // 9: takt.admin.v1.Credit.standing:type_name -> takt.control.log.v1.CreditStanding
+	76,  // 7: takt.admin.v1.DatedPrices.list:type_name -> takt.control.log.v1.PriceList
+	77,  // 8: takt.admin.v1.Credit.grant:type_name -> takt.control.log.v1.CreditGrant
+	78,  // 9: takt.admin.v1.Credit.standing:type_name -> takt.control.log.v1.CreditStanding
 	10,  // 10: takt.admin.v1.Invoice.lines:type_name -> takt.admin.v1.InvoiceLine
-	77,  // 11: takt.admin.v1.Invoice.standing:type_name -> takt.control.log.v1.InvoiceStanding
+	79,  // 11: takt.admin.v1.Invoice.standing:type_name -> takt.control.log.v1.InvoiceStanding
 	0,   // 12: takt.admin.v1.InvoiceLine.kind:type_name -> takt.admin.v1.InvoiceLineKind
 	11,  // 13: takt.admin.v1.InvoiceLine.parts:type_name -> takt.admin.v1.InvoicePart
-	69,  // 14: takt.admin.v1.InvoicePart.labels:type_name -> takt.admin.v1.InvoicePart.LabelsEntry
+	71,  // 14: takt.admin.v1.InvoicePart.labels:type_name -> takt.admin.v1.InvoicePart.LabelsEntry
 	1,   // 15: takt.admin.v1.ListAccountsResponse.accounts:type_name -> takt.admin.v1.Account
 	1,   // 16: takt.admin.v1.GetAccountResponse.account:type_name -> takt.admin.v1.Account
 	3,   // 17: takt.admin.v1.GetUsageResponse.usage:type_name -> takt.admin.v1.Usage
 	18,  // 18: takt.admin.v1.GetUsageResponse.budgets:type_name -> takt.admin.v1.Budget
-	78,  // 19: takt.admin.v1.ListPostingsResponse.postings:type_name -> takt.control.log.v1.Posting
-	79,  // 20: takt.admin.v1.ClosePeriodRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 21: takt.admin.v1.ClosePeriodResponse.outcome:type_name -> takt.admin.v1.Outcome
+	80,  // 19: takt.admin.v1.ListPostingsResponse.postings:type_name -> takt.control.log.v1.Posting
+	81,  // 20: takt.admin.v1.ClosePeriodRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 21: takt.admin.v1.ClosePeriodResponse.outcome:type_name -> takt.admin.v1.Outcome
 	1,   // 22: takt.admin.v1.ClosePeriodResponse.account:type_name -> takt.admin.v1.Account
-	79,  // 23: takt.admin.v1.PostAdjustmentRequest.change:type_name -> takt.admin.v1.Change
-	72,  // 24: takt.admin.v1.PostAdjustmentRequest.lines:type_name -> takt.control.log.v1.EntryLine
-	80,  // 25: takt.admin.v1.PostAdjustmentResponse.outcome:type_name -> takt.admin.v1.Outcome
+	81,  // 23: takt.admin.v1.PostAdjustmentRequest.change:type_name -> takt.admin.v1.Change
+	74,  // 24: takt.admin.v1.PostAdjustmentRequest.lines:type_name -> takt.control.log.v1.EntryLine
+	82,  // 25: takt.admin.v1.PostAdjustmentResponse.outcome:type_name -> takt.admin.v1.Outcome
 	1,   // 26: takt.admin.v1.PostAdjustmentResponse.account:type_name -> takt.admin.v1.Account
-	79,  // 27: takt.admin.v1.CorrectEntryRequest.change:type_name -> takt.admin.v1.Change
-	72,  // 28: takt.admin.v1.CorrectEntryRequest.lines:type_name -> takt.control.log.v1.EntryLine
-	80,  // 29: takt.admin.v1.CorrectEntryResponse.outcome:type_name -> takt.admin.v1.Outcome
+	81,  // 27: takt.admin.v1.CorrectEntryRequest.change:type_name -> takt.admin.v1.Change
+	74,  // 28: takt.admin.v1.CorrectEntryRequest.lines:type_name -> takt.control.log.v1.EntryLine
+	82,  // 29: takt.admin.v1.CorrectEntryResponse.outcome:type_name -> takt.admin.v1.Outcome
 	1,   // 30: takt.admin.v1.CorrectEntryResponse.account:type_name -> takt.admin.v1.Account
-	79,  // 31: takt.admin.v1.RetireUsageSourceRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 32: takt.admin.v1.RetireUsageSourceResponse.outcome:type_name -> takt.admin.v1.Outcome
+	81,  // 31: takt.admin.v1.RetireUsageSourceRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 32: takt.admin.v1.RetireUsageSourceResponse.outcome:type_name -> takt.admin.v1.Outcome
 	5,   // 33: takt.admin.v1.ListRateCardsResponse.cards:type_name -> takt.admin.v1.RateCard
 	5,   // 34: takt.admin.v1.GetRateCardResponse.card:type_name -> takt.admin.v1.RateCard
-	79,  // 35: takt.admin.v1.UpdateRateCardRequest.change:type_name -> takt.admin.v1.Change
-	74,  // 36: takt.admin.v1.UpdateRateCardRequest.list:type_name -> takt.control.log.v1.PriceList
-	80,  // 37: takt.admin.v1.UpdateRateCardResponse.outcome:type_name -> takt.admin.v1.Outcome
-	5,   // 38: takt.admin.v1.UpdateRateCardResponse.card:type_name -> takt.admin.v1.RateCard
-	79,  // 39: takt.admin.v1.DeleteRateCardRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 40: takt.admin.v1.DeleteRateCardResponse.outcome:type_name -> takt.admin.v1.Outcome
-	79,  // 41: takt.admin.v1.SetTermsRequest.change:type_name -> takt.admin.v1.Change
-	73,  // 42: takt.admin.v1.SetTermsRequest.terms:type_name -> takt.control.log.v1.Terms
-	80,  // 43: takt.admin.v1.SetTermsResponse.outcome:type_name -> takt.admin.v1.Outcome
-	1,   // 44: takt.admin.v1.SetTermsResponse.account:type_name -> takt.admin.v1.Account
-	79,  // 45: takt.admin.v1.GrantCreditRequest.change:type_name -> takt.admin.v1.Change
-	75,  // 46: takt.admin.v1.GrantCreditRequest.grant:type_name -> takt.control.log.v1.CreditGrant
-	80,  // 47: takt.admin.v1.GrantCreditResponse.outcome:type_name -> takt.admin.v1.Outcome
-	7,   // 48: takt.admin.v1.GrantCreditResponse.credit:type_name -> takt.admin.v1.Credit
-	7,   // 49: takt.admin.v1.ListCreditsResponse.credits:type_name -> takt.admin.v1.Credit
-	79,  // 50: takt.admin.v1.VoidCreditRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 51: takt.admin.v1.VoidCreditResponse.outcome:type_name -> takt.admin.v1.Outcome
-	7,   // 52: takt.admin.v1.VoidCreditResponse.credit:type_name -> takt.admin.v1.Credit
-	79,  // 53: takt.admin.v1.CreateCommitmentRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 54: takt.admin.v1.CreateCommitmentResponse.outcome:type_name -> takt.admin.v1.Outcome
-	8,   // 55: takt.admin.v1.CreateCommitmentResponse.commitment:type_name -> takt.admin.v1.Commitment
-	79,  // 56: takt.admin.v1.VoidCommitmentRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 57: takt.admin.v1.VoidCommitmentResponse.outcome:type_name -> takt.admin.v1.Outcome
-	8,   // 58: takt.admin.v1.ListCommitmentsResponse.commitments:type_name -> takt.admin.v1.Commitment
-	77,  // 59: takt.admin.v1.ListInvoicesRequest.standings:type_name -> takt.control.log.v1.InvoiceStanding
-	9,   // 60: takt.admin.v1.ListInvoicesResponse.invoices:type_name -> takt.admin.v1.Invoice
-	70,  // 61: takt.admin.v1.ListInvoicesResponse.sums:type_name -> takt.admin.v1.ListInvoicesResponse.SumsEntry
-	9,   // 62: takt.admin.v1.GetInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
-	71,  // 63: takt.admin.v1.PreviewInvoiceRequest.usage:type_name -> takt.admin.v1.PreviewInvoiceRequest.UsageEntry
-	9,   // 64: takt.admin.v1.PreviewInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
-	79,  // 65: takt.admin.v1.DraftInvoiceRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 66: takt.admin.v1.DraftInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
-	9,   // 67: takt.admin.v1.DraftInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
-	79,  // 68: takt.admin.v1.FinaliseInvoiceRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 69: takt.admin.v1.FinaliseInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
-	9,   // 70: takt.admin.v1.FinaliseInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
-	79,  // 71: takt.admin.v1.PayInvoiceRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 72: takt.admin.v1.PayInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
-	9,   // 73: takt.admin.v1.PayInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
-	79,  // 74: takt.admin.v1.WriteOffInvoiceRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 75: takt.admin.v1.WriteOffInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
-	9,   // 76: takt.admin.v1.WriteOffInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
-	79,  // 77: takt.admin.v1.VoidInvoiceRequest.change:type_name -> takt.admin.v1.Change
-	80,  // 78: takt.admin.v1.VoidInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
-	9,   // 79: takt.admin.v1.VoidInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
-	12,  // 80: takt.admin.v1.LedgerService.ListAccounts:input_type -> takt.admin.v1.ListAccountsRequest
-	14,  // 81: takt.admin.v1.LedgerService.GetAccount:input_type -> takt.admin.v1.GetAccountRequest
-	16,  // 82: takt.admin.v1.LedgerService.GetUsage:input_type -> takt.admin.v1.GetUsageRequest
-	19,  // 83: takt.admin.v1.LedgerService.ListPostings:input_type -> takt.admin.v1.ListPostingsRequest
-	21,  // 84: takt.admin.v1.LedgerService.ClosePeriod:input_type -> takt.admin.v1.ClosePeriodRequest
-	23,  // 85: takt.admin.v1.LedgerService.PostAdjustment:input_type -> takt.admin.v1.PostAdjustmentRequest
-	25,  // 86: takt.admin.v1.LedgerService.CorrectEntry:input_type -> takt.admin.v1.CorrectEntryRequest
-	27,  // 87: takt.admin.v1.LedgerService.RetireUsageSource:input_type -> takt.admin.v1.RetireUsageSourceRequest
-	29,  // 88: takt.admin.v1.BillingService.ListRateCards:input_type -> takt.admin.v1.ListRateCardsRequest
-	31,  // 89: takt.admin.v1.BillingService.GetRateCard:input_type -> takt.admin.v1.GetRateCardRequest
-	33,  // 90: takt.admin.v1.BillingService.UpdateRateCard:input_type -> takt.admin.v1.UpdateRateCardRequest
-	35,  // 91: takt.admin.v1.BillingService.DeleteRateCard:input_type -> takt.admin.v1.DeleteRateCardRequest
-	37,  // 92: takt.admin.v1.BillingService.SetTerms:input_type -> takt.admin.v1.SetTermsRequest
-	39,  // 93: takt.admin.v1.BillingService.GrantCredit:input_type -> takt.admin.v1.GrantCreditRequest
-	41,  // 94: takt.admin.v1.BillingService.ListCredits:input_type -> takt.admin.v1.ListCreditsRequest
-	43,  // 95: takt.admin.v1.BillingService.VoidCredit:input_type -> takt.admin.v1.VoidCreditRequest
-	45,  // 96: takt.admin.v1.BillingService.CreateCommitment:input_type -> takt.admin.v1.CreateCommitmentRequest
-	47,  // 97: takt.admin.v1.BillingService.VoidCommitment:input_type -> takt.admin.v1.VoidCommitmentRequest
-	49,  // 98: takt.admin.v1.BillingService.ListCommitments:input_type -> takt.admin.v1.ListCommitmentsRequest
-	51,  // 99: takt.admin.v1.BillingService.ListInvoices:input_type -> takt.admin.v1.ListInvoicesRequest
-	53,  // 100: takt.admin.v1.BillingService.GetInvoice:input_type -> takt.admin.v1.GetInvoiceRequest
-	55,  // 101: takt.admin.v1.BillingService.PreviewInvoice:input_type -> takt.admin.v1.PreviewInvoiceRequest
-	57,  // 102: takt.admin.v1.BillingService.DraftInvoice:input_type -> takt.admin.v1.DraftInvoiceRequest
-	59,  // 103: takt.admin.v1.BillingService.FinaliseInvoice:input_type -> takt.admin.v1.FinaliseInvoiceRequest
-	61,  // 104: takt.admin.v1.BillingService.PayInvoice:input_type -> takt.admin.v1.PayInvoiceRequest
-	63,  // 105: takt.admin.v1.BillingService.WriteOffInvoice:input_type -> takt.admin.v1.WriteOffInvoiceRequest
-	65,  // 106: takt.admin.v1.BillingService.VoidInvoice:input_type -> takt.admin.v1.VoidInvoiceRequest
-	13,  // 107: takt.admin.v1.LedgerService.ListAccounts:output_type -> takt.admin.v1.ListAccountsResponse
-	15,  // 108: takt.admin.v1.LedgerService.GetAccount:output_type -> takt.admin.v1.GetAccountResponse
-	17,  // 109: takt.admin.v1.LedgerService.GetUsage:output_type -> takt.admin.v1.GetUsageResponse
-	20,  // 110: takt.admin.v1.LedgerService.ListPostings:output_type -> takt.admin.v1.ListPostingsResponse
-	22,  // 111: takt.admin.v1.LedgerService.ClosePeriod:output_type -> takt.admin.v1.ClosePeriodResponse
-	24,  // 112: takt.admin.v1.LedgerService.PostAdjustment:output_type -> takt.admin.v1.PostAdjustmentResponse
-	26,  // 113: takt.admin.v1.LedgerService.CorrectEntry:output_type -> takt.admin.v1.CorrectEntryResponse
-	28,  // 114: takt.admin.v1.LedgerService.RetireUsageSource:output_type -> takt.admin.v1.RetireUsageSourceResponse
-	30,  // 115: takt.admin.v1.BillingService.ListRateCards:output_type -> takt.admin.v1.ListRateCardsResponse
-	32,  // 116: takt.admin.v1.BillingService.GetRateCard:output_type -> takt.admin.v1.GetRateCardResponse
-	34,  // 117: takt.admin.v1.BillingService.UpdateRateCard:output_type -> takt.admin.v1.UpdateRateCardResponse
-	36,  // 118: takt.admin.v1.BillingService.DeleteRateCard:output_type -> takt.admin.v1.DeleteRateCardResponse
-	38,  // 119: takt.admin.v1.BillingService.SetTerms:output_type -> takt.admin.v1.SetTermsResponse
-	40,  // 120: takt.admin.v1.BillingService.GrantCredit:output_type -> takt.admin.v1.GrantCreditResponse
-	42,  // 121: takt.admin.v1.BillingService.ListCredits:output_type -> takt.admin.v1.ListCreditsResponse
-	44,  // 122: takt.admin.v1.BillingService.VoidCredit:output_type -> takt.admin.v1.VoidCreditResponse
-	46,  // 123: takt.admin.v1.BillingService.CreateCommitment:output_type -> takt.admin.v1.CreateCommitmentResponse
-	48,  // 124: takt.admin.v1.BillingService.VoidCommitment:output_type -> takt.admin.v1.VoidCommitmentResponse
-	50,  // 125: takt.admin.v1.BillingService.ListCommitments:output_type -> takt.admin.v1.ListCommitmentsResponse
-	52,  // 126: takt.admin.v1.BillingService.ListInvoices:output_type -> takt.admin.v1.ListInvoicesResponse
-	54,  // 127: takt.admin.v1.BillingService.GetInvoice:output_type -> takt.admin.v1.GetInvoiceResponse
-	56,  // 128: takt.admin.v1.BillingService.PreviewInvoice:output_type -> takt.admin.v1.PreviewInvoiceResponse
-	58,  // 129: takt.admin.v1.BillingService.DraftInvoice:output_type -> takt.admin.v1.DraftInvoiceResponse
-	60,  // 130: takt.admin.v1.BillingService.FinaliseInvoice:output_type -> takt.admin.v1.FinaliseInvoiceResponse
-	62,  // 131: takt.admin.v1.BillingService.PayInvoice:output_type -> takt.admin.v1.PayInvoiceResponse
-	64,  // 132: takt.admin.v1.BillingService.WriteOffInvoice:output_type -> takt.admin.v1.WriteOffInvoiceResponse
-	66,  // 133: takt.admin.v1.BillingService.VoidInvoice:output_type -> takt.admin.v1.VoidInvoiceResponse
-	107, // [107:134] is the sub-list for method output_type
-	80,  // [80:107] is the sub-list for method input_type
-	80,  // [80:80] is the sub-list for extension type_name
-	80,  // [80:80] is the sub-list for extension extendee
-	0,   // [0:80] is the sub-list for field type_name
+	81,  // 35: takt.admin.v1.CreateRateCardRequest.change:type_name -> takt.admin.v1.Change
+	76,  // 36: takt.admin.v1.CreateRateCardRequest.list:type_name -> takt.control.log.v1.PriceList
+	82,  // 37: takt.admin.v1.CreateRateCardResponse.outcome:type_name -> takt.admin.v1.Outcome
+	5,   // 38: takt.admin.v1.CreateRateCardResponse.card:type_name -> takt.admin.v1.RateCard
+	81,  // 39: takt.admin.v1.UpdateRateCardRequest.change:type_name -> takt.admin.v1.Change
+	76,  // 40: takt.admin.v1.UpdateRateCardRequest.list:type_name -> takt.control.log.v1.PriceList
+	82,  // 41: takt.admin.v1.UpdateRateCardResponse.outcome:type_name -> takt.admin.v1.Outcome
+	5,   // 42: takt.admin.v1.UpdateRateCardResponse.card:type_name -> takt.admin.v1.RateCard
+	81,  // 43: takt.admin.v1.DeleteRateCardRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 44: takt.admin.v1.DeleteRateCardResponse.outcome:type_name -> takt.admin.v1.Outcome
+	81,  // 45: takt.admin.v1.SetTermsRequest.change:type_name -> takt.admin.v1.Change
+	75,  // 46: takt.admin.v1.SetTermsRequest.terms:type_name -> takt.control.log.v1.Terms
+	82,  // 47: takt.admin.v1.SetTermsResponse.outcome:type_name -> takt.admin.v1.Outcome
+	1,   // 48: takt.admin.v1.SetTermsResponse.account:type_name -> takt.admin.v1.Account
+	81,  // 49: takt.admin.v1.GrantCreditRequest.change:type_name -> takt.admin.v1.Change
+	77,  // 50: takt.admin.v1.GrantCreditRequest.grant:type_name -> takt.control.log.v1.CreditGrant
+	82,  // 51: takt.admin.v1.GrantCreditResponse.outcome:type_name -> takt.admin.v1.Outcome
+	7,   // 52: takt.admin.v1.GrantCreditResponse.credit:type_name -> takt.admin.v1.Credit
+	7,   // 53: takt.admin.v1.ListCreditsResponse.credits:type_name -> takt.admin.v1.Credit
+	81,  // 54: takt.admin.v1.VoidCreditRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 55: takt.admin.v1.VoidCreditResponse.outcome:type_name -> takt.admin.v1.Outcome
+	7,   // 56: takt.admin.v1.VoidCreditResponse.credit:type_name -> takt.admin.v1.Credit
+	81,  // 57: takt.admin.v1.CreateCommitmentRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 58: takt.admin.v1.CreateCommitmentResponse.outcome:type_name -> takt.admin.v1.Outcome
+	8,   // 59: takt.admin.v1.CreateCommitmentResponse.commitment:type_name -> takt.admin.v1.Commitment
+	81,  // 60: takt.admin.v1.VoidCommitmentRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 61: takt.admin.v1.VoidCommitmentResponse.outcome:type_name -> takt.admin.v1.Outcome
+	8,   // 62: takt.admin.v1.ListCommitmentsResponse.commitments:type_name -> takt.admin.v1.Commitment
+	79,  // 63: takt.admin.v1.ListInvoicesRequest.standings:type_name -> takt.control.log.v1.InvoiceStanding
+	9,   // 64: takt.admin.v1.ListInvoicesResponse.invoices:type_name -> takt.admin.v1.Invoice
+	72,  // 65: takt.admin.v1.ListInvoicesResponse.sums:type_name -> takt.admin.v1.ListInvoicesResponse.SumsEntry
+	9,   // 66: takt.admin.v1.GetInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
+	73,  // 67: takt.admin.v1.PreviewInvoiceRequest.usage:type_name -> takt.admin.v1.PreviewInvoiceRequest.UsageEntry
+	9,   // 68: takt.admin.v1.PreviewInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
+	81,  // 69: takt.admin.v1.DraftInvoiceRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 70: takt.admin.v1.DraftInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
+	9,   // 71: takt.admin.v1.DraftInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
+	81,  // 72: takt.admin.v1.FinaliseInvoiceRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 73: takt.admin.v1.FinaliseInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
+	9,   // 74: takt.admin.v1.FinaliseInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
+	81,  // 75: takt.admin.v1.PayInvoiceRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 76: takt.admin.v1.PayInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
+	9,   // 77: takt.admin.v1.PayInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
+	81,  // 78: takt.admin.v1.WriteOffInvoiceRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 79: takt.admin.v1.WriteOffInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
+	9,   // 80: takt.admin.v1.WriteOffInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
+	81,  // 81: takt.admin.v1.VoidInvoiceRequest.change:type_name -> takt.admin.v1.Change
+	82,  // 82: takt.admin.v1.VoidInvoiceResponse.outcome:type_name -> takt.admin.v1.Outcome
+	9,   // 83: takt.admin.v1.VoidInvoiceResponse.invoice:type_name -> takt.admin.v1.Invoice
+	12,  // 84: takt.admin.v1.LedgerService.ListAccounts:input_type -> takt.admin.v1.ListAccountsRequest
+	14,  // 85: takt.admin.v1.LedgerService.GetAccount:input_type -> takt.admin.v1.GetAccountRequest
+	16,  // 86: takt.admin.v1.LedgerService.GetUsage:input_type -> takt.admin.v1.GetUsageRequest
+	19,  // 87: takt.admin.v1.LedgerService.ListPostings:input_type -> takt.admin.v1.ListPostingsRequest
+	21,  // 88: takt.admin.v1.LedgerService.ClosePeriod:input_type -> takt.admin.v1.ClosePeriodRequest
+	23,  // 89: takt.admin.v1.LedgerService.PostAdjustment:input_type -> takt.admin.v1.PostAdjustmentRequest
+	25,  // 90: takt.admin.v1.LedgerService.CorrectEntry:input_type -> takt.admin.v1.CorrectEntryRequest
+	27,  // 91: takt.admin.v1.LedgerService.RetireUsageSource:input_type -> takt.admin.v1.RetireUsageSourceRequest
+	29,  // 92: takt.admin.v1.BillingService.ListRateCards:input_type -> takt.admin.v1.ListRateCardsRequest
+	31,  // 93: takt.admin.v1.BillingService.GetRateCard:input_type -> takt.admin.v1.GetRateCardRequest
+	33,  // 94: takt.admin.v1.BillingService.CreateRateCard:input_type -> takt.admin.v1.CreateRateCardRequest
+	35,  // 95: takt.admin.v1.BillingService.UpdateRateCard:input_type -> takt.admin.v1.UpdateRateCardRequest
+	37,  // 96: takt.admin.v1.BillingService.DeleteRateCard:input_type -> takt.admin.v1.DeleteRateCardRequest
+	39,  // 97: takt.admin.v1.BillingService.SetTerms:input_type -> takt.admin.v1.SetTermsRequest
+	41,  // 98: takt.admin.v1.BillingService.GrantCredit:input_type -> takt.admin.v1.GrantCreditRequest
+	43,  // 99: takt.admin.v1.BillingService.ListCredits:input_type -> takt.admin.v1.ListCreditsRequest
+	45,  // 100: takt.admin.v1.BillingService.VoidCredit:input_type -> takt.admin.v1.VoidCreditRequest
+	47,  // 101: takt.admin.v1.BillingService.CreateCommitment:input_type -> takt.admin.v1.CreateCommitmentRequest
+	49,  // 102: takt.admin.v1.BillingService.VoidCommitment:input_type -> takt.admin.v1.VoidCommitmentRequest
+	51,  // 103: takt.admin.v1.BillingService.ListCommitments:input_type -> takt.admin.v1.ListCommitmentsRequest
+	53,  // 104: takt.admin.v1.BillingService.ListInvoices:input_type -> takt.admin.v1.ListInvoicesRequest
+	55,  // 105: takt.admin.v1.BillingService.GetInvoice:input_type -> takt.admin.v1.GetInvoiceRequest
+	57,  // 106: takt.admin.v1.BillingService.PreviewInvoice:input_type -> takt.admin.v1.PreviewInvoiceRequest
+	59,  // 107: takt.admin.v1.BillingService.DraftInvoice:input_type -> takt.admin.v1.DraftInvoiceRequest
+	61,  // 108: takt.admin.v1.BillingService.FinaliseInvoice:input_type -> takt.admin.v1.FinaliseInvoiceRequest
+	63,  // 109: takt.admin.v1.BillingService.PayInvoice:input_type -> takt.admin.v1.PayInvoiceRequest
+	65,  // 110: takt.admin.v1.BillingService.WriteOffInvoice:input_type -> takt.admin.v1.WriteOffInvoiceRequest
+	67,  // 111: takt.admin.v1.BillingService.VoidInvoice:input_type -> takt.admin.v1.VoidInvoiceRequest
+	13,  // 112: takt.admin.v1.LedgerService.ListAccounts:output_type -> takt.admin.v1.ListAccountsResponse
+	15,  // 113: takt.admin.v1.LedgerService.GetAccount:output_type -> takt.admin.v1.GetAccountResponse
+	17,  // 114: takt.admin.v1.LedgerService.GetUsage:output_type -> takt.admin.v1.GetUsageResponse
+	20,  // 115: takt.admin.v1.LedgerService.ListPostings:output_type -> takt.admin.v1.ListPostingsResponse
+	22,  // 116: takt.admin.v1.LedgerService.ClosePeriod:output_type -> takt.admin.v1.ClosePeriodResponse
+	24,  // 117: takt.admin.v1.LedgerService.PostAdjustment:output_type -> takt.admin.v1.PostAdjustmentResponse
+	26,  // 118: takt.admin.v1.LedgerService.CorrectEntry:output_type -> takt.admin.v1.CorrectEntryResponse
+	28,  // 119: takt.admin.v1.LedgerService.RetireUsageSource:output_type -> takt.admin.v1.RetireUsageSourceResponse
+	30,  // 120: takt.admin.v1.BillingService.ListRateCards:output_type -> takt.admin.v1.ListRateCardsResponse
+	32,  // 121: takt.admin.v1.BillingService.GetRateCard:output_type -> takt.admin.v1.GetRateCardResponse
+	34,  // 122: takt.admin.v1.BillingService.CreateRateCard:output_type -> takt.admin.v1.CreateRateCardResponse
+	36,  // 123: takt.admin.v1.BillingService.UpdateRateCard:output_type -> takt.admin.v1.UpdateRateCardResponse
+	38,  // 124: takt.admin.v1.BillingService.DeleteRateCard:output_type -> takt.admin.v1.DeleteRateCardResponse
+	40,  // 125: takt.admin.v1.BillingService.SetTerms:output_type -> takt.admin.v1.SetTermsResponse
+	42,  // 126: takt.admin.v1.BillingService.GrantCredit:output_type -> takt.admin.v1.GrantCreditResponse
+	44,  // 127: takt.admin.v1.BillingService.ListCredits:output_type -> takt.admin.v1.ListCreditsResponse
+	46,  // 128: takt.admin.v1.BillingService.VoidCredit:output_type -> takt.admin.v1.VoidCreditResponse
+	48,  // 129: takt.admin.v1.BillingService.CreateCommitment:output_type -> takt.admin.v1.CreateCommitmentResponse
+	50,  // 130: takt.admin.v1.BillingService.VoidCommitment:output_type -> takt.admin.v1.VoidCommitmentResponse
+	52,  // 131: takt.admin.v1.BillingService.ListCommitments:output_type -> takt.admin.v1.ListCommitmentsResponse
+	54,  // 132: takt.admin.v1.BillingService.ListInvoices:output_type -> takt.admin.v1.ListInvoicesResponse
+	56,  // 133: takt.admin.v1.BillingService.GetInvoice:output_type -> takt.admin.v1.GetInvoiceResponse
+	58,  // 134: takt.admin.v1.BillingService.PreviewInvoice:output_type -> takt.admin.v1.PreviewInvoiceResponse
+	60,  // 135: takt.admin.v1.BillingService.DraftInvoice:output_type -> takt.admin.v1.DraftInvoiceResponse
+	62,  // 136: takt.admin.v1.BillingService.FinaliseInvoice:output_type -> takt.admin.v1.FinaliseInvoiceResponse
+	64,  // 137: takt.admin.v1.BillingService.PayInvoice:output_type -> takt.admin.v1.PayInvoiceResponse
+	66,  // 138: takt.admin.v1.BillingService.WriteOffInvoice:output_type -> takt.admin.v1.WriteOffInvoiceResponse
+	68,  // 139: takt.admin.v1.BillingService.VoidInvoice:output_type -> takt.admin.v1.VoidInvoiceResponse
+	112, // [112:140] is the sub-list for method output_type
+	84,  // [84:112] is the sub-list for method input_type
+	84,  // [84:84] is the sub-list for extension type_name
+	84,  // [84:84] is the sub-list for extension extendee
+	0,   // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_takt_admin_v1_ledger_proto_init() }
@@ -5015,7 +5164,7 @@ func file_takt_admin_v1_ledger_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_admin_v1_ledger_proto_rawDesc), len(file_takt_admin_v1_ledger_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   71,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

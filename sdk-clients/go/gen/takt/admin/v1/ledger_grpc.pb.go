@@ -421,6 +421,7 @@ var LedgerService_ServiceDesc = grpc.ServiceDesc{
 const (
 	BillingService_ListRateCards_FullMethodName    = "/takt.admin.v1.BillingService/ListRateCards"
 	BillingService_GetRateCard_FullMethodName      = "/takt.admin.v1.BillingService/GetRateCard"
+	BillingService_CreateRateCard_FullMethodName   = "/takt.admin.v1.BillingService/CreateRateCard"
 	BillingService_UpdateRateCard_FullMethodName   = "/takt.admin.v1.BillingService/UpdateRateCard"
 	BillingService_DeleteRateCard_FullMethodName   = "/takt.admin.v1.BillingService/DeleteRateCard"
 	BillingService_SetTerms_FullMethodName         = "/takt.admin.v1.BillingService/SetTerms"
@@ -452,6 +453,8 @@ type BillingServiceClient interface {
 	ListRateCards(ctx context.Context, in *ListRateCardsRequest, opts ...grpc.CallOption) (*ListRateCardsResponse, error)
 	// Returns one rate card.
 	GetRateCard(ctx context.Context, in *GetRateCardRequest, opts ...grpc.CallOption) (*GetRateCardResponse, error)
+	// Creates a rate card with its first price list. Fails with `RATE_CARD_EXISTS` if the name is in use.
+	CreateRateCard(ctx context.Context, in *CreateRateCardRequest, opts ...grpc.CallOption) (*CreateRateCardResponse, error)
 	// Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
 	// from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
 	// Fails with `PERIOD_BILLED` if an affected invoice is final.
@@ -516,6 +519,16 @@ func (c *billingServiceClient) GetRateCard(ctx context.Context, in *GetRateCardR
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetRateCardResponse)
 	err := c.cc.Invoke(ctx, BillingService_GetRateCard_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *billingServiceClient) CreateRateCard(ctx context.Context, in *CreateRateCardRequest, opts ...grpc.CallOption) (*CreateRateCardResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CreateRateCardResponse)
+	err := c.cc.Invoke(ctx, BillingService_CreateRateCard_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -704,6 +717,8 @@ type BillingServiceServer interface {
 	ListRateCards(context.Context, *ListRateCardsRequest) (*ListRateCardsResponse, error)
 	// Returns one rate card.
 	GetRateCard(context.Context, *GetRateCardRequest) (*GetRateCardResponse, error)
+	// Creates a rate card with its first price list. Fails with `RATE_CARD_EXISTS` if the name is in use.
+	CreateRateCard(context.Context, *CreateRateCardRequest) (*CreateRateCardResponse, error)
 	// Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
 	// from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
 	// Fails with `PERIOD_BILLED` if an affected invoice is final.
@@ -759,6 +774,9 @@ func (UnimplementedBillingServiceServer) ListRateCards(context.Context, *ListRat
 }
 func (UnimplementedBillingServiceServer) GetRateCard(context.Context, *GetRateCardRequest) (*GetRateCardResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRateCard not implemented")
+}
+func (UnimplementedBillingServiceServer) CreateRateCard(context.Context, *CreateRateCardRequest) (*CreateRateCardResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateRateCard not implemented")
 }
 func (UnimplementedBillingServiceServer) UpdateRateCard(context.Context, *UpdateRateCardRequest) (*UpdateRateCardResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateRateCard not implemented")
@@ -864,6 +882,24 @@ func _BillingService_GetRateCard_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(BillingServiceServer).GetRateCard(ctx, req.(*GetRateCardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _BillingService_CreateRateCard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateRateCardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BillingServiceServer).CreateRateCard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BillingService_CreateRateCard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BillingServiceServer).CreateRateCard(ctx, req.(*CreateRateCardRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1188,6 +1224,10 @@ var BillingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetRateCard",
 			Handler:    _BillingService_GetRateCard_Handler,
+		},
+		{
+			MethodName: "CreateRateCard",
+			Handler:    _BillingService_CreateRateCard_Handler,
 		},
 		{
 			MethodName: "UpdateRateCard",

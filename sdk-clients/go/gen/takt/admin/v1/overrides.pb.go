@@ -983,7 +983,7 @@ func (x *RollbackOverridesResponse) GetOverrides() *Overrides {
 type PreviewAttributeRulesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// A JSON array of rules, as in the override `ingestion.attribute_rules`. If empty, the ready-made rules are used.
+	// A JSON array of attribute rules. If empty, the ready-made rules are used.
 	Rules string `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`
 	// TraceQL search that selects the traces to check. If empty, all traces match.
 	Query string `protobuf:"bytes,3,opt,name=query,proto3" json:"query,omitempty"`

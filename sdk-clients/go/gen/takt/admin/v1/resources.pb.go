@@ -22,6 +22,66 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Whether a change can be undone, regardless of the caller's rights.
+type UndoStatus int32
+
+const (
+	UndoStatus_UNDO_STATUS_UNSPECIFIED UndoStatus = 0
+	// Nothing is known to prevent the undo. The reverse change must still be valid.
+	UndoStatus_UNDO_STATUS_POSSIBLE UndoStatus = 1
+	// Later changes have replaced the change or depend on it. A dry run of `UndoChange` lists them.
+	UndoStatus_UNDO_STATUS_CONFLICT UndoStatus = 2
+	// Undoing the change is impossible or unsafe.
+	UndoStatus_UNDO_STATUS_IMPOSSIBLE UndoStatus = 3
+	// The settings already have the values that they had before the change.
+	UndoStatus_UNDO_STATUS_UNDONE UndoStatus = 4
+)
+
+// Enum value maps for UndoStatus.
+var (
+	UndoStatus_name = map[int32]string{
+		0: "UNDO_STATUS_UNSPECIFIED",
+		1: "UNDO_STATUS_POSSIBLE",
+		2: "UNDO_STATUS_CONFLICT",
+		3: "UNDO_STATUS_IMPOSSIBLE",
+		4: "UNDO_STATUS_UNDONE",
+	}
+	UndoStatus_value = map[string]int32{
+		"UNDO_STATUS_UNSPECIFIED": 0,
+		"UNDO_STATUS_POSSIBLE":    1,
+		"UNDO_STATUS_CONFLICT":    2,
+		"UNDO_STATUS_IMPOSSIBLE":  3,
+		"UNDO_STATUS_UNDONE":      4,
+	}
+)
+
+func (x UndoStatus) Enum() *UndoStatus {
+	p := new(UndoStatus)
+	*p = x
+	return p
+}
+
+func (x UndoStatus) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (UndoStatus) Descriptor() protoreflect.EnumDescriptor {
+	return file_takt_admin_v1_resources_proto_enumTypes[0].Descriptor()
+}
+
+func (UndoStatus) Type() protoreflect.EnumType {
+	return &file_takt_admin_v1_resources_proto_enumTypes[0]
+}
+
+func (x UndoStatus) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use UndoStatus.Descriptor instead.
+func (UndoStatus) EnumDescriptor() ([]byte, []int) {
+	return file_takt_admin_v1_resources_proto_rawDescGZIP(), []int{0}
+}
+
 // The state of one resource.
 type Row struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -46,6 +106,9 @@ type Row struct {
 	//	*Row_Node
 	//	*Row_Lease
 	//	*Row_Cluster
+	//	*Row_RuleGroup
+	//	*Row_AttributeRule
+	//	*Row_RuleInheritance
 	Row           isRow_Row `protobuf_oneof:"row"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -259,6 +322,33 @@ func (x *Row) GetCluster() *Founding {
 	return nil
 }
 
+func (x *Row) GetRuleGroup() *RuleGroup {
+	if x != nil {
+		if x, ok := x.Row.(*Row_RuleGroup); ok {
+			return x.RuleGroup
+		}
+	}
+	return nil
+}
+
+func (x *Row) GetAttributeRule() *AttributeRule {
+	if x != nil {
+		if x, ok := x.Row.(*Row_AttributeRule); ok {
+			return x.AttributeRule
+		}
+	}
+	return nil
+}
+
+func (x *Row) GetRuleInheritance() *RuleInheritance {
+	if x != nil {
+		if x, ok := x.Row.(*Row_RuleInheritance); ok {
+			return x.RuleInheritance
+		}
+	}
+	return nil
+}
+
 type isRow_Row interface {
 	isRow_Row()
 }
@@ -340,6 +430,19 @@ type Row_Cluster struct {
 	Cluster *Founding `protobuf:"bytes,19,opt,name=cluster,proto3,oneof"`
 }
 
+type Row_RuleGroup struct {
+	// A rule group. Its resource kind is `RESOURCE_RULE_GROUP` or `RESOURCE_USER_RULE_GROUP`.
+	RuleGroup *RuleGroup `protobuf:"bytes,20,opt,name=rule_group,json=ruleGroup,proto3,oneof"`
+}
+
+type Row_AttributeRule struct {
+	AttributeRule *AttributeRule `protobuf:"bytes,21,opt,name=attribute_rule,json=attributeRule,proto3,oneof"`
+}
+
+type Row_RuleInheritance struct {
+	RuleInheritance *RuleInheritance `protobuf:"bytes,22,opt,name=rule_inheritance,json=ruleInheritance,proto3,oneof"`
+}
+
 func (*Row_Tenant) isRow_Row() {}
 
 func (*Row_Overrides) isRow_Row() {}
@@ -377,6 +480,12 @@ func (*Row_Node) isRow_Row() {}
 func (*Row_Lease) isRow_Row() {}
 
 func (*Row_Cluster) isRow_Row() {}
+
+func (*Row_RuleGroup) isRow_Row() {}
+
+func (*Row_AttributeRule) isRow_Row() {}
+
+func (*Row_RuleInheritance) isRow_Row() {}
 
 // The identity of the cluster. For its current members, call `GetCluster`.
 type Founding struct {
@@ -744,7 +853,8 @@ type ListHistoryRequest struct {
 	Subject *Subject `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
 	// Return only changes to these resource kinds. Cannot be combined with `subject`.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
-	// Return only changes to this tenant's resources. Cannot be combined with `subject`.
+	// Return only changes to this tenant's resources. They include its access policies and their tokens, as far as the
+	// caller may see those. Cannot be combined with `subject`.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Maximum number of results per page, up to 1000. 0 means the default of 100.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
@@ -918,7 +1028,9 @@ type AuditEntry struct {
 	// Events that the change produced.
 	Events []*v1.Event `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
 	// A human-readable sentence for each event.
-	Sentences     []string `protobuf:"bytes,7,rep,name=sentences,proto3" json:"sentences,omitempty"`
+	Sentences []string `protobuf:"bytes,7,rep,name=sentences,proto3" json:"sentences,omitempty"`
+	// Whether the change can be undone. Set only by `ListHistory`.
+	Undo          *Undoability `protobuf:"bytes,8,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1002,11 +1114,197 @@ func (x *AuditEntry) GetSentences() []string {
 	return nil
 }
 
+func (x *AuditEntry) GetUndo() *Undoability {
+	if x != nil {
+		return x.Undo
+	}
+	return nil
+}
+
+// Whether a change can be undone.
+type Undoability struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Status UndoStatus             `protobuf:"varint,1,opt,name=status,proto3,enum=takt.admin.v1.UndoStatus" json:"status,omitempty"`
+	// A sentence that says why the change cannot be undone. Empty if it can.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// A sentence that says what to do instead. Empty if the change can be undone, or if nothing needs to be done.
+	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Undoability) Reset() {
+	*x = Undoability{}
+	mi := &file_takt_admin_v1_resources_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Undoability) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Undoability) ProtoMessage() {}
+
+func (x *Undoability) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_resources_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Undoability.ProtoReflect.Descriptor instead.
+func (*Undoability) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_resources_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Undoability) GetStatus() UndoStatus {
+	if x != nil {
+		return x.Status
+	}
+	return UndoStatus_UNDO_STATUS_UNSPECIFIED
+}
+
+func (x *Undoability) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Undoability) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+type UndoChangeRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	// Revision of the change, as the history lists it.
+	Revision      uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndoChangeRequest) Reset() {
+	*x = UndoChangeRequest{}
+	mi := &file_takt_admin_v1_resources_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndoChangeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndoChangeRequest) ProtoMessage() {}
+
+func (x *UndoChangeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_resources_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndoChangeRequest.ProtoReflect.Descriptor instead.
+func (*UndoChangeRequest) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_resources_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *UndoChangeRequest) GetChange() *Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *UndoChangeRequest) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+type UndoChangeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The reverse change. It has no events unless the status is `UNDO_STATUS_POSSIBLE`.
+	Outcome *Outcome `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// Whether the change could be undone when the request arrived.
+	Undo *Undoability `protobuf:"bytes,2,opt,name=undo,proto3" json:"undo,omitempty"`
+	// The later changes that conflict, newest first, with only their conflicting events. At most 20 are listed.
+	Conflicts     []*AuditEntry `protobuf:"bytes,3,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndoChangeResponse) Reset() {
+	*x = UndoChangeResponse{}
+	mi := &file_takt_admin_v1_resources_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndoChangeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndoChangeResponse) ProtoMessage() {}
+
+func (x *UndoChangeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_resources_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndoChangeResponse.ProtoReflect.Descriptor instead.
+func (*UndoChangeResponse) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_resources_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *UndoChangeResponse) GetOutcome() *Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return nil
+}
+
+func (x *UndoChangeResponse) GetUndo() *Undoability {
+	if x != nil {
+		return x.Undo
+	}
+	return nil
+}
+
+func (x *UndoChangeResponse) GetConflicts() []*AuditEntry {
+	if x != nil {
+		return x.Conflicts
+	}
+	return nil
+}
+
 var File_takt_admin_v1_resources_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtakt/admin/v1/resources.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/access.proto\x1a\x1dtakt/admin/v1/decisions.proto\x1a\x18takt/admin/v1/jobs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\x1ctakt/admin/v1/licences.proto\x1a\x19takt/admin/v1/nodes.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x18takt/admin/v1/ring.proto\x1a\x1ctakt/admin/v1/subjects.proto\x1a\x1btakt/admin/v1/tenants.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xf8\a\n" +
+	"\x1dtakt/admin/v1/resources.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/access.proto\x1a\x1atakt/admin/v1/common.proto\x1a\x1dtakt/admin/v1/decisions.proto\x1a\x18takt/admin/v1/jobs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\x1ctakt/admin/v1/licences.proto\x1a\x19takt/admin/v1/nodes.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x18takt/admin/v1/ring.proto\x1a\x19takt/admin/v1/rules.proto\x1a\x1ctakt/admin/v1/subjects.proto\x1a\x1btakt/admin/v1/tenants.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xc7\t\n" +
 	"\x03Row\x12/\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x15.takt.admin.v1.TenantH\x00R\x06tenant\x12=\n" +
 	"\toverrides\x18\x02 \x01(\v2\x1d.takt.admin.v1.OverridesLayerH\x00R\toverrides\x129\n" +
@@ -1031,7 +1329,11 @@ const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\x03job\x18\x10 \x01(\v2\x12.takt.admin.v1.JobH\x00R\x03job\x12)\n" +
 	"\x04node\x18\x11 \x01(\v2\x13.takt.admin.v1.NodeH\x00R\x04node\x12,\n" +
 	"\x05lease\x18\x12 \x01(\v2\x14.takt.admin.v1.LeaseH\x00R\x05lease\x123\n" +
-	"\acluster\x18\x13 \x01(\v2\x17.takt.admin.v1.FoundingH\x00R\aclusterB\x05\n" +
+	"\acluster\x18\x13 \x01(\v2\x17.takt.admin.v1.FoundingH\x00R\acluster\x129\n" +
+	"\n" +
+	"rule_group\x18\x14 \x01(\v2\x18.takt.admin.v1.RuleGroupH\x00R\truleGroup\x12E\n" +
+	"\x0eattribute_rule\x18\x15 \x01(\v2\x1c.takt.admin.v1.AttributeRuleH\x00R\rattributeRule\x12K\n" +
+	"\x10rule_inheritance\x18\x16 \x01(\v2\x1e.takt.admin.v1.RuleInheritanceH\x00R\x0fruleInheritanceB\x05\n" +
 	"\x03row\"s\n" +
 	"\bFounding\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1d\n" +
@@ -1074,7 +1376,7 @@ const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\x05actor\x18\b \x01(\tR\x05actor\"r\n" +
 	"\x13ListHistoryResponse\x123\n" +
 	"\aentries\x18\x01 \x03(\v2\x19.takt.admin.v1.AuditEntryR\aentries\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe1\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x91\x02\n" +
 	"\n" +
 	"AuditEntry\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x0e\n" +
@@ -1084,10 +1386,31 @@ const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\n" +
 	"command_id\x18\x05 \x01(\tR\tcommandId\x122\n" +
 	"\x06events\x18\x06 \x03(\v2\x1a.takt.control.log.v1.EventR\x06events\x12\x1c\n" +
-	"\tsentences\x18\a \x03(\tR\tsentences2\xad\x01\n" +
+	"\tsentences\x18\a \x03(\tR\tsentences\x12.\n" +
+	"\x04undo\x18\b \x01(\v2\x1a.takt.admin.v1.UndoabilityR\x04undo\"p\n" +
+	"\vUndoability\x121\n" +
+	"\x06status\x18\x01 \x01(\x0e2\x19.takt.admin.v1.UndoStatusR\x06status\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"^\n" +
+	"\x11UndoChangeRequest\x12-\n" +
+	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"\xaf\x01\n" +
+	"\x12UndoChangeResponse\x120\n" +
+	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome\x12.\n" +
+	"\x04undo\x18\x02 \x01(\v2\x1a.takt.admin.v1.UndoabilityR\x04undo\x127\n" +
+	"\tconflicts\x18\x03 \x03(\v2\x19.takt.admin.v1.AuditEntryR\tconflicts*\x91\x01\n" +
+	"\n" +
+	"UndoStatus\x12\x1b\n" +
+	"\x17UNDO_STATUS_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14UNDO_STATUS_POSSIBLE\x10\x01\x12\x18\n" +
+	"\x14UNDO_STATUS_CONFLICT\x10\x02\x12\x1a\n" +
+	"\x16UNDO_STATUS_IMPOSSIBLE\x10\x03\x12\x16\n" +
+	"\x12UNDO_STATUS_UNDONE\x10\x042\x80\x02\n" +
 	"\x0fResourceService\x12D\n" +
 	"\x05Watch\x12\x1b.takt.admin.v1.WatchRequest\x1a\x1c.takt.admin.v1.WatchResponse0\x01\x12T\n" +
-	"\vListHistory\x12!.takt.admin.v1.ListHistoryRequest\x1a\".takt.admin.v1.ListHistoryResponseB\xb0\x01\n" +
+	"\vListHistory\x12!.takt.admin.v1.ListHistoryRequest\x1a\".takt.admin.v1.ListHistoryResponse\x12Q\n" +
+	"\n" +
+	"UndoChange\x12 .takt.admin.v1.UndoChangeRequest\x1a!.takt.admin.v1.UndoChangeResponseB\xb0\x01\n" +
 	"\x11com.takt.admin.v1B\x0eResourcesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1102,77 +1425,98 @@ func file_takt_admin_v1_resources_proto_rawDescGZIP() []byte {
 	return file_takt_admin_v1_resources_proto_rawDescData
 }
 
-var file_takt_admin_v1_resources_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_takt_admin_v1_resources_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_takt_admin_v1_resources_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_takt_admin_v1_resources_proto_goTypes = []any{
-	(*Row)(nil),                 // 0: takt.admin.v1.Row
-	(*Founding)(nil),            // 1: takt.admin.v1.Founding
-	(*OverridesLayer)(nil),      // 2: takt.admin.v1.OverridesLayer
-	(*WatchRequest)(nil),        // 3: takt.admin.v1.WatchRequest
-	(*WatchResponse)(nil),       // 4: takt.admin.v1.WatchResponse
-	(*ResourceChange)(nil),      // 5: takt.admin.v1.ResourceChange
-	(*ListHistoryRequest)(nil),  // 6: takt.admin.v1.ListHistoryRequest
-	(*ListHistoryResponse)(nil), // 7: takt.admin.v1.ListHistoryResponse
-	(*AuditEntry)(nil),          // 8: takt.admin.v1.AuditEntry
-	nil,                         // 9: takt.admin.v1.OverridesLayer.ValuesEntry
-	(*Tenant)(nil),              // 10: takt.admin.v1.Tenant
-	(*PolicySet)(nil),           // 11: takt.admin.v1.PolicySet
-	(*Ring)(nil),                // 12: takt.admin.v1.Ring
-	(*Partition)(nil),           // 13: takt.admin.v1.Partition
-	(*Segment)(nil),             // 14: takt.admin.v1.Segment
-	(*AccessPolicy)(nil),        // 15: takt.admin.v1.AccessPolicy
-	(*Token)(nil),               // 16: takt.admin.v1.Token
-	(*OidcIssuer)(nil),          // 17: takt.admin.v1.OidcIssuer
-	(*Licence)(nil),             // 18: takt.admin.v1.Licence
-	(*Account)(nil),             // 19: takt.admin.v1.Account
-	(*RateCard)(nil),            // 20: takt.admin.v1.RateCard
-	(*Credit)(nil),              // 21: takt.admin.v1.Credit
-	(*Commitment)(nil),          // 22: takt.admin.v1.Commitment
-	(*Invoice)(nil),             // 23: takt.admin.v1.Invoice
-	(*Job)(nil),                 // 24: takt.admin.v1.Job
-	(*Node)(nil),                // 25: takt.admin.v1.Node
-	(*Lease)(nil),               // 26: takt.admin.v1.Lease
-	(Resource)(0),               // 27: takt.admin.v1.Resource
-	(*Subject)(nil),             // 28: takt.admin.v1.Subject
-	(*v1.Event)(nil),            // 29: takt.control.log.v1.Event
+	(UndoStatus)(0),             // 0: takt.admin.v1.UndoStatus
+	(*Row)(nil),                 // 1: takt.admin.v1.Row
+	(*Founding)(nil),            // 2: takt.admin.v1.Founding
+	(*OverridesLayer)(nil),      // 3: takt.admin.v1.OverridesLayer
+	(*WatchRequest)(nil),        // 4: takt.admin.v1.WatchRequest
+	(*WatchResponse)(nil),       // 5: takt.admin.v1.WatchResponse
+	(*ResourceChange)(nil),      // 6: takt.admin.v1.ResourceChange
+	(*ListHistoryRequest)(nil),  // 7: takt.admin.v1.ListHistoryRequest
+	(*ListHistoryResponse)(nil), // 8: takt.admin.v1.ListHistoryResponse
+	(*AuditEntry)(nil),          // 9: takt.admin.v1.AuditEntry
+	(*Undoability)(nil),         // 10: takt.admin.v1.Undoability
+	(*UndoChangeRequest)(nil),   // 11: takt.admin.v1.UndoChangeRequest
+	(*UndoChangeResponse)(nil),  // 12: takt.admin.v1.UndoChangeResponse
+	nil,                         // 13: takt.admin.v1.OverridesLayer.ValuesEntry
+	(*Tenant)(nil),              // 14: takt.admin.v1.Tenant
+	(*PolicySet)(nil),           // 15: takt.admin.v1.PolicySet
+	(*Ring)(nil),                // 16: takt.admin.v1.Ring
+	(*Partition)(nil),           // 17: takt.admin.v1.Partition
+	(*Segment)(nil),             // 18: takt.admin.v1.Segment
+	(*AccessPolicy)(nil),        // 19: takt.admin.v1.AccessPolicy
+	(*Token)(nil),               // 20: takt.admin.v1.Token
+	(*OidcIssuer)(nil),          // 21: takt.admin.v1.OidcIssuer
+	(*Licence)(nil),             // 22: takt.admin.v1.Licence
+	(*Account)(nil),             // 23: takt.admin.v1.Account
+	(*RateCard)(nil),            // 24: takt.admin.v1.RateCard
+	(*Credit)(nil),              // 25: takt.admin.v1.Credit
+	(*Commitment)(nil),          // 26: takt.admin.v1.Commitment
+	(*Invoice)(nil),             // 27: takt.admin.v1.Invoice
+	(*Job)(nil),                 // 28: takt.admin.v1.Job
+	(*Node)(nil),                // 29: takt.admin.v1.Node
+	(*Lease)(nil),               // 30: takt.admin.v1.Lease
+	(*RuleGroup)(nil),           // 31: takt.admin.v1.RuleGroup
+	(*AttributeRule)(nil),       // 32: takt.admin.v1.AttributeRule
+	(*RuleInheritance)(nil),     // 33: takt.admin.v1.RuleInheritance
+	(Resource)(0),               // 34: takt.admin.v1.Resource
+	(*Subject)(nil),             // 35: takt.admin.v1.Subject
+	(*v1.Event)(nil),            // 36: takt.control.log.v1.Event
+	(*Change)(nil),              // 37: takt.admin.v1.Change
+	(*Outcome)(nil),             // 38: takt.admin.v1.Outcome
 }
 var file_takt_admin_v1_resources_proto_depIdxs = []int32{
-	10, // 0: takt.admin.v1.Row.tenant:type_name -> takt.admin.v1.Tenant
-	2,  // 1: takt.admin.v1.Row.overrides:type_name -> takt.admin.v1.OverridesLayer
-	11, // 2: takt.admin.v1.Row.policy_set:type_name -> takt.admin.v1.PolicySet
-	12, // 3: takt.admin.v1.Row.ring:type_name -> takt.admin.v1.Ring
-	13, // 4: takt.admin.v1.Row.partition:type_name -> takt.admin.v1.Partition
-	14, // 5: takt.admin.v1.Row.segment:type_name -> takt.admin.v1.Segment
-	15, // 6: takt.admin.v1.Row.access_policy:type_name -> takt.admin.v1.AccessPolicy
-	16, // 7: takt.admin.v1.Row.token:type_name -> takt.admin.v1.Token
-	17, // 8: takt.admin.v1.Row.oidc_issuer:type_name -> takt.admin.v1.OidcIssuer
-	18, // 9: takt.admin.v1.Row.licence:type_name -> takt.admin.v1.Licence
-	19, // 10: takt.admin.v1.Row.account:type_name -> takt.admin.v1.Account
-	20, // 11: takt.admin.v1.Row.rate_card:type_name -> takt.admin.v1.RateCard
-	21, // 12: takt.admin.v1.Row.credit:type_name -> takt.admin.v1.Credit
-	22, // 13: takt.admin.v1.Row.commitment:type_name -> takt.admin.v1.Commitment
-	23, // 14: takt.admin.v1.Row.invoice:type_name -> takt.admin.v1.Invoice
-	24, // 15: takt.admin.v1.Row.job:type_name -> takt.admin.v1.Job
-	25, // 16: takt.admin.v1.Row.node:type_name -> takt.admin.v1.Node
-	26, // 17: takt.admin.v1.Row.lease:type_name -> takt.admin.v1.Lease
-	1,  // 18: takt.admin.v1.Row.cluster:type_name -> takt.admin.v1.Founding
-	9,  // 19: takt.admin.v1.OverridesLayer.values:type_name -> takt.admin.v1.OverridesLayer.ValuesEntry
-	27, // 20: takt.admin.v1.WatchRequest.resources:type_name -> takt.admin.v1.Resource
-	5,  // 21: takt.admin.v1.WatchResponse.changes:type_name -> takt.admin.v1.ResourceChange
-	28, // 22: takt.admin.v1.ResourceChange.subject:type_name -> takt.admin.v1.Subject
-	0,  // 23: takt.admin.v1.ResourceChange.row:type_name -> takt.admin.v1.Row
-	28, // 24: takt.admin.v1.ListHistoryRequest.subject:type_name -> takt.admin.v1.Subject
-	27, // 25: takt.admin.v1.ListHistoryRequest.resources:type_name -> takt.admin.v1.Resource
-	8,  // 26: takt.admin.v1.ListHistoryResponse.entries:type_name -> takt.admin.v1.AuditEntry
-	29, // 27: takt.admin.v1.AuditEntry.events:type_name -> takt.control.log.v1.Event
-	3,  // 28: takt.admin.v1.ResourceService.Watch:input_type -> takt.admin.v1.WatchRequest
-	6,  // 29: takt.admin.v1.ResourceService.ListHistory:input_type -> takt.admin.v1.ListHistoryRequest
-	4,  // 30: takt.admin.v1.ResourceService.Watch:output_type -> takt.admin.v1.WatchResponse
-	7,  // 31: takt.admin.v1.ResourceService.ListHistory:output_type -> takt.admin.v1.ListHistoryResponse
-	30, // [30:32] is the sub-list for method output_type
-	28, // [28:30] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	14, // 0: takt.admin.v1.Row.tenant:type_name -> takt.admin.v1.Tenant
+	3,  // 1: takt.admin.v1.Row.overrides:type_name -> takt.admin.v1.OverridesLayer
+	15, // 2: takt.admin.v1.Row.policy_set:type_name -> takt.admin.v1.PolicySet
+	16, // 3: takt.admin.v1.Row.ring:type_name -> takt.admin.v1.Ring
+	17, // 4: takt.admin.v1.Row.partition:type_name -> takt.admin.v1.Partition
+	18, // 5: takt.admin.v1.Row.segment:type_name -> takt.admin.v1.Segment
+	19, // 6: takt.admin.v1.Row.access_policy:type_name -> takt.admin.v1.AccessPolicy
+	20, // 7: takt.admin.v1.Row.token:type_name -> takt.admin.v1.Token
+	21, // 8: takt.admin.v1.Row.oidc_issuer:type_name -> takt.admin.v1.OidcIssuer
+	22, // 9: takt.admin.v1.Row.licence:type_name -> takt.admin.v1.Licence
+	23, // 10: takt.admin.v1.Row.account:type_name -> takt.admin.v1.Account
+	24, // 11: takt.admin.v1.Row.rate_card:type_name -> takt.admin.v1.RateCard
+	25, // 12: takt.admin.v1.Row.credit:type_name -> takt.admin.v1.Credit
+	26, // 13: takt.admin.v1.Row.commitment:type_name -> takt.admin.v1.Commitment
+	27, // 14: takt.admin.v1.Row.invoice:type_name -> takt.admin.v1.Invoice
+	28, // 15: takt.admin.v1.Row.job:type_name -> takt.admin.v1.Job
+	29, // 16: takt.admin.v1.Row.node:type_name -> takt.admin.v1.Node
+	30, // 17: takt.admin.v1.Row.lease:type_name -> takt.admin.v1.Lease
+	2,  // 18: takt.admin.v1.Row.cluster:type_name -> takt.admin.v1.Founding
+	31, // 19: takt.admin.v1.Row.rule_group:type_name -> takt.admin.v1.RuleGroup
+	32, // 20: takt.admin.v1.Row.attribute_rule:type_name -> takt.admin.v1.AttributeRule
+	33, // 21: takt.admin.v1.Row.rule_inheritance:type_name -> takt.admin.v1.RuleInheritance
+	13, // 22: takt.admin.v1.OverridesLayer.values:type_name -> takt.admin.v1.OverridesLayer.ValuesEntry
+	34, // 23: takt.admin.v1.WatchRequest.resources:type_name -> takt.admin.v1.Resource
+	6,  // 24: takt.admin.v1.WatchResponse.changes:type_name -> takt.admin.v1.ResourceChange
+	35, // 25: takt.admin.v1.ResourceChange.subject:type_name -> takt.admin.v1.Subject
+	1,  // 26: takt.admin.v1.ResourceChange.row:type_name -> takt.admin.v1.Row
+	35, // 27: takt.admin.v1.ListHistoryRequest.subject:type_name -> takt.admin.v1.Subject
+	34, // 28: takt.admin.v1.ListHistoryRequest.resources:type_name -> takt.admin.v1.Resource
+	9,  // 29: takt.admin.v1.ListHistoryResponse.entries:type_name -> takt.admin.v1.AuditEntry
+	36, // 30: takt.admin.v1.AuditEntry.events:type_name -> takt.control.log.v1.Event
+	10, // 31: takt.admin.v1.AuditEntry.undo:type_name -> takt.admin.v1.Undoability
+	0,  // 32: takt.admin.v1.Undoability.status:type_name -> takt.admin.v1.UndoStatus
+	37, // 33: takt.admin.v1.UndoChangeRequest.change:type_name -> takt.admin.v1.Change
+	38, // 34: takt.admin.v1.UndoChangeResponse.outcome:type_name -> takt.admin.v1.Outcome
+	10, // 35: takt.admin.v1.UndoChangeResponse.undo:type_name -> takt.admin.v1.Undoability
+	9,  // 36: takt.admin.v1.UndoChangeResponse.conflicts:type_name -> takt.admin.v1.AuditEntry
+	4,  // 37: takt.admin.v1.ResourceService.Watch:input_type -> takt.admin.v1.WatchRequest
+	7,  // 38: takt.admin.v1.ResourceService.ListHistory:input_type -> takt.admin.v1.ListHistoryRequest
+	11, // 39: takt.admin.v1.ResourceService.UndoChange:input_type -> takt.admin.v1.UndoChangeRequest
+	5,  // 40: takt.admin.v1.ResourceService.Watch:output_type -> takt.admin.v1.WatchResponse
+	8,  // 41: takt.admin.v1.ResourceService.ListHistory:output_type -> takt.admin.v1.ListHistoryResponse
+	12, // 42: takt.admin.v1.ResourceService.UndoChange:output_type -> takt.admin.v1.UndoChangeResponse
+	40, // [40:43] is the sub-list for method output_type
+	37, // [37:40] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_takt_admin_v1_resources_proto_init() }
@@ -1181,6 +1525,7 @@ func file_takt_admin_v1_resources_proto_init() {
 		return
 	}
 	file_takt_admin_v1_access_proto_init()
+	file_takt_admin_v1_common_proto_init()
 	file_takt_admin_v1_decisions_proto_init()
 	file_takt_admin_v1_jobs_proto_init()
 	file_takt_admin_v1_ledger_proto_init()
@@ -1188,6 +1533,7 @@ func file_takt_admin_v1_resources_proto_init() {
 	file_takt_admin_v1_nodes_proto_init()
 	file_takt_admin_v1_policies_proto_init()
 	file_takt_admin_v1_ring_proto_init()
+	file_takt_admin_v1_rules_proto_init()
 	file_takt_admin_v1_subjects_proto_init()
 	file_takt_admin_v1_tenants_proto_init()
 	file_takt_admin_v1_resources_proto_msgTypes[0].OneofWrappers = []any{
@@ -1210,19 +1556,23 @@ func file_takt_admin_v1_resources_proto_init() {
 		(*Row_Node)(nil),
 		(*Row_Lease)(nil),
 		(*Row_Cluster)(nil),
+		(*Row_RuleGroup)(nil),
+		(*Row_AttributeRule)(nil),
+		(*Row_RuleInheritance)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_admin_v1_resources_proto_rawDesc), len(file_takt_admin_v1_resources_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   10,
+			NumEnums:      1,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_takt_admin_v1_resources_proto_goTypes,
 		DependencyIndexes: file_takt_admin_v1_resources_proto_depIdxs,
+		EnumInfos:         file_takt_admin_v1_resources_proto_enumTypes,
 		MessageInfos:      file_takt_admin_v1_resources_proto_msgTypes,
 	}.Build()
 	File_takt_admin_v1_resources_proto = out.File

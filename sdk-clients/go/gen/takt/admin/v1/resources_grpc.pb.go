@@ -21,13 +21,14 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ResourceService_Watch_FullMethodName       = "/takt.admin.v1.ResourceService/Watch"
 	ResourceService_ListHistory_FullMethodName = "/takt.admin.v1.ResourceService/ListHistory"
+	ResourceService_UndoChange_FullMethodName  = "/takt.admin.v1.ResourceService/UndoChange"
 )
 
 // ResourceServiceClient is the client API for ResourceService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Watches control-plane resources of any kind and reads their change history.
+// Watches control-plane resources of any kind, reads their change history, and undoes changes.
 type ResourceServiceClient interface {
 	// Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
 	// current state. If a resource changes several times before a slow client reads the update, the client may receive
@@ -35,6 +36,10 @@ type ResourceServiceClient interface {
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
 	// Lists past changes with their actor and time, newest first. Any node can serve this call.
 	ListHistory(ctx context.Context, in *ListHistoryRequest, opts ...grpc.CallOption) (*ListHistoryResponse, error)
+	// Reverts one past change, and keeps all others. The caller needs the rights that the reverse change would need.
+	// Fails with `UNDO_CONFLICT` if later changes conflict, and with `UNDO_IMPOSSIBLE` if the change cannot be undone. A
+	// dry run reports these two cases in its response instead.
+	UndoChange(ctx context.Context, in *UndoChangeRequest, opts ...grpc.CallOption) (*UndoChangeResponse, error)
 }
 
 type resourceServiceClient struct {
@@ -74,11 +79,21 @@ func (c *resourceServiceClient) ListHistory(ctx context.Context, in *ListHistory
 	return out, nil
 }
 
+func (c *resourceServiceClient) UndoChange(ctx context.Context, in *UndoChangeRequest, opts ...grpc.CallOption) (*UndoChangeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UndoChangeResponse)
+	err := c.cc.Invoke(ctx, ResourceService_UndoChange_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ResourceServiceServer is the server API for ResourceService service.
 // All implementations must embed UnimplementedResourceServiceServer
 // for forward compatibility.
 //
-// Watches control-plane resources of any kind and reads their change history.
+// Watches control-plane resources of any kind, reads their change history, and undoes changes.
 type ResourceServiceServer interface {
 	// Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
 	// current state. If a resource changes several times before a slow client reads the update, the client may receive
@@ -86,6 +101,10 @@ type ResourceServiceServer interface {
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
 	// Lists past changes with their actor and time, newest first. Any node can serve this call.
 	ListHistory(context.Context, *ListHistoryRequest) (*ListHistoryResponse, error)
+	// Reverts one past change, and keeps all others. The caller needs the rights that the reverse change would need.
+	// Fails with `UNDO_CONFLICT` if later changes conflict, and with `UNDO_IMPOSSIBLE` if the change cannot be undone. A
+	// dry run reports these two cases in its response instead.
+	UndoChange(context.Context, *UndoChangeRequest) (*UndoChangeResponse, error)
 	mustEmbedUnimplementedResourceServiceServer()
 }
 
@@ -101,6 +120,9 @@ func (UnimplementedResourceServiceServer) Watch(*WatchRequest, grpc.ServerStream
 }
 func (UnimplementedResourceServiceServer) ListHistory(context.Context, *ListHistoryRequest) (*ListHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListHistory not implemented")
+}
+func (UnimplementedResourceServiceServer) UndoChange(context.Context, *UndoChangeRequest) (*UndoChangeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UndoChange not implemented")
 }
 func (UnimplementedResourceServiceServer) mustEmbedUnimplementedResourceServiceServer() {}
 func (UnimplementedResourceServiceServer) testEmbeddedByValue()                         {}
@@ -152,6 +174,24 @@ func _ResourceService_ListHistory_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ResourceService_UndoChange_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UndoChangeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ResourceServiceServer).UndoChange(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ResourceService_UndoChange_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ResourceServiceServer).UndoChange(ctx, req.(*UndoChangeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ResourceService_ServiceDesc is the grpc.ServiceDesc for ResourceService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +202,10 @@ var ResourceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListHistory",
 			Handler:    _ResourceService_ListHistory_Handler,
+		},
+		{
+			MethodName: "UndoChange",
+			Handler:    _ResourceService_UndoChange_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -45,6 +45,13 @@ const (
 	Resource_RESOURCE_CLUSTER       Resource = 17
 	Resource_RESOURCE_RING          Resource = 18
 	Resource_RESOURCE_LEASE         Resource = 19
+	// A rule group that an operator set, for a tenant or as a default.
+	Resource_RESOURCE_RULE_GROUP Resource = 20
+	// A rule group that a tenant set for itself.
+	Resource_RESOURCE_USER_RULE_GROUP Resource = 21
+	Resource_RESOURCE_ATTRIBUTE_RULE  Resource = 22
+	// A scope's exemptions, and whether it inherits rule groups. Its name is that of the scope's overrides.
+	Resource_RESOURCE_RULE_INHERITANCE Resource = 23
 )
 
 // Enum value maps for Resource.
@@ -70,28 +77,36 @@ var (
 		17: "RESOURCE_CLUSTER",
 		18: "RESOURCE_RING",
 		19: "RESOURCE_LEASE",
+		20: "RESOURCE_RULE_GROUP",
+		21: "RESOURCE_USER_RULE_GROUP",
+		22: "RESOURCE_ATTRIBUTE_RULE",
+		23: "RESOURCE_RULE_INHERITANCE",
 	}
 	Resource_value = map[string]int32{
-		"RESOURCE_UNSPECIFIED":   0,
-		"RESOURCE_TENANT":        1,
-		"RESOURCE_OVERRIDES":     2,
-		"RESOURCE_PARTITION":     3,
-		"RESOURCE_POLICY_SET":    4,
-		"RESOURCE_SEGMENT":       5,
-		"RESOURCE_ACCESS_POLICY": 6,
-		"RESOURCE_TOKEN":         7,
-		"RESOURCE_OIDC_ISSUER":   8,
-		"RESOURCE_LICENCE":       9,
-		"RESOURCE_ACCOUNT":       10,
-		"RESOURCE_RATE_CARD":     11,
-		"RESOURCE_CREDIT":        12,
-		"RESOURCE_INVOICE":       13,
-		"RESOURCE_USAGE":         14,
-		"RESOURCE_JOB":           15,
-		"RESOURCE_NODE":          16,
-		"RESOURCE_CLUSTER":       17,
-		"RESOURCE_RING":          18,
-		"RESOURCE_LEASE":         19,
+		"RESOURCE_UNSPECIFIED":      0,
+		"RESOURCE_TENANT":           1,
+		"RESOURCE_OVERRIDES":        2,
+		"RESOURCE_PARTITION":        3,
+		"RESOURCE_POLICY_SET":       4,
+		"RESOURCE_SEGMENT":          5,
+		"RESOURCE_ACCESS_POLICY":    6,
+		"RESOURCE_TOKEN":            7,
+		"RESOURCE_OIDC_ISSUER":      8,
+		"RESOURCE_LICENCE":          9,
+		"RESOURCE_ACCOUNT":          10,
+		"RESOURCE_RATE_CARD":        11,
+		"RESOURCE_CREDIT":           12,
+		"RESOURCE_INVOICE":          13,
+		"RESOURCE_USAGE":            14,
+		"RESOURCE_JOB":              15,
+		"RESOURCE_NODE":             16,
+		"RESOURCE_CLUSTER":          17,
+		"RESOURCE_RING":             18,
+		"RESOURCE_LEASE":            19,
+		"RESOURCE_RULE_GROUP":       20,
+		"RESOURCE_USER_RULE_GROUP":  21,
+		"RESOURCE_ATTRIBUTE_RULE":   22,
+		"RESOURCE_RULE_INHERITANCE": 23,
 	}
 )
 
@@ -193,7 +208,7 @@ const file_takt_admin_v1_subjects_proto_rawDesc = "" +
 	"\aSubject\x123\n" +
 	"\bresource\x18\x01 \x01(\x0e2\x17.takt.admin.v1.ResourceR\bresource\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name*\xc7\x03\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name*\xba\x04\n" +
 	"\bResource\x12\x18\n" +
 	"\x14RESOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fRESOURCE_TENANT\x10\x01\x12\x16\n" +
@@ -215,7 +230,11 @@ const file_takt_admin_v1_subjects_proto_rawDesc = "" +
 	"\rRESOURCE_NODE\x10\x10\x12\x14\n" +
 	"\x10RESOURCE_CLUSTER\x10\x11\x12\x11\n" +
 	"\rRESOURCE_RING\x10\x12\x12\x12\n" +
-	"\x0eRESOURCE_LEASE\x10\x13B\xaf\x01\n" +
+	"\x0eRESOURCE_LEASE\x10\x13\x12\x17\n" +
+	"\x13RESOURCE_RULE_GROUP\x10\x14\x12\x1c\n" +
+	"\x18RESOURCE_USER_RULE_GROUP\x10\x15\x12\x1b\n" +
+	"\x17RESOURCE_ATTRIBUTE_RULE\x10\x16\x12\x1d\n" +
+	"\x19RESOURCE_RULE_INHERITANCE\x10\x17B\xaf\x01\n" +
 	"\x11com.takt.admin.v1B\rSubjectsProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (

@@ -844,7 +844,7 @@ type Remedy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the remedy does. Names are in backquotes.
 	Description string `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
-	// The attribute rule to add to the override `ingestion.attribute_rules`, as JSON. Empty for a sampling remedy.
+	// The attribute rule to pass to `CreateAttributeRule`, as JSON. Empty for a sampling remedy.
 	AttributeRule string `protobuf:"bytes,2,opt,name=attribute_rule,json=attributeRule,proto3" json:"attribute_rule,omitempty"`
 	// The action to pass to `ApplySamplingRemedy`. Unset for an attribute rule.
 	SamplingAction SamplingRemedyAction `protobuf:"varint,3,opt,name=sampling_action,json=samplingAction,proto3,enum=takt.admin.v1.SamplingRemedyAction" json:"sampling_action,omitempty"`

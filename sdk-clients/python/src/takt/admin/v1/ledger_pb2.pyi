@@ -420,6 +420,27 @@ class GetRateCardResponse(_message.Message):
     card: RateCard
     def __init__(self, card: _Optional[_Union[RateCard, _Mapping]] = ...) -> None: ...
 
+class CreateRateCardRequest(_message.Message):
+    __slots__ = ("change", "card", "currency", "list")
+    CHANGE_FIELD_NUMBER: _ClassVar[int]
+    CARD_FIELD_NUMBER: _ClassVar[int]
+    CURRENCY_FIELD_NUMBER: _ClassVar[int]
+    FROM_FIELD_NUMBER: _ClassVar[int]
+    LIST_FIELD_NUMBER: _ClassVar[int]
+    change: _common_pb2.Change
+    card: str
+    currency: str
+    list: _ledger_pb2.PriceList
+    def __init__(self, change: _Optional[_Union[_common_pb2.Change, _Mapping]] = ..., card: _Optional[str] = ..., currency: _Optional[str] = ..., list: _Optional[_Union[_ledger_pb2.PriceList, _Mapping]] = ..., **kwargs) -> None: ...
+
+class CreateRateCardResponse(_message.Message):
+    __slots__ = ("outcome", "card")
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    CARD_FIELD_NUMBER: _ClassVar[int]
+    outcome: _common_pb2.Outcome
+    card: RateCard
+    def __init__(self, outcome: _Optional[_Union[_common_pb2.Outcome, _Mapping]] = ..., card: _Optional[_Union[RateCard, _Mapping]] = ...) -> None: ...
+
 class UpdateRateCardRequest(_message.Message):
     __slots__ = ("change", "card", "currency", "list")
     CHANGE_FIELD_NUMBER: _ClassVar[int]

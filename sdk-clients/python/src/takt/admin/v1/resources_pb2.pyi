@@ -1,4 +1,5 @@
 from takt.admin.v1 import access_pb2 as _access_pb2
+from takt.admin.v1 import common_pb2 as _common_pb2
 from takt.admin.v1 import decisions_pb2 as _decisions_pb2
 from takt.admin.v1 import jobs_pb2 as _jobs_pb2
 from takt.admin.v1 import ledger_pb2 as _ledger_pb2
@@ -6,10 +7,12 @@ from takt.admin.v1 import licences_pb2 as _licences_pb2
 from takt.admin.v1 import nodes_pb2 as _nodes_pb2
 from takt.admin.v1 import policies_pb2 as _policies_pb2
 from takt.admin.v1 import ring_pb2 as _ring_pb2
+from takt.admin.v1 import rules_pb2 as _rules_pb2
 from takt.admin.v1 import subjects_pb2 as _subjects_pb2
 from takt.admin.v1 import tenants_pb2 as _tenants_pb2
 from takt.control.log.v1 import log_pb2 as _log_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from collections.abc import Iterable as _Iterable, Mapping as _Mapping
@@ -17,8 +20,21 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class UndoStatus(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    UNDO_STATUS_UNSPECIFIED: _ClassVar[UndoStatus]
+    UNDO_STATUS_POSSIBLE: _ClassVar[UndoStatus]
+    UNDO_STATUS_CONFLICT: _ClassVar[UndoStatus]
+    UNDO_STATUS_IMPOSSIBLE: _ClassVar[UndoStatus]
+    UNDO_STATUS_UNDONE: _ClassVar[UndoStatus]
+UNDO_STATUS_UNSPECIFIED: UndoStatus
+UNDO_STATUS_POSSIBLE: UndoStatus
+UNDO_STATUS_CONFLICT: UndoStatus
+UNDO_STATUS_IMPOSSIBLE: UndoStatus
+UNDO_STATUS_UNDONE: UndoStatus
+
 class Row(_message.Message):
-    __slots__ = ("tenant", "overrides", "policy_set", "ring", "partition", "segment", "access_policy", "token", "oidc_issuer", "licence", "account", "rate_card", "credit", "commitment", "invoice", "job", "node", "lease", "cluster")
+    __slots__ = ("tenant", "overrides", "policy_set", "ring", "partition", "segment", "access_policy", "token", "oidc_issuer", "licence", "account", "rate_card", "credit", "commitment", "invoice", "job", "node", "lease", "cluster", "rule_group", "attribute_rule", "rule_inheritance")
     TENANT_FIELD_NUMBER: _ClassVar[int]
     OVERRIDES_FIELD_NUMBER: _ClassVar[int]
     POLICY_SET_FIELD_NUMBER: _ClassVar[int]
@@ -38,6 +54,9 @@ class Row(_message.Message):
     NODE_FIELD_NUMBER: _ClassVar[int]
     LEASE_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    RULE_GROUP_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_RULE_FIELD_NUMBER: _ClassVar[int]
+    RULE_INHERITANCE_FIELD_NUMBER: _ClassVar[int]
     tenant: _tenants_pb2.Tenant
     overrides: OverridesLayer
     policy_set: _policies_pb2.PolicySet
@@ -57,7 +76,10 @@ class Row(_message.Message):
     node: _nodes_pb2.Node
     lease: _nodes_pb2.Lease
     cluster: Founding
-    def __init__(self, tenant: _Optional[_Union[_tenants_pb2.Tenant, _Mapping]] = ..., overrides: _Optional[_Union[OverridesLayer, _Mapping]] = ..., policy_set: _Optional[_Union[_policies_pb2.PolicySet, _Mapping]] = ..., ring: _Optional[_Union[_ring_pb2.Ring, _Mapping]] = ..., partition: _Optional[_Union[_ring_pb2.Partition, _Mapping]] = ..., segment: _Optional[_Union[_decisions_pb2.Segment, _Mapping]] = ..., access_policy: _Optional[_Union[_access_pb2.AccessPolicy, _Mapping]] = ..., token: _Optional[_Union[_access_pb2.Token, _Mapping]] = ..., oidc_issuer: _Optional[_Union[_access_pb2.OidcIssuer, _Mapping]] = ..., licence: _Optional[_Union[_licences_pb2.Licence, _Mapping]] = ..., account: _Optional[_Union[_ledger_pb2.Account, _Mapping]] = ..., rate_card: _Optional[_Union[_ledger_pb2.RateCard, _Mapping]] = ..., credit: _Optional[_Union[_ledger_pb2.Credit, _Mapping]] = ..., commitment: _Optional[_Union[_ledger_pb2.Commitment, _Mapping]] = ..., invoice: _Optional[_Union[_ledger_pb2.Invoice, _Mapping]] = ..., job: _Optional[_Union[_jobs_pb2.Job, _Mapping]] = ..., node: _Optional[_Union[_nodes_pb2.Node, _Mapping]] = ..., lease: _Optional[_Union[_nodes_pb2.Lease, _Mapping]] = ..., cluster: _Optional[_Union[Founding, _Mapping]] = ...) -> None: ...
+    rule_group: _rules_pb2.RuleGroup
+    attribute_rule: _rules_pb2.AttributeRule
+    rule_inheritance: _rules_pb2.RuleInheritance
+    def __init__(self, tenant: _Optional[_Union[_tenants_pb2.Tenant, _Mapping]] = ..., overrides: _Optional[_Union[OverridesLayer, _Mapping]] = ..., policy_set: _Optional[_Union[_policies_pb2.PolicySet, _Mapping]] = ..., ring: _Optional[_Union[_ring_pb2.Ring, _Mapping]] = ..., partition: _Optional[_Union[_ring_pb2.Partition, _Mapping]] = ..., segment: _Optional[_Union[_decisions_pb2.Segment, _Mapping]] = ..., access_policy: _Optional[_Union[_access_pb2.AccessPolicy, _Mapping]] = ..., token: _Optional[_Union[_access_pb2.Token, _Mapping]] = ..., oidc_issuer: _Optional[_Union[_access_pb2.OidcIssuer, _Mapping]] = ..., licence: _Optional[_Union[_licences_pb2.Licence, _Mapping]] = ..., account: _Optional[_Union[_ledger_pb2.Account, _Mapping]] = ..., rate_card: _Optional[_Union[_ledger_pb2.RateCard, _Mapping]] = ..., credit: _Optional[_Union[_ledger_pb2.Credit, _Mapping]] = ..., commitment: _Optional[_Union[_ledger_pb2.Commitment, _Mapping]] = ..., invoice: _Optional[_Union[_ledger_pb2.Invoice, _Mapping]] = ..., job: _Optional[_Union[_jobs_pb2.Job, _Mapping]] = ..., node: _Optional[_Union[_nodes_pb2.Node, _Mapping]] = ..., lease: _Optional[_Union[_nodes_pb2.Lease, _Mapping]] = ..., cluster: _Optional[_Union[Founding, _Mapping]] = ..., rule_group: _Optional[_Union[_rules_pb2.RuleGroup, _Mapping]] = ..., attribute_rule: _Optional[_Union[_rules_pb2.AttributeRule, _Mapping]] = ..., rule_inheritance: _Optional[_Union[_rules_pb2.RuleInheritance, _Mapping]] = ...) -> None: ...
 
 class Founding(_message.Message):
     __slots__ = ("cluster", "founded_at", "level", "version")
@@ -153,7 +175,7 @@ class ListHistoryResponse(_message.Message):
     def __init__(self, entries: _Optional[_Iterable[_Union[AuditEntry, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class AuditEntry(_message.Message):
-    __slots__ = ("revision", "at", "principal", "address", "command_id", "events", "sentences")
+    __slots__ = ("revision", "at", "principal", "address", "command_id", "events", "sentences", "undo")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
@@ -161,6 +183,7 @@ class AuditEntry(_message.Message):
     COMMAND_ID_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     SENTENCES_FIELD_NUMBER: _ClassVar[int]
+    UNDO_FIELD_NUMBER: _ClassVar[int]
     revision: int
     at: int
     principal: str
@@ -168,4 +191,33 @@ class AuditEntry(_message.Message):
     command_id: str
     events: _containers.RepeatedCompositeFieldContainer[_log_pb2.Event]
     sentences: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, revision: _Optional[int] = ..., at: _Optional[int] = ..., principal: _Optional[str] = ..., address: _Optional[str] = ..., command_id: _Optional[str] = ..., events: _Optional[_Iterable[_Union[_log_pb2.Event, _Mapping]]] = ..., sentences: _Optional[_Iterable[str]] = ...) -> None: ...
+    undo: Undoability
+    def __init__(self, revision: _Optional[int] = ..., at: _Optional[int] = ..., principal: _Optional[str] = ..., address: _Optional[str] = ..., command_id: _Optional[str] = ..., events: _Optional[_Iterable[_Union[_log_pb2.Event, _Mapping]]] = ..., sentences: _Optional[_Iterable[str]] = ..., undo: _Optional[_Union[Undoability, _Mapping]] = ...) -> None: ...
+
+class Undoability(_message.Message):
+    __slots__ = ("status", "reason", "remedy")
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    status: UndoStatus
+    reason: str
+    remedy: str
+    def __init__(self, status: _Optional[_Union[UndoStatus, str]] = ..., reason: _Optional[str] = ..., remedy: _Optional[str] = ...) -> None: ...
+
+class UndoChangeRequest(_message.Message):
+    __slots__ = ("change", "revision")
+    CHANGE_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    change: _common_pb2.Change
+    revision: int
+    def __init__(self, change: _Optional[_Union[_common_pb2.Change, _Mapping]] = ..., revision: _Optional[int] = ...) -> None: ...
+
+class UndoChangeResponse(_message.Message):
+    __slots__ = ("outcome", "undo", "conflicts")
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    UNDO_FIELD_NUMBER: _ClassVar[int]
+    CONFLICTS_FIELD_NUMBER: _ClassVar[int]
+    outcome: _common_pb2.Outcome
+    undo: Undoability
+    conflicts: _containers.RepeatedCompositeFieldContainer[AuditEntry]
+    def __init__(self, outcome: _Optional[_Union[_common_pb2.Outcome, _Mapping]] = ..., undo: _Optional[_Union[Undoability, _Mapping]] = ..., conflicts: _Optional[_Iterable[_Union[AuditEntry, _Mapping]]] = ...) -> None: ...

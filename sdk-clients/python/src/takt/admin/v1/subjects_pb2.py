@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ctakt/admin/v1/subjects.proto\x12\rtakt.admin.v1\"R\n\x07Subject\x12)\n\x08resource\x18\x01 \x01(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t*\xc7\x03\n\x08Resource\x12\x18\n\x14RESOURCE_UNSPECIFIED\x10\x00\x12\x13\n\x0fRESOURCE_TENANT\x10\x01\x12\x16\n\x12RESOURCE_OVERRIDES\x10\x02\x12\x16\n\x12RESOURCE_PARTITION\x10\x03\x12\x17\n\x13RESOURCE_POLICY_SET\x10\x04\x12\x14\n\x10RESOURCE_SEGMENT\x10\x05\x12\x1a\n\x16RESOURCE_ACCESS_POLICY\x10\x06\x12\x12\n\x0eRESOURCE_TOKEN\x10\x07\x12\x18\n\x14RESOURCE_OIDC_ISSUER\x10\x08\x12\x14\n\x10RESOURCE_LICENCE\x10\t\x12\x14\n\x10RESOURCE_ACCOUNT\x10\n\x12\x16\n\x12RESOURCE_RATE_CARD\x10\x0b\x12\x13\n\x0fRESOURCE_CREDIT\x10\x0c\x12\x14\n\x10RESOURCE_INVOICE\x10\r\x12\x12\n\x0eRESOURCE_USAGE\x10\x0e\x12\x10\n\x0cRESOURCE_JOB\x10\x0f\x12\x11\n\rRESOURCE_NODE\x10\x10\x12\x14\n\x10RESOURCE_CLUSTER\x10\x11\x12\x11\n\rRESOURCE_RING\x10\x12\x12\x12\n\x0eRESOURCE_LEASE\x10\x13\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ctakt/admin/v1/subjects.proto\x12\rtakt.admin.v1\"R\n\x07Subject\x12)\n\x08resource\x18\x01 \x01(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t*\xba\x04\n\x08Resource\x12\x18\n\x14RESOURCE_UNSPECIFIED\x10\x00\x12\x13\n\x0fRESOURCE_TENANT\x10\x01\x12\x16\n\x12RESOURCE_OVERRIDES\x10\x02\x12\x16\n\x12RESOURCE_PARTITION\x10\x03\x12\x17\n\x13RESOURCE_POLICY_SET\x10\x04\x12\x14\n\x10RESOURCE_SEGMENT\x10\x05\x12\x1a\n\x16RESOURCE_ACCESS_POLICY\x10\x06\x12\x12\n\x0eRESOURCE_TOKEN\x10\x07\x12\x18\n\x14RESOURCE_OIDC_ISSUER\x10\x08\x12\x14\n\x10RESOURCE_LICENCE\x10\t\x12\x14\n\x10RESOURCE_ACCOUNT\x10\n\x12\x16\n\x12RESOURCE_RATE_CARD\x10\x0b\x12\x13\n\x0fRESOURCE_CREDIT\x10\x0c\x12\x14\n\x10RESOURCE_INVOICE\x10\r\x12\x12\n\x0eRESOURCE_USAGE\x10\x0e\x12\x10\n\x0cRESOURCE_JOB\x10\x0f\x12\x11\n\rRESOURCE_NODE\x10\x10\x12\x14\n\x10RESOURCE_CLUSTER\x10\x11\x12\x11\n\rRESOURCE_RING\x10\x12\x12\x12\n\x0eRESOURCE_LEASE\x10\x13\x12\x17\n\x13RESOURCE_RULE_GROUP\x10\x14\x12\x1c\n\x18RESOURCE_USER_RULE_GROUP\x10\x15\x12\x1b\n\x17RESOURCE_ATTRIBUTE_RULE\x10\x16\x12\x1d\n\x19RESOURCE_RULE_INHERITANCE\x10\x17\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,7 +32,7 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.subjects_pb2'
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_RESOURCE']._serialized_start=132
-  _globals['_RESOURCE']._serialized_end=587
+  _globals['_RESOURCE']._serialized_end=702
   _globals['_SUBJECT']._serialized_start=47
   _globals['_SUBJECT']._serialized_end=129
 # @@protoc_insertion_point(module_scope)

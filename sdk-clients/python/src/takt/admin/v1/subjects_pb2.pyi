@@ -27,6 +27,10 @@ class Resource(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     RESOURCE_CLUSTER: _ClassVar[Resource]
     RESOURCE_RING: _ClassVar[Resource]
     RESOURCE_LEASE: _ClassVar[Resource]
+    RESOURCE_RULE_GROUP: _ClassVar[Resource]
+    RESOURCE_USER_RULE_GROUP: _ClassVar[Resource]
+    RESOURCE_ATTRIBUTE_RULE: _ClassVar[Resource]
+    RESOURCE_RULE_INHERITANCE: _ClassVar[Resource]
 RESOURCE_UNSPECIFIED: Resource
 RESOURCE_TENANT: Resource
 RESOURCE_OVERRIDES: Resource
@@ -47,6 +51,10 @@ RESOURCE_NODE: Resource
 RESOURCE_CLUSTER: Resource
 RESOURCE_RING: Resource
 RESOURCE_LEASE: Resource
+RESOURCE_RULE_GROUP: Resource
+RESOURCE_USER_RULE_GROUP: Resource
+RESOURCE_ATTRIBUTE_RULE: Resource
+RESOURCE_RULE_INHERITANCE: Resource
 
 class Subject(_message.Message):
     __slots__ = ("resource", "tenant", "name")

@@ -389,6 +389,8 @@ type LedgerEvent struct {
 	//	*LedgerEvent_InvoiceWrittenOff
 	//	*LedgerEvent_InvoiceVoided
 	//	*LedgerEvent_CommitmentVoided
+	//	*LedgerEvent_PricesDeleted
+	//	*LedgerEvent_TermsDeleted
 	Event         isLedgerEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -602,6 +604,24 @@ func (x *LedgerEvent) GetCommitmentVoided() *CommitmentVoided {
 	return nil
 }
 
+func (x *LedgerEvent) GetPricesDeleted() *PricesDeleted {
+	if x != nil {
+		if x, ok := x.Event.(*LedgerEvent_PricesDeleted); ok {
+			return x.PricesDeleted
+		}
+	}
+	return nil
+}
+
+func (x *LedgerEvent) GetTermsDeleted() *TermsDeleted {
+	if x != nil {
+		if x, ok := x.Event.(*LedgerEvent_TermsDeleted); ok {
+			return x.TermsDeleted
+		}
+	}
+	return nil
+}
+
 type isLedgerEvent_Event interface {
 	isLedgerEvent_Event()
 }
@@ -682,6 +702,14 @@ type LedgerEvent_CommitmentVoided struct {
 	CommitmentVoided *CommitmentVoided `protobuf:"bytes,19,opt,name=commitment_voided,json=commitmentVoided,proto3,oneof"`
 }
 
+type LedgerEvent_PricesDeleted struct {
+	PricesDeleted *PricesDeleted `protobuf:"bytes,20,opt,name=prices_deleted,json=pricesDeleted,proto3,oneof"`
+}
+
+type LedgerEvent_TermsDeleted struct {
+	TermsDeleted *TermsDeleted `protobuf:"bytes,21,opt,name=terms_deleted,json=termsDeleted,proto3,oneof"`
+}
+
 func (*LedgerEvent_Posted) isLedgerEvent_Event() {}
 
 func (*LedgerEvent_SourceRetired) isLedgerEvent_Event() {}
@@ -719,6 +747,10 @@ func (*LedgerEvent_InvoiceWrittenOff) isLedgerEvent_Event() {}
 func (*LedgerEvent_InvoiceVoided) isLedgerEvent_Event() {}
 
 func (*LedgerEvent_CommitmentVoided) isLedgerEvent_Event() {}
+
+func (*LedgerEvent_PricesDeleted) isLedgerEvent_Event() {}
+
+func (*LedgerEvent_TermsDeleted) isLedgerEvent_Event() {}
 
 type Posted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1659,6 +1691,112 @@ func (x *PriceTier) GetUnitPrice() int64 {
 	return 0
 }
 
+type PricesDeleted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Card  string                 `protobuf:"bytes,1,opt,name=card,proto3" json:"card,omitempty"`
+	// First day on which the deleted prices applied.
+	From          uint32 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PricesDeleted) Reset() {
+	*x = PricesDeleted{}
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PricesDeleted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PricesDeleted) ProtoMessage() {}
+
+func (x *PricesDeleted) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PricesDeleted.ProtoReflect.Descriptor instead.
+func (*PricesDeleted) Descriptor() ([]byte, []int) {
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PricesDeleted) GetCard() string {
+	if x != nil {
+		return x.Card
+	}
+	return ""
+}
+
+func (x *PricesDeleted) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+type TermsDeleted struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// First period in which the deleted terms applied.
+	From          uint32 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TermsDeleted) Reset() {
+	*x = TermsDeleted{}
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TermsDeleted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TermsDeleted) ProtoMessage() {}
+
+func (x *TermsDeleted) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TermsDeleted.ProtoReflect.Descriptor instead.
+func (*TermsDeleted) Descriptor() ([]byte, []int) {
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *TermsDeleted) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TermsDeleted) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
 type CardDeleted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Card          string                 `protobuf:"bytes,1,opt,name=card,proto3" json:"card,omitempty"`
@@ -1668,7 +1806,7 @@ type CardDeleted struct {
 
 func (x *CardDeleted) Reset() {
 	*x = CardDeleted{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1818,7 @@ func (x *CardDeleted) String() string {
 func (*CardDeleted) ProtoMessage() {}
 
 func (x *CardDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[14]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1831,7 @@ func (x *CardDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CardDeleted.ProtoReflect.Descriptor instead.
 func (*CardDeleted) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{14}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CardDeleted) GetCard() string {
@@ -1715,7 +1853,7 @@ type TermsSet struct {
 
 func (x *TermsSet) Reset() {
 	*x = TermsSet{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1865,7 @@ func (x *TermsSet) String() string {
 func (*TermsSet) ProtoMessage() {}
 
 func (x *TermsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[15]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1878,7 @@ func (x *TermsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermsSet.ProtoReflect.Descriptor instead.
 func (*TermsSet) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{15}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TermsSet) GetTenant() string {
@@ -1793,7 +1931,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1943,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[16]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1956,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{16}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Terms) GetCard() string {
@@ -1895,7 +2033,7 @@ type CreditGranted struct {
 
 func (x *CreditGranted) Reset() {
 	*x = CreditGranted{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2045,7 @@ func (x *CreditGranted) String() string {
 func (*CreditGranted) ProtoMessage() {}
 
 func (x *CreditGranted) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[17]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2058,7 @@ func (x *CreditGranted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditGranted.ProtoReflect.Descriptor instead.
 func (*CreditGranted) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{17}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CreditGranted) GetTenant() string {
@@ -1966,7 +2104,7 @@ type CreditGrant struct {
 
 func (x *CreditGrant) Reset() {
 	*x = CreditGrant{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2116,7 @@ func (x *CreditGrant) String() string {
 func (*CreditGrant) ProtoMessage() {}
 
 func (x *CreditGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[18]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2129,7 @@ func (x *CreditGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditGrant.ProtoReflect.Descriptor instead.
 func (*CreditGrant) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{18}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CreditGrant) GetCurrency() string {
@@ -2054,7 +2192,7 @@ type CreditVoided struct {
 
 func (x *CreditVoided) Reset() {
 	*x = CreditVoided{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2204,7 @@ func (x *CreditVoided) String() string {
 func (*CreditVoided) ProtoMessage() {}
 
 func (x *CreditVoided) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[19]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2217,7 @@ func (x *CreditVoided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditVoided.ProtoReflect.Descriptor instead.
 func (*CreditVoided) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{19}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreditVoided) GetTenant() string {
@@ -2113,7 +2251,7 @@ type CreditExpired struct {
 
 func (x *CreditExpired) Reset() {
 	*x = CreditExpired{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2125,7 +2263,7 @@ func (x *CreditExpired) String() string {
 func (*CreditExpired) ProtoMessage() {}
 
 func (x *CreditExpired) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[20]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2138,7 +2276,7 @@ func (x *CreditExpired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditExpired.ProtoReflect.Descriptor instead.
 func (*CreditExpired) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{20}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreditExpired) GetTenant() string {
@@ -2166,7 +2304,7 @@ type CreditForgotten struct {
 
 func (x *CreditForgotten) Reset() {
 	*x = CreditForgotten{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2316,7 @@ func (x *CreditForgotten) String() string {
 func (*CreditForgotten) ProtoMessage() {}
 
 func (x *CreditForgotten) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[21]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2329,7 @@ func (x *CreditForgotten) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditForgotten.ProtoReflect.Descriptor instead.
 func (*CreditForgotten) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{21}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreditForgotten) GetTenant() string {
@@ -2221,7 +2359,7 @@ type CommitmentMade struct {
 
 func (x *CommitmentMade) Reset() {
 	*x = CommitmentMade{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2371,7 @@ func (x *CommitmentMade) String() string {
 func (*CommitmentMade) ProtoMessage() {}
 
 func (x *CommitmentMade) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[22]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2384,7 @@ func (x *CommitmentMade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentMade.ProtoReflect.Descriptor instead.
 func (*CommitmentMade) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{22}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CommitmentMade) GetTenant() string {
@@ -2291,7 +2429,7 @@ type CommitmentPromise struct {
 
 func (x *CommitmentPromise) Reset() {
 	*x = CommitmentPromise{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2441,7 @@ func (x *CommitmentPromise) String() string {
 func (*CommitmentPromise) ProtoMessage() {}
 
 func (x *CommitmentPromise) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[23]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2454,7 @@ func (x *CommitmentPromise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentPromise.ProtoReflect.Descriptor instead.
 func (*CommitmentPromise) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{23}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CommitmentPromise) GetCurrency() string {
@@ -2364,7 +2502,7 @@ type CommitmentLapsed struct {
 
 func (x *CommitmentLapsed) Reset() {
 	*x = CommitmentLapsed{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2514,7 @@ func (x *CommitmentLapsed) String() string {
 func (*CommitmentLapsed) ProtoMessage() {}
 
 func (x *CommitmentLapsed) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[24]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2527,7 @@ func (x *CommitmentLapsed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentLapsed.ProtoReflect.Descriptor instead.
 func (*CommitmentLapsed) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{24}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CommitmentLapsed) GetTenant() string {
@@ -2418,7 +2556,7 @@ type CommitmentVoided struct {
 
 func (x *CommitmentVoided) Reset() {
 	*x = CommitmentVoided{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2568,7 @@ func (x *CommitmentVoided) String() string {
 func (*CommitmentVoided) ProtoMessage() {}
 
 func (x *CommitmentVoided) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[25]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2581,7 @@ func (x *CommitmentVoided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitmentVoided.ProtoReflect.Descriptor instead.
 func (*CommitmentVoided) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{25}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CommitmentVoided) GetTenant() string {
@@ -2478,7 +2616,7 @@ type InvoiceDrafted struct {
 
 func (x *InvoiceDrafted) Reset() {
 	*x = InvoiceDrafted{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2628,7 @@ func (x *InvoiceDrafted) String() string {
 func (*InvoiceDrafted) ProtoMessage() {}
 
 func (x *InvoiceDrafted) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[26]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2641,7 @@ func (x *InvoiceDrafted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceDrafted.ProtoReflect.Descriptor instead.
 func (*InvoiceDrafted) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{26}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *InvoiceDrafted) GetTenant() string {
@@ -2549,7 +2687,7 @@ type Bill struct {
 
 func (x *Bill) Reset() {
 	*x = Bill{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2699,7 @@ func (x *Bill) String() string {
 func (*Bill) ProtoMessage() {}
 
 func (x *Bill) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[27]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2712,7 @@ func (x *Bill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bill.ProtoReflect.Descriptor instead.
 func (*Bill) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{27}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Bill) GetPeriod() uint32 {
@@ -2664,7 +2802,7 @@ type BillLine struct {
 
 func (x *BillLine) Reset() {
 	*x = BillLine{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2814,7 @@ func (x *BillLine) String() string {
 func (*BillLine) ProtoMessage() {}
 
 func (x *BillLine) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[28]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2827,7 @@ func (x *BillLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BillLine.ProtoReflect.Descriptor instead.
 func (*BillLine) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{28}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *BillLine) GetLine() isBillLine_Line {
@@ -2813,7 +2951,7 @@ type BilledUsage struct {
 
 func (x *BilledUsage) Reset() {
 	*x = BilledUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2963,7 @@ func (x *BilledUsage) String() string {
 func (*BilledUsage) ProtoMessage() {}
 
 func (x *BilledUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[29]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +2976,7 @@ func (x *BilledUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledUsage.ProtoReflect.Descriptor instead.
 func (*BilledUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{29}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *BilledUsage) GetSku() string {
@@ -2907,7 +3045,7 @@ type BilledMinimum struct {
 
 func (x *BilledMinimum) Reset() {
 	*x = BilledMinimum{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3057,7 @@ func (x *BilledMinimum) String() string {
 func (*BilledMinimum) ProtoMessage() {}
 
 func (x *BilledMinimum) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[30]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3070,7 @@ func (x *BilledMinimum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledMinimum.ProtoReflect.Descriptor instead.
 func (*BilledMinimum) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{30}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BilledMinimum) GetAmount() int64 {
@@ -2953,7 +3091,7 @@ type BilledPurchase struct {
 
 func (x *BilledPurchase) Reset() {
 	*x = BilledPurchase{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3103,7 @@ func (x *BilledPurchase) String() string {
 func (*BilledPurchase) ProtoMessage() {}
 
 func (x *BilledPurchase) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[31]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3116,7 @@ func (x *BilledPurchase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledPurchase.ProtoReflect.Descriptor instead.
 func (*BilledPurchase) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{31}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BilledPurchase) GetCommitment() []byte {
@@ -3006,7 +3144,7 @@ type BilledCredit struct {
 
 func (x *BilledCredit) Reset() {
 	*x = BilledCredit{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3156,7 @@ func (x *BilledCredit) String() string {
 func (*BilledCredit) ProtoMessage() {}
 
 func (x *BilledCredit) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[32]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3169,7 @@ func (x *BilledCredit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledCredit.ProtoReflect.Descriptor instead.
 func (*BilledCredit) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{32}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BilledCredit) GetCredit() []byte {
@@ -3059,7 +3197,7 @@ type BilledCommitment struct {
 
 func (x *BilledCommitment) Reset() {
 	*x = BilledCommitment{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3209,7 @@ func (x *BilledCommitment) String() string {
 func (*BilledCommitment) ProtoMessage() {}
 
 func (x *BilledCommitment) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[33]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3222,7 @@ func (x *BilledCommitment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledCommitment.ProtoReflect.Descriptor instead.
 func (*BilledCommitment) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{33}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BilledCommitment) GetCommitment() []byte {
@@ -3113,7 +3251,7 @@ type BilledTax struct {
 
 func (x *BilledTax) Reset() {
 	*x = BilledTax{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3263,7 @@ func (x *BilledTax) String() string {
 func (*BilledTax) ProtoMessage() {}
 
 func (x *BilledTax) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[34]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3276,7 @@ func (x *BilledTax) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BilledTax.ProtoReflect.Descriptor instead.
 func (*BilledTax) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{34}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BilledTax) GetPpm() uint32 {
@@ -3173,7 +3311,7 @@ type InvoiceDiscarded struct {
 
 func (x *InvoiceDiscarded) Reset() {
 	*x = InvoiceDiscarded{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3185,7 +3323,7 @@ func (x *InvoiceDiscarded) String() string {
 func (*InvoiceDiscarded) ProtoMessage() {}
 
 func (x *InvoiceDiscarded) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[35]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3198,7 +3336,7 @@ func (x *InvoiceDiscarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceDiscarded.ProtoReflect.Descriptor instead.
 func (*InvoiceDiscarded) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{35}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *InvoiceDiscarded) GetTenant() string {
@@ -3227,7 +3365,7 @@ type InvoiceFinalised struct {
 
 func (x *InvoiceFinalised) Reset() {
 	*x = InvoiceFinalised{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +3377,7 @@ func (x *InvoiceFinalised) String() string {
 func (*InvoiceFinalised) ProtoMessage() {}
 
 func (x *InvoiceFinalised) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[36]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +3390,7 @@ func (x *InvoiceFinalised) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceFinalised.ProtoReflect.Descriptor instead.
 func (*InvoiceFinalised) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{36}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *InvoiceFinalised) GetTenant() string {
@@ -3288,7 +3426,7 @@ type InvoicePaid struct {
 
 func (x *InvoicePaid) Reset() {
 	*x = InvoicePaid{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3438,7 @@ func (x *InvoicePaid) String() string {
 func (*InvoicePaid) ProtoMessage() {}
 
 func (x *InvoicePaid) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[37]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3451,7 @@ func (x *InvoicePaid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoicePaid.ProtoReflect.Descriptor instead.
 func (*InvoicePaid) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{37}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *InvoicePaid) GetTenant() string {
@@ -3348,7 +3486,7 @@ type InvoiceWrittenOff struct {
 
 func (x *InvoiceWrittenOff) Reset() {
 	*x = InvoiceWrittenOff{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3498,7 @@ func (x *InvoiceWrittenOff) String() string {
 func (*InvoiceWrittenOff) ProtoMessage() {}
 
 func (x *InvoiceWrittenOff) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[38]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3511,7 @@ func (x *InvoiceWrittenOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceWrittenOff.ProtoReflect.Descriptor instead.
 func (*InvoiceWrittenOff) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{38}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *InvoiceWrittenOff) GetTenant() string {
@@ -3409,7 +3547,7 @@ type InvoiceVoided struct {
 
 func (x *InvoiceVoided) Reset() {
 	*x = InvoiceVoided{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3559,7 @@ func (x *InvoiceVoided) String() string {
 func (*InvoiceVoided) ProtoMessage() {}
 
 func (x *InvoiceVoided) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[39]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3572,7 @@ func (x *InvoiceVoided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceVoided.ProtoReflect.Descriptor instead.
 func (*InvoiceVoided) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{39}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *InvoiceVoided) GetTenant() string {
@@ -3473,7 +3611,7 @@ type Ledger struct {
 
 func (x *Ledger) Reset() {
 	*x = Ledger{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3485,7 +3623,7 @@ func (x *Ledger) String() string {
 func (*Ledger) ProtoMessage() {}
 
 func (x *Ledger) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[40]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3498,7 +3636,7 @@ func (x *Ledger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger.ProtoReflect.Descriptor instead.
 func (*Ledger) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{40}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Ledger) GetBooks() []*Book {
@@ -3548,7 +3686,7 @@ type RateCard struct {
 
 func (x *RateCard) Reset() {
 	*x = RateCard{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3560,7 +3698,7 @@ func (x *RateCard) String() string {
 func (*RateCard) ProtoMessage() {}
 
 func (x *RateCard) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[41]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3573,7 +3711,7 @@ func (x *RateCard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateCard.ProtoReflect.Descriptor instead.
 func (*RateCard) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{41}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RateCard) GetCard() string {
@@ -3614,7 +3752,7 @@ type DatedPriceList struct {
 
 func (x *DatedPriceList) Reset() {
 	*x = DatedPriceList{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3764,7 @@ func (x *DatedPriceList) String() string {
 func (*DatedPriceList) ProtoMessage() {}
 
 func (x *DatedPriceList) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[42]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3777,7 @@ func (x *DatedPriceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatedPriceList.ProtoReflect.Descriptor instead.
 func (*DatedPriceList) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{42}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DatedPriceList) GetFrom() uint32 {
@@ -3689,7 +3827,7 @@ type Book struct {
 
 func (x *Book) Reset() {
 	*x = Book{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3839,7 @@ func (x *Book) String() string {
 func (*Book) ProtoMessage() {}
 
 func (x *Book) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[43]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3852,7 @@ func (x *Book) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Book.ProtoReflect.Descriptor instead.
 func (*Book) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{43}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Book) GetTenant() string {
@@ -3856,7 +3994,7 @@ type UsageTimeline struct {
 
 func (x *UsageTimeline) Reset() {
 	*x = UsageTimeline{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4006,7 @@ func (x *UsageTimeline) String() string {
 func (*UsageTimeline) ProtoMessage() {}
 
 func (x *UsageTimeline) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[44]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4019,7 @@ func (x *UsageTimeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageTimeline.ProtoReflect.Descriptor instead.
 func (*UsageTimeline) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{44}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UsageTimeline) GetPeriod() uint32 {
@@ -3917,7 +4055,7 @@ type UsageSlice struct {
 
 func (x *UsageSlice) Reset() {
 	*x = UsageSlice{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3929,7 +4067,7 @@ func (x *UsageSlice) String() string {
 func (*UsageSlice) ProtoMessage() {}
 
 func (x *UsageSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[45]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3942,7 +4080,7 @@ func (x *UsageSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSlice.ProtoReflect.Descriptor instead.
 func (*UsageSlice) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{45}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UsageSlice) GetStart() uint64 {
@@ -3978,7 +4116,7 @@ type RepricedUsage struct {
 
 func (x *RepricedUsage) Reset() {
 	*x = RepricedUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4128,7 @@ func (x *RepricedUsage) String() string {
 func (*RepricedUsage) ProtoMessage() {}
 
 func (x *RepricedUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[46]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4141,7 @@ func (x *RepricedUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepricedUsage.ProtoReflect.Descriptor instead.
 func (*RepricedUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{46}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RepricedUsage) GetSince() uint32 {
@@ -4039,7 +4177,7 @@ type AttributedUsage struct {
 
 func (x *AttributedUsage) Reset() {
 	*x = AttributedUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4051,7 +4189,7 @@ func (x *AttributedUsage) String() string {
 func (*AttributedUsage) ProtoMessage() {}
 
 func (x *AttributedUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[47]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4064,7 +4202,7 @@ func (x *AttributedUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributedUsage.ProtoReflect.Descriptor instead.
 func (*AttributedUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{47}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AttributedUsage) GetPeriod() uint32 {
@@ -4106,7 +4244,7 @@ type PeriodUsage struct {
 
 func (x *PeriodUsage) Reset() {
 	*x = PeriodUsage{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4256,7 @@ func (x *PeriodUsage) String() string {
 func (*PeriodUsage) ProtoMessage() {}
 
 func (x *PeriodUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[48]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4269,7 @@ func (x *PeriodUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeriodUsage.ProtoReflect.Descriptor instead.
 func (*PeriodUsage) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{48}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PeriodUsage) GetPeriod() uint32 {
@@ -4164,7 +4302,7 @@ type UsageMark struct {
 
 func (x *UsageMark) Reset() {
 	*x = UsageMark{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4314,7 @@ func (x *UsageMark) String() string {
 func (*UsageMark) ProtoMessage() {}
 
 func (x *UsageMark) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[49]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4327,7 @@ func (x *UsageMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageMark.ProtoReflect.Descriptor instead.
 func (*UsageMark) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{49}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UsageMark) GetSource() string {
@@ -4244,7 +4382,7 @@ type DatedTerms struct {
 
 func (x *DatedTerms) Reset() {
 	*x = DatedTerms{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4256,7 +4394,7 @@ func (x *DatedTerms) String() string {
 func (*DatedTerms) ProtoMessage() {}
 
 func (x *DatedTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[50]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4269,7 +4407,7 @@ func (x *DatedTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatedTerms.ProtoReflect.Descriptor instead.
 func (*DatedTerms) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{50}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DatedTerms) GetFrom() uint32 {
@@ -4300,7 +4438,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4450,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[51]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4463,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{51}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Credit) GetCredit() []byte {
@@ -4384,7 +4522,7 @@ type Commitment struct {
 
 func (x *Commitment) Reset() {
 	*x = Commitment{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[52]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4396,7 +4534,7 @@ func (x *Commitment) String() string {
 func (*Commitment) ProtoMessage() {}
 
 func (x *Commitment) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[52]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4409,7 +4547,7 @@ func (x *Commitment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commitment.ProtoReflect.Descriptor instead.
 func (*Commitment) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{52}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Commitment) GetCommitment() []byte {
@@ -4466,7 +4604,7 @@ type Invoice struct {
 
 func (x *Invoice) Reset() {
 	*x = Invoice{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[53]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4616,7 @@ func (x *Invoice) String() string {
 func (*Invoice) ProtoMessage() {}
 
 func (x *Invoice) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[53]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4629,7 @@ func (x *Invoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invoice.ProtoReflect.Descriptor instead.
 func (*Invoice) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{53}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Invoice) GetInvoice() []byte {
@@ -4568,7 +4706,7 @@ type ReversedEntry struct {
 
 func (x *ReversedEntry) Reset() {
 	*x = ReversedEntry{}
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[54]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4718,7 @@ func (x *ReversedEntry) String() string {
 func (*ReversedEntry) ProtoMessage() {}
 
 func (x *ReversedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[54]
+	mi := &file_takt_control_log_v1_ledger_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4731,7 @@ func (x *ReversedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReversedEntry.ProtoReflect.Descriptor instead.
 func (*ReversedEntry) Descriptor() ([]byte, []int) {
-	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{54}
+	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReversedEntry) GetNumber() uint64 {
@@ -4614,7 +4752,7 @@ var File_takt_control_log_v1_ledger_proto protoreflect.FileDescriptor
 
 const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\n" +
-	" takt/control/log/v1/ledger.proto\x12\x13takt.control.log.v1\x1a&takt/control/log/v1/billing_unit.proto\x1a\x1ftakt/control/log/v1/level.proto\"\xc7\v\n" +
+	" takt/control/log/v1/ledger.proto\x12\x13takt.control.log.v1\x1a&takt/control/log/v1/billing_unit.proto\x1a\x1ftakt/control/log/v1/level.proto\"\xea\f\n" +
 	"\vLedgerEvent\x125\n" +
 	"\x06posted\x18\x01 \x01(\v2\x1b.takt.control.log.v1.PostedH\x00R\x06posted\x12K\n" +
 	"\x0esource_retired\x18\x02 \x01(\v2\".takt.control.log.v1.SourceRetiredH\x00R\rsourceRetired\x12H\n" +
@@ -4636,7 +4774,9 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\finvoice_paid\x18\x10 \x01(\v2 .takt.control.log.v1.InvoicePaidH\x00R\vinvoicePaid\x12X\n" +
 	"\x13invoice_written_off\x18\x11 \x01(\v2&.takt.control.log.v1.InvoiceWrittenOffH\x00R\x11invoiceWrittenOff\x12K\n" +
 	"\x0einvoice_voided\x18\x12 \x01(\v2\".takt.control.log.v1.InvoiceVoidedH\x00R\rinvoiceVoided\x12T\n" +
-	"\x11commitment_voided\x18\x13 \x01(\v2%.takt.control.log.v1.CommitmentVoidedH\x00R\x10commitmentVoidedB\a\n" +
+	"\x11commitment_voided\x18\x13 \x01(\v2%.takt.control.log.v1.CommitmentVoidedH\x00R\x10commitmentVoided\x12Q\n" +
+	"\x0eprices_deleted\x18\x14 \x01(\v2\".takt.control.log.v1.PricesDeletedB\x04\x88\xb5\x18\tH\x00R\rpricesDeleted\x12N\n" +
+	"\rterms_deleted\x18\x15 \x01(\v2!.takt.control.log.v1.TermsDeletedB\x04\x88\xb5\x18\tH\x00R\ftermsDeletedB\a\n" +
 	"\x05event\"X\n" +
 	"\x06Posted\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x126\n" +
@@ -4710,7 +4850,13 @@ const file_takt_control_log_v1_ledger_proto_rawDesc = "" +
 	"\x05up_to\x18\x01 \x01(\x04H\x00R\x04upTo\x88\x01\x01\x12#\n" +
 	"\n" +
 	"unit_price\x18\x02 \x01(\x03B\x04\xa0\xb5\x18\x02R\tunitPriceB\b\n" +
-	"\x06_up_to\"!\n" +
+	"\x06_up_to\"7\n" +
+	"\rPricesDeleted\x12\x12\n" +
+	"\x04card\x18\x01 \x01(\tR\x04card\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\rR\x04from\":\n" +
+	"\fTermsDeleted\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\rR\x04from\"!\n" +
 	"\vCardDeleted\x12\x12\n" +
 	"\x04card\x18\x01 \x01(\tR\x04card\"h\n" +
 	"\bTermsSet\x12\x16\n" +
@@ -5036,7 +5182,7 @@ func file_takt_control_log_v1_ledger_proto_rawDescGZIP() []byte {
 }
 
 var file_takt_control_log_v1_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_takt_control_log_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_takt_control_log_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_takt_control_log_v1_ledger_proto_goTypes = []any{
 	(EntryCause)(0),           // 0: takt.control.log.v1.EntryCause
 	(LedgerAccount)(0),        // 1: takt.control.log.v1.LedgerAccount
@@ -5057,131 +5203,135 @@ var file_takt_control_log_v1_ledger_proto_goTypes = []any{
 	(*PriceList)(nil),         // 16: takt.control.log.v1.PriceList
 	(*Price)(nil),             // 17: takt.control.log.v1.Price
 	(*PriceTier)(nil),         // 18: takt.control.log.v1.PriceTier
-	(*CardDeleted)(nil),       // 19: takt.control.log.v1.CardDeleted
-	(*TermsSet)(nil),          // 20: takt.control.log.v1.TermsSet
-	(*Terms)(nil),             // 21: takt.control.log.v1.Terms
-	(*CreditGranted)(nil),     // 22: takt.control.log.v1.CreditGranted
-	(*CreditGrant)(nil),       // 23: takt.control.log.v1.CreditGrant
-	(*CreditVoided)(nil),      // 24: takt.control.log.v1.CreditVoided
-	(*CreditExpired)(nil),     // 25: takt.control.log.v1.CreditExpired
-	(*CreditForgotten)(nil),   // 26: takt.control.log.v1.CreditForgotten
-	(*CommitmentMade)(nil),    // 27: takt.control.log.v1.CommitmentMade
-	(*CommitmentPromise)(nil), // 28: takt.control.log.v1.CommitmentPromise
-	(*CommitmentLapsed)(nil),  // 29: takt.control.log.v1.CommitmentLapsed
-	(*CommitmentVoided)(nil),  // 30: takt.control.log.v1.CommitmentVoided
-	(*InvoiceDrafted)(nil),    // 31: takt.control.log.v1.InvoiceDrafted
-	(*Bill)(nil),              // 32: takt.control.log.v1.Bill
-	(*BillLine)(nil),          // 33: takt.control.log.v1.BillLine
-	(*BilledUsage)(nil),       // 34: takt.control.log.v1.BilledUsage
-	(*BilledMinimum)(nil),     // 35: takt.control.log.v1.BilledMinimum
-	(*BilledPurchase)(nil),    // 36: takt.control.log.v1.BilledPurchase
-	(*BilledCredit)(nil),      // 37: takt.control.log.v1.BilledCredit
-	(*BilledCommitment)(nil),  // 38: takt.control.log.v1.BilledCommitment
-	(*BilledTax)(nil),         // 39: takt.control.log.v1.BilledTax
-	(*InvoiceDiscarded)(nil),  // 40: takt.control.log.v1.InvoiceDiscarded
-	(*InvoiceFinalised)(nil),  // 41: takt.control.log.v1.InvoiceFinalised
-	(*InvoicePaid)(nil),       // 42: takt.control.log.v1.InvoicePaid
-	(*InvoiceWrittenOff)(nil), // 43: takt.control.log.v1.InvoiceWrittenOff
-	(*InvoiceVoided)(nil),     // 44: takt.control.log.v1.InvoiceVoided
-	(*Ledger)(nil),            // 45: takt.control.log.v1.Ledger
-	(*RateCard)(nil),          // 46: takt.control.log.v1.RateCard
-	(*DatedPriceList)(nil),    // 47: takt.control.log.v1.DatedPriceList
-	(*Book)(nil),              // 48: takt.control.log.v1.Book
-	(*UsageTimeline)(nil),     // 49: takt.control.log.v1.UsageTimeline
-	(*UsageSlice)(nil),        // 50: takt.control.log.v1.UsageSlice
-	(*RepricedUsage)(nil),     // 51: takt.control.log.v1.RepricedUsage
-	(*AttributedUsage)(nil),   // 52: takt.control.log.v1.AttributedUsage
-	(*PeriodUsage)(nil),       // 53: takt.control.log.v1.PeriodUsage
-	(*UsageMark)(nil),         // 54: takt.control.log.v1.UsageMark
-	(*DatedTerms)(nil),        // 55: takt.control.log.v1.DatedTerms
-	(*Credit)(nil),            // 56: takt.control.log.v1.Credit
-	(*Commitment)(nil),        // 57: takt.control.log.v1.Commitment
-	(*Invoice)(nil),           // 58: takt.control.log.v1.Invoice
-	(*ReversedEntry)(nil),     // 59: takt.control.log.v1.ReversedEntry
-	nil,                       // 60: takt.control.log.v1.UsageLine.LabelsEntry
-	nil,                       // 61: takt.control.log.v1.PriceList.PricesEntry
-	nil,                       // 62: takt.control.log.v1.Terms.OverridesEntry
-	nil,                       // 63: takt.control.log.v1.AttributedUsage.LabelsEntry
-	nil,                       // 64: takt.control.log.v1.PeriodUsage.QuantitiesEntry
+	(*PricesDeleted)(nil),     // 19: takt.control.log.v1.PricesDeleted
+	(*TermsDeleted)(nil),      // 20: takt.control.log.v1.TermsDeleted
+	(*CardDeleted)(nil),       // 21: takt.control.log.v1.CardDeleted
+	(*TermsSet)(nil),          // 22: takt.control.log.v1.TermsSet
+	(*Terms)(nil),             // 23: takt.control.log.v1.Terms
+	(*CreditGranted)(nil),     // 24: takt.control.log.v1.CreditGranted
+	(*CreditGrant)(nil),       // 25: takt.control.log.v1.CreditGrant
+	(*CreditVoided)(nil),      // 26: takt.control.log.v1.CreditVoided
+	(*CreditExpired)(nil),     // 27: takt.control.log.v1.CreditExpired
+	(*CreditForgotten)(nil),   // 28: takt.control.log.v1.CreditForgotten
+	(*CommitmentMade)(nil),    // 29: takt.control.log.v1.CommitmentMade
+	(*CommitmentPromise)(nil), // 30: takt.control.log.v1.CommitmentPromise
+	(*CommitmentLapsed)(nil),  // 31: takt.control.log.v1.CommitmentLapsed
+	(*CommitmentVoided)(nil),  // 32: takt.control.log.v1.CommitmentVoided
+	(*InvoiceDrafted)(nil),    // 33: takt.control.log.v1.InvoiceDrafted
+	(*Bill)(nil),              // 34: takt.control.log.v1.Bill
+	(*BillLine)(nil),          // 35: takt.control.log.v1.BillLine
+	(*BilledUsage)(nil),       // 36: takt.control.log.v1.BilledUsage
+	(*BilledMinimum)(nil),     // 37: takt.control.log.v1.BilledMinimum
+	(*BilledPurchase)(nil),    // 38: takt.control.log.v1.BilledPurchase
+	(*BilledCredit)(nil),      // 39: takt.control.log.v1.BilledCredit
+	(*BilledCommitment)(nil),  // 40: takt.control.log.v1.BilledCommitment
+	(*BilledTax)(nil),         // 41: takt.control.log.v1.BilledTax
+	(*InvoiceDiscarded)(nil),  // 42: takt.control.log.v1.InvoiceDiscarded
+	(*InvoiceFinalised)(nil),  // 43: takt.control.log.v1.InvoiceFinalised
+	(*InvoicePaid)(nil),       // 44: takt.control.log.v1.InvoicePaid
+	(*InvoiceWrittenOff)(nil), // 45: takt.control.log.v1.InvoiceWrittenOff
+	(*InvoiceVoided)(nil),     // 46: takt.control.log.v1.InvoiceVoided
+	(*Ledger)(nil),            // 47: takt.control.log.v1.Ledger
+	(*RateCard)(nil),          // 48: takt.control.log.v1.RateCard
+	(*DatedPriceList)(nil),    // 49: takt.control.log.v1.DatedPriceList
+	(*Book)(nil),              // 50: takt.control.log.v1.Book
+	(*UsageTimeline)(nil),     // 51: takt.control.log.v1.UsageTimeline
+	(*UsageSlice)(nil),        // 52: takt.control.log.v1.UsageSlice
+	(*RepricedUsage)(nil),     // 53: takt.control.log.v1.RepricedUsage
+	(*AttributedUsage)(nil),   // 54: takt.control.log.v1.AttributedUsage
+	(*PeriodUsage)(nil),       // 55: takt.control.log.v1.PeriodUsage
+	(*UsageMark)(nil),         // 56: takt.control.log.v1.UsageMark
+	(*DatedTerms)(nil),        // 57: takt.control.log.v1.DatedTerms
+	(*Credit)(nil),            // 58: takt.control.log.v1.Credit
+	(*Commitment)(nil),        // 59: takt.control.log.v1.Commitment
+	(*Invoice)(nil),           // 60: takt.control.log.v1.Invoice
+	(*ReversedEntry)(nil),     // 61: takt.control.log.v1.ReversedEntry
+	nil,                       // 62: takt.control.log.v1.UsageLine.LabelsEntry
+	nil,                       // 63: takt.control.log.v1.PriceList.PricesEntry
+	nil,                       // 64: takt.control.log.v1.Terms.OverridesEntry
+	nil,                       // 65: takt.control.log.v1.AttributedUsage.LabelsEntry
+	nil,                       // 66: takt.control.log.v1.PeriodUsage.QuantitiesEntry
 }
 var file_takt_control_log_v1_ledger_proto_depIdxs = []int32{
 	6,  // 0: takt.control.log.v1.LedgerEvent.posted:type_name -> takt.control.log.v1.Posted
 	13, // 1: takt.control.log.v1.LedgerEvent.source_retired:type_name -> takt.control.log.v1.SourceRetired
 	14, // 2: takt.control.log.v1.LedgerEvent.period_closed:type_name -> takt.control.log.v1.PeriodClosed
 	15, // 3: takt.control.log.v1.LedgerEvent.prices_put:type_name -> takt.control.log.v1.PricesPut
-	19, // 4: takt.control.log.v1.LedgerEvent.card_deleted:type_name -> takt.control.log.v1.CardDeleted
-	20, // 5: takt.control.log.v1.LedgerEvent.terms_set:type_name -> takt.control.log.v1.TermsSet
-	22, // 6: takt.control.log.v1.LedgerEvent.credit_granted:type_name -> takt.control.log.v1.CreditGranted
-	24, // 7: takt.control.log.v1.LedgerEvent.credit_voided:type_name -> takt.control.log.v1.CreditVoided
-	25, // 8: takt.control.log.v1.LedgerEvent.credit_expired:type_name -> takt.control.log.v1.CreditExpired
-	26, // 9: takt.control.log.v1.LedgerEvent.credit_forgotten:type_name -> takt.control.log.v1.CreditForgotten
-	27, // 10: takt.control.log.v1.LedgerEvent.commitment_made:type_name -> takt.control.log.v1.CommitmentMade
-	29, // 11: takt.control.log.v1.LedgerEvent.commitment_lapsed:type_name -> takt.control.log.v1.CommitmentLapsed
-	31, // 12: takt.control.log.v1.LedgerEvent.invoice_drafted:type_name -> takt.control.log.v1.InvoiceDrafted
-	40, // 13: takt.control.log.v1.LedgerEvent.invoice_discarded:type_name -> takt.control.log.v1.InvoiceDiscarded
-	41, // 14: takt.control.log.v1.LedgerEvent.invoice_finalised:type_name -> takt.control.log.v1.InvoiceFinalised
-	42, // 15: takt.control.log.v1.LedgerEvent.invoice_paid:type_name -> takt.control.log.v1.InvoicePaid
-	43, // 16: takt.control.log.v1.LedgerEvent.invoice_written_off:type_name -> takt.control.log.v1.InvoiceWrittenOff
-	44, // 17: takt.control.log.v1.LedgerEvent.invoice_voided:type_name -> takt.control.log.v1.InvoiceVoided
-	30, // 18: takt.control.log.v1.LedgerEvent.commitment_voided:type_name -> takt.control.log.v1.CommitmentVoided
-	7,  // 19: takt.control.log.v1.Posted.posting:type_name -> takt.control.log.v1.Posting
-	8,  // 20: takt.control.log.v1.Posting.usage:type_name -> takt.control.log.v1.PostedUsage
-	11, // 21: takt.control.log.v1.Posting.entry:type_name -> takt.control.log.v1.PostedEntry
-	10, // 22: takt.control.log.v1.PostedUsage.lines:type_name -> takt.control.log.v1.UsageLine
-	9,  // 23: takt.control.log.v1.PostedUsage.time:type_name -> takt.control.log.v1.UsageTime
-	60, // 24: takt.control.log.v1.UsageLine.labels:type_name -> takt.control.log.v1.UsageLine.LabelsEntry
-	0,  // 25: takt.control.log.v1.PostedEntry.cause:type_name -> takt.control.log.v1.EntryCause
-	12, // 26: takt.control.log.v1.PostedEntry.lines:type_name -> takt.control.log.v1.EntryLine
-	1,  // 27: takt.control.log.v1.EntryLine.account:type_name -> takt.control.log.v1.LedgerAccount
-	16, // 28: takt.control.log.v1.PricesPut.list:type_name -> takt.control.log.v1.PriceList
-	61, // 29: takt.control.log.v1.PriceList.prices:type_name -> takt.control.log.v1.PriceList.PricesEntry
-	2,  // 30: takt.control.log.v1.Price.scheme:type_name -> takt.control.log.v1.PriceScheme
-	18, // 31: takt.control.log.v1.Price.tiers:type_name -> takt.control.log.v1.PriceTier
-	21, // 32: takt.control.log.v1.TermsSet.terms:type_name -> takt.control.log.v1.Terms
-	62, // 33: takt.control.log.v1.Terms.overrides:type_name -> takt.control.log.v1.Terms.OverridesEntry
-	23, // 34: takt.control.log.v1.CreditGranted.grant:type_name -> takt.control.log.v1.CreditGrant
-	28, // 35: takt.control.log.v1.CommitmentMade.promise:type_name -> takt.control.log.v1.CommitmentPromise
-	32, // 36: takt.control.log.v1.InvoiceDrafted.bill:type_name -> takt.control.log.v1.Bill
-	33, // 37: takt.control.log.v1.Bill.lines:type_name -> takt.control.log.v1.BillLine
-	34, // 38: takt.control.log.v1.BillLine.usage:type_name -> takt.control.log.v1.BilledUsage
-	35, // 39: takt.control.log.v1.BillLine.minimum:type_name -> takt.control.log.v1.BilledMinimum
-	37, // 40: takt.control.log.v1.BillLine.credit:type_name -> takt.control.log.v1.BilledCredit
-	38, // 41: takt.control.log.v1.BillLine.commitment:type_name -> takt.control.log.v1.BilledCommitment
-	39, // 42: takt.control.log.v1.BillLine.tax:type_name -> takt.control.log.v1.BilledTax
-	36, // 43: takt.control.log.v1.BillLine.purchase:type_name -> takt.control.log.v1.BilledPurchase
-	48, // 44: takt.control.log.v1.Ledger.books:type_name -> takt.control.log.v1.Book
-	46, // 45: takt.control.log.v1.Ledger.cards:type_name -> takt.control.log.v1.RateCard
-	13, // 46: takt.control.log.v1.Ledger.retired:type_name -> takt.control.log.v1.SourceRetired
-	47, // 47: takt.control.log.v1.RateCard.lists:type_name -> takt.control.log.v1.DatedPriceList
-	16, // 48: takt.control.log.v1.DatedPriceList.list:type_name -> takt.control.log.v1.PriceList
-	12, // 49: takt.control.log.v1.Book.balances:type_name -> takt.control.log.v1.EntryLine
-	53, // 50: takt.control.log.v1.Book.usage:type_name -> takt.control.log.v1.PeriodUsage
-	54, // 51: takt.control.log.v1.Book.marks:type_name -> takt.control.log.v1.UsageMark
-	55, // 52: takt.control.log.v1.Book.terms:type_name -> takt.control.log.v1.DatedTerms
-	56, // 53: takt.control.log.v1.Book.credits:type_name -> takt.control.log.v1.Credit
-	57, // 54: takt.control.log.v1.Book.commitments:type_name -> takt.control.log.v1.Commitment
-	58, // 55: takt.control.log.v1.Book.invoices:type_name -> takt.control.log.v1.Invoice
-	7,  // 56: takt.control.log.v1.Book.entries:type_name -> takt.control.log.v1.Posting
-	59, // 57: takt.control.log.v1.Book.reversed:type_name -> takt.control.log.v1.ReversedEntry
-	52, // 58: takt.control.log.v1.Book.attributed:type_name -> takt.control.log.v1.AttributedUsage
-	51, // 59: takt.control.log.v1.Book.repriced:type_name -> takt.control.log.v1.RepricedUsage
-	49, // 60: takt.control.log.v1.Book.timelines:type_name -> takt.control.log.v1.UsageTimeline
-	50, // 61: takt.control.log.v1.UsageTimeline.slices:type_name -> takt.control.log.v1.UsageSlice
-	63, // 62: takt.control.log.v1.AttributedUsage.labels:type_name -> takt.control.log.v1.AttributedUsage.LabelsEntry
-	64, // 63: takt.control.log.v1.PeriodUsage.quantities:type_name -> takt.control.log.v1.PeriodUsage.QuantitiesEntry
-	21, // 64: takt.control.log.v1.DatedTerms.terms:type_name -> takt.control.log.v1.Terms
-	23, // 65: takt.control.log.v1.Credit.grant:type_name -> takt.control.log.v1.CreditGrant
-	3,  // 66: takt.control.log.v1.Credit.standing:type_name -> takt.control.log.v1.CreditStanding
-	28, // 67: takt.control.log.v1.Commitment.promise:type_name -> takt.control.log.v1.CommitmentPromise
-	32, // 68: takt.control.log.v1.Invoice.bill:type_name -> takt.control.log.v1.Bill
-	4,  // 69: takt.control.log.v1.Invoice.standing:type_name -> takt.control.log.v1.InvoiceStanding
-	17, // 70: takt.control.log.v1.PriceList.PricesEntry.value:type_name -> takt.control.log.v1.Price
-	17, // 71: takt.control.log.v1.Terms.OverridesEntry.value:type_name -> takt.control.log.v1.Price
-	72, // [72:72] is the sub-list for method output_type
-	72, // [72:72] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	21, // 4: takt.control.log.v1.LedgerEvent.card_deleted:type_name -> takt.control.log.v1.CardDeleted
+	22, // 5: takt.control.log.v1.LedgerEvent.terms_set:type_name -> takt.control.log.v1.TermsSet
+	24, // 6: takt.control.log.v1.LedgerEvent.credit_granted:type_name -> takt.control.log.v1.CreditGranted
+	26, // 7: takt.control.log.v1.LedgerEvent.credit_voided:type_name -> takt.control.log.v1.CreditVoided
+	27, // 8: takt.control.log.v1.LedgerEvent.credit_expired:type_name -> takt.control.log.v1.CreditExpired
+	28, // 9: takt.control.log.v1.LedgerEvent.credit_forgotten:type_name -> takt.control.log.v1.CreditForgotten
+	29, // 10: takt.control.log.v1.LedgerEvent.commitment_made:type_name -> takt.control.log.v1.CommitmentMade
+	31, // 11: takt.control.log.v1.LedgerEvent.commitment_lapsed:type_name -> takt.control.log.v1.CommitmentLapsed
+	33, // 12: takt.control.log.v1.LedgerEvent.invoice_drafted:type_name -> takt.control.log.v1.InvoiceDrafted
+	42, // 13: takt.control.log.v1.LedgerEvent.invoice_discarded:type_name -> takt.control.log.v1.InvoiceDiscarded
+	43, // 14: takt.control.log.v1.LedgerEvent.invoice_finalised:type_name -> takt.control.log.v1.InvoiceFinalised
+	44, // 15: takt.control.log.v1.LedgerEvent.invoice_paid:type_name -> takt.control.log.v1.InvoicePaid
+	45, // 16: takt.control.log.v1.LedgerEvent.invoice_written_off:type_name -> takt.control.log.v1.InvoiceWrittenOff
+	46, // 17: takt.control.log.v1.LedgerEvent.invoice_voided:type_name -> takt.control.log.v1.InvoiceVoided
+	32, // 18: takt.control.log.v1.LedgerEvent.commitment_voided:type_name -> takt.control.log.v1.CommitmentVoided
+	19, // 19: takt.control.log.v1.LedgerEvent.prices_deleted:type_name -> takt.control.log.v1.PricesDeleted
+	20, // 20: takt.control.log.v1.LedgerEvent.terms_deleted:type_name -> takt.control.log.v1.TermsDeleted
+	7,  // 21: takt.control.log.v1.Posted.posting:type_name -> takt.control.log.v1.Posting
+	8,  // 22: takt.control.log.v1.Posting.usage:type_name -> takt.control.log.v1.PostedUsage
+	11, // 23: takt.control.log.v1.Posting.entry:type_name -> takt.control.log.v1.PostedEntry
+	10, // 24: takt.control.log.v1.PostedUsage.lines:type_name -> takt.control.log.v1.UsageLine
+	9,  // 25: takt.control.log.v1.PostedUsage.time:type_name -> takt.control.log.v1.UsageTime
+	62, // 26: takt.control.log.v1.UsageLine.labels:type_name -> takt.control.log.v1.UsageLine.LabelsEntry
+	0,  // 27: takt.control.log.v1.PostedEntry.cause:type_name -> takt.control.log.v1.EntryCause
+	12, // 28: takt.control.log.v1.PostedEntry.lines:type_name -> takt.control.log.v1.EntryLine
+	1,  // 29: takt.control.log.v1.EntryLine.account:type_name -> takt.control.log.v1.LedgerAccount
+	16, // 30: takt.control.log.v1.PricesPut.list:type_name -> takt.control.log.v1.PriceList
+	63, // 31: takt.control.log.v1.PriceList.prices:type_name -> takt.control.log.v1.PriceList.PricesEntry
+	2,  // 32: takt.control.log.v1.Price.scheme:type_name -> takt.control.log.v1.PriceScheme
+	18, // 33: takt.control.log.v1.Price.tiers:type_name -> takt.control.log.v1.PriceTier
+	23, // 34: takt.control.log.v1.TermsSet.terms:type_name -> takt.control.log.v1.Terms
+	64, // 35: takt.control.log.v1.Terms.overrides:type_name -> takt.control.log.v1.Terms.OverridesEntry
+	25, // 36: takt.control.log.v1.CreditGranted.grant:type_name -> takt.control.log.v1.CreditGrant
+	30, // 37: takt.control.log.v1.CommitmentMade.promise:type_name -> takt.control.log.v1.CommitmentPromise
+	34, // 38: takt.control.log.v1.InvoiceDrafted.bill:type_name -> takt.control.log.v1.Bill
+	35, // 39: takt.control.log.v1.Bill.lines:type_name -> takt.control.log.v1.BillLine
+	36, // 40: takt.control.log.v1.BillLine.usage:type_name -> takt.control.log.v1.BilledUsage
+	37, // 41: takt.control.log.v1.BillLine.minimum:type_name -> takt.control.log.v1.BilledMinimum
+	39, // 42: takt.control.log.v1.BillLine.credit:type_name -> takt.control.log.v1.BilledCredit
+	40, // 43: takt.control.log.v1.BillLine.commitment:type_name -> takt.control.log.v1.BilledCommitment
+	41, // 44: takt.control.log.v1.BillLine.tax:type_name -> takt.control.log.v1.BilledTax
+	38, // 45: takt.control.log.v1.BillLine.purchase:type_name -> takt.control.log.v1.BilledPurchase
+	50, // 46: takt.control.log.v1.Ledger.books:type_name -> takt.control.log.v1.Book
+	48, // 47: takt.control.log.v1.Ledger.cards:type_name -> takt.control.log.v1.RateCard
+	13, // 48: takt.control.log.v1.Ledger.retired:type_name -> takt.control.log.v1.SourceRetired
+	49, // 49: takt.control.log.v1.RateCard.lists:type_name -> takt.control.log.v1.DatedPriceList
+	16, // 50: takt.control.log.v1.DatedPriceList.list:type_name -> takt.control.log.v1.PriceList
+	12, // 51: takt.control.log.v1.Book.balances:type_name -> takt.control.log.v1.EntryLine
+	55, // 52: takt.control.log.v1.Book.usage:type_name -> takt.control.log.v1.PeriodUsage
+	56, // 53: takt.control.log.v1.Book.marks:type_name -> takt.control.log.v1.UsageMark
+	57, // 54: takt.control.log.v1.Book.terms:type_name -> takt.control.log.v1.DatedTerms
+	58, // 55: takt.control.log.v1.Book.credits:type_name -> takt.control.log.v1.Credit
+	59, // 56: takt.control.log.v1.Book.commitments:type_name -> takt.control.log.v1.Commitment
+	60, // 57: takt.control.log.v1.Book.invoices:type_name -> takt.control.log.v1.Invoice
+	7,  // 58: takt.control.log.v1.Book.entries:type_name -> takt.control.log.v1.Posting
+	61, // 59: takt.control.log.v1.Book.reversed:type_name -> takt.control.log.v1.ReversedEntry
+	54, // 60: takt.control.log.v1.Book.attributed:type_name -> takt.control.log.v1.AttributedUsage
+	53, // 61: takt.control.log.v1.Book.repriced:type_name -> takt.control.log.v1.RepricedUsage
+	51, // 62: takt.control.log.v1.Book.timelines:type_name -> takt.control.log.v1.UsageTimeline
+	52, // 63: takt.control.log.v1.UsageTimeline.slices:type_name -> takt.control.log.v1.UsageSlice
+	65, // 64: takt.control.log.v1.AttributedUsage.labels:type_name -> takt.control.log.v1.AttributedUsage.LabelsEntry
+	66, // 65: takt.control.log.v1.PeriodUsage.quantities:type_name -> takt.control.log.v1.PeriodUsage.QuantitiesEntry
+	23, // 66: takt.control.log.v1.DatedTerms.terms:type_name -> takt.control.log.v1.Terms
+	25, // 67: takt.control.log.v1.Credit.grant:type_name -> takt.control.log.v1.CreditGrant
+	3,  // 68: takt.control.log.v1.Credit.standing:type_name -> takt.control.log.v1.CreditStanding
+	30, // 69: takt.control.log.v1.Commitment.promise:type_name -> takt.control.log.v1.CommitmentPromise
+	34, // 70: takt.control.log.v1.Invoice.bill:type_name -> takt.control.log.v1.Bill
+	4,  // 71: takt.control.log.v1.Invoice.standing:type_name -> takt.control.log.v1.InvoiceStanding
+	17, // 72: takt.control.log.v1.PriceList.PricesEntry.value:type_name -> takt.control.log.v1.Price
+	17, // 73: takt.control.log.v1.Terms.OverridesEntry.value:type_name -> takt.control.log.v1.Price
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_takt_control_log_v1_ledger_proto_init() }
@@ -5211,6 +5361,8 @@ func file_takt_control_log_v1_ledger_proto_init() {
 		(*LedgerEvent_InvoiceWrittenOff)(nil),
 		(*LedgerEvent_InvoiceVoided)(nil),
 		(*LedgerEvent_CommitmentVoided)(nil),
+		(*LedgerEvent_PricesDeleted)(nil),
+		(*LedgerEvent_TermsDeleted)(nil),
 	}
 	file_takt_control_log_v1_ledger_proto_msgTypes[2].OneofWrappers = []any{
 		(*Posting_Usage)(nil),
@@ -5219,10 +5371,10 @@ func file_takt_control_log_v1_ledger_proto_init() {
 	file_takt_control_log_v1_ledger_proto_msgTypes[3].OneofWrappers = []any{}
 	file_takt_control_log_v1_ledger_proto_msgTypes[11].OneofWrappers = []any{}
 	file_takt_control_log_v1_ledger_proto_msgTypes[13].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[16].OneofWrappers = []any{}
 	file_takt_control_log_v1_ledger_proto_msgTypes[18].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[27].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[28].OneofWrappers = []any{
+	file_takt_control_log_v1_ledger_proto_msgTypes[20].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[29].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[30].OneofWrappers = []any{
 		(*BillLine_Usage)(nil),
 		(*BillLine_Minimum)(nil),
 		(*BillLine_Credit)(nil),
@@ -5230,17 +5382,17 @@ func file_takt_control_log_v1_ledger_proto_init() {
 		(*BillLine_Tax)(nil),
 		(*BillLine_Purchase)(nil),
 	}
-	file_takt_control_log_v1_ledger_proto_msgTypes[29].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[40].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[43].OneofWrappers = []any{}
-	file_takt_control_log_v1_ledger_proto_msgTypes[53].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[31].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[42].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[45].OneofWrappers = []any{}
+	file_takt_control_log_v1_ledger_proto_msgTypes[55].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_control_log_v1_ledger_proto_rawDesc), len(file_takt_control_log_v1_ledger_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   60,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

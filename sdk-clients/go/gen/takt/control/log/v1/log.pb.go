@@ -151,6 +151,7 @@ type Event struct {
 	//	*Event_Jobs
 	//	*Event_Nodes
 	//	*Event_Cluster
+	//	*Event_Rules
 	Event         isEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -355,6 +356,15 @@ func (x *Event) GetCluster() *ClusterEvent {
 	return nil
 }
 
+func (x *Event) GetRules() *RuleEvent {
+	if x != nil {
+		if x, ok := x.Event.(*Event_Rules); ok {
+			return x.Rules
+		}
+	}
+	return nil
+}
+
 type isEvent_Event interface {
 	isEvent_Event()
 }
@@ -431,6 +441,10 @@ type Event_Cluster struct {
 	Cluster *ClusterEvent `protobuf:"bytes,18,opt,name=cluster,proto3,oneof"`
 }
 
+type Event_Rules struct {
+	Rules *RuleEvent `protobuf:"bytes,19,opt,name=rules,proto3,oneof"`
+}
+
 func (*Event_TenantCreated) isEvent_Event() {}
 
 func (*Event_TenantRenamed) isEvent_Event() {}
@@ -466,6 +480,8 @@ func (*Event_Jobs) isEvent_Event() {}
 func (*Event_Nodes) isEvent_Event() {}
 
 func (*Event_Cluster) isEvent_Event() {}
+
+func (*Event_Rules) isEvent_Event() {}
 
 // An entry of the Raft log.
 type Entry struct {
@@ -1287,7 +1303,8 @@ type State struct {
 	Nodes     *Nodes         `protobuf:"bytes,17,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	Cluster   *Cluster       `protobuf:"bytes,18,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// Absent while no clock is further ahead than it can be.
-	Ahead         *ClockAhead `protobuf:"bytes,19,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	Ahead         *ClockAhead      `protobuf:"bytes,19,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	RuleSets      []*StoredRuleSet `protobuf:"bytes,20,rep,name=rule_sets,json=ruleSets,proto3" json:"rule_sets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1427,6 +1444,13 @@ func (x *State) GetAhead() *ClockAhead {
 	return nil
 }
 
+func (x *State) GetRuleSets() []*StoredRuleSet {
+	if x != nil {
+		return x.RuleSets
+	}
+	return nil
+}
+
 // A leader's clock that jumped ahead and is not believed yet.
 type ClockAhead struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1547,7 +1571,7 @@ var File_takt_control_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_takt_control_log_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtakt/control/log/v1/log.proto\x12\x13takt.control.log.v1\x1a takt/control/log/v1/access.proto\x1a!takt/control/log/v1/cluster.proto\x1a#takt/control/log/v1/decisions.proto\x1a\x1etakt/control/log/v1/jobs.proto\x1a takt/control/log/v1/ledger.proto\x1a\"takt/control/log/v1/licences.proto\x1a\x1ftakt/control/log/v1/nodes.proto\x1a#takt/control/log/v1/overrides.proto\x1a\"takt/control/log/v1/policies.proto\x1a\x1etakt/control/log/v1/ring.proto\x1a!takt/control/log/v1/tenants.proto\"\xd7\x01\n" +
+	"\x1dtakt/control/log/v1/log.proto\x12\x13takt.control.log.v1\x1a takt/control/log/v1/access.proto\x1a!takt/control/log/v1/cluster.proto\x1a#takt/control/log/v1/decisions.proto\x1a\x1etakt/control/log/v1/jobs.proto\x1a takt/control/log/v1/ledger.proto\x1a\x1ftakt/control/log/v1/level.proto\x1a\"takt/control/log/v1/licences.proto\x1a\x1ftakt/control/log/v1/nodes.proto\x1a#takt/control/log/v1/overrides.proto\x1a\"takt/control/log/v1/policies.proto\x1a\x1etakt/control/log/v1/ring.proto\x1a\x1ftakt/control/log/v1/rules.proto\x1a!takt/control/log/v1/tenants.proto\"\xd7\x01\n" +
 	"\x05Batch\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\fR\tcommandId\x12\x14\n" +
@@ -1557,7 +1581,8 @@ const file_takt_control_log_v1_log_proto_rawDesc = "" +
 	"decided_at\x18\x04 \x01(\x04R\tdecidedAt\x122\n" +
 	"\x06events\x18\x05 \x03(\v2\x1a.takt.control.log.v1.EventR\x06events\x12\x14\n" +
 	"\x05after\x18\x06 \x01(\fR\x05after\x12 \n" +
-	"\vfingerprint\x18\a \x01(\fR\vfingerprint\"\xd1\t\n" +
+	"\vfingerprint\x18\a \x01(\fR\vfingerprint\"\x8f\n" +
+	"\n" +
 	"\x05Event\x12K\n" +
 	"\x0etenant_created\x18\x01 \x01(\v2\".takt.control.log.v1.TenantCreatedH\x00R\rtenantCreated\x12K\n" +
 	"\x0etenant_renamed\x18\x02 \x01(\v2\".takt.control.log.v1.TenantRenamedH\x00R\rtenantRenamed\x12Q\n" +
@@ -1577,7 +1602,8 @@ const file_takt_control_log_v1_log_proto_rawDesc = "" +
 	"\x06ledger\x18\x0f \x01(\v2 .takt.control.log.v1.LedgerEventH\x00R\x06ledger\x123\n" +
 	"\x04jobs\x18\x10 \x01(\v2\x1d.takt.control.log.v1.JobEventH\x00R\x04jobs\x126\n" +
 	"\x05nodes\x18\x11 \x01(\v2\x1e.takt.control.log.v1.NodeEventH\x00R\x05nodes\x12=\n" +
-	"\acluster\x18\x12 \x01(\v2!.takt.control.log.v1.ClusterEventH\x00R\aclusterB\a\n" +
+	"\acluster\x18\x12 \x01(\v2!.takt.control.log.v1.ClusterEventH\x00R\acluster\x12<\n" +
+	"\x05rules\x18\x13 \x01(\v2\x1e.takt.control.log.v1.RuleEventB\x04\x88\xb5\x18\tH\x00R\x05rulesB\a\n" +
 	"\x05event\"\x99\x01\n" +
 	"\x05Entry\x12*\n" +
 	"\x02id\x18\x01 \x01(\v2\x1a.takt.control.log.v1.LogIdR\x02id\x12\x16\n" +
@@ -1640,7 +1666,7 @@ const file_takt_control_log_v1_log_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x04R\x04upTo\"G\n" +
 	"\x0fArchivedBatches\x124\n" +
-	"\abatches\x18\x01 \x03(\v2\x1a.takt.control.log.v1.BatchR\abatches\"\xf2\x05\n" +
+	"\abatches\x18\x01 \x03(\v2\x1a.takt.control.log.v1.BatchR\abatches\"\xb9\x06\n" +
 	"\x05State\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x06R\x02at\x125\n" +
@@ -1657,7 +1683,8 @@ const file_takt_control_log_v1_log_proto_rawDesc = "" +
 	"\x04jobs\x18\x10 \x01(\v2\x19.takt.control.log.v1.JobsR\x04jobs\x120\n" +
 	"\x05nodes\x18\x11 \x01(\v2\x1a.takt.control.log.v1.NodesR\x05nodes\x126\n" +
 	"\acluster\x18\x12 \x01(\v2\x1c.takt.control.log.v1.ClusterR\acluster\x125\n" +
-	"\x05ahead\x18\x13 \x01(\v2\x1f.takt.control.log.v1.ClockAheadR\x05ahead\"2\n" +
+	"\x05ahead\x18\x13 \x01(\v2\x1f.takt.control.log.v1.ClockAheadR\x05ahead\x12E\n" +
+	"\trule_sets\x18\x14 \x03(\v2\".takt.control.log.v1.StoredRuleSetB\x04\x88\xb5\x18\tR\bruleSets\"2\n" +
 	"\n" +
 	"ClockAhead\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x06R\x02at\x12\x14\n" +
@@ -1720,17 +1747,19 @@ var file_takt_control_log_v1_log_proto_goTypes = []any{
 	(*JobEvent)(nil),         // 34: takt.control.log.v1.JobEvent
 	(*NodeEvent)(nil),        // 35: takt.control.log.v1.NodeEvent
 	(*ClusterEvent)(nil),     // 36: takt.control.log.v1.ClusterEvent
-	(*Tenant)(nil),           // 37: takt.control.log.v1.Tenant
-	(*Layer)(nil),            // 38: takt.control.log.v1.Layer
-	(*Rings)(nil),            // 39: takt.control.log.v1.Rings
-	(*Policies)(nil),         // 40: takt.control.log.v1.Policies
-	(*Decisions)(nil),        // 41: takt.control.log.v1.Decisions
-	(*Access)(nil),           // 42: takt.control.log.v1.Access
-	(*Licences)(nil),         // 43: takt.control.log.v1.Licences
-	(*Ledger)(nil),           // 44: takt.control.log.v1.Ledger
-	(*Jobs)(nil),             // 45: takt.control.log.v1.Jobs
-	(*Nodes)(nil),            // 46: takt.control.log.v1.Nodes
-	(*Cluster)(nil),          // 47: takt.control.log.v1.Cluster
+	(*RuleEvent)(nil),        // 37: takt.control.log.v1.RuleEvent
+	(*Tenant)(nil),           // 38: takt.control.log.v1.Tenant
+	(*Layer)(nil),            // 39: takt.control.log.v1.Layer
+	(*Rings)(nil),            // 40: takt.control.log.v1.Rings
+	(*Policies)(nil),         // 41: takt.control.log.v1.Policies
+	(*Decisions)(nil),        // 42: takt.control.log.v1.Decisions
+	(*Access)(nil),           // 43: takt.control.log.v1.Access
+	(*Licences)(nil),         // 44: takt.control.log.v1.Licences
+	(*Ledger)(nil),           // 45: takt.control.log.v1.Ledger
+	(*Jobs)(nil),             // 46: takt.control.log.v1.Jobs
+	(*Nodes)(nil),            // 47: takt.control.log.v1.Nodes
+	(*Cluster)(nil),          // 48: takt.control.log.v1.Cluster
+	(*StoredRuleSet)(nil),    // 49: takt.control.log.v1.StoredRuleSet
 }
 var file_takt_control_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: takt.control.log.v1.Batch.events:type_name -> takt.control.log.v1.Event
@@ -1752,37 +1781,39 @@ var file_takt_control_log_v1_log_proto_depIdxs = []int32{
 	34, // 16: takt.control.log.v1.Event.jobs:type_name -> takt.control.log.v1.JobEvent
 	35, // 17: takt.control.log.v1.Event.nodes:type_name -> takt.control.log.v1.NodeEvent
 	36, // 18: takt.control.log.v1.Event.cluster:type_name -> takt.control.log.v1.ClusterEvent
-	3,  // 19: takt.control.log.v1.Entry.id:type_name -> takt.control.log.v1.LogId
-	5,  // 20: takt.control.log.v1.Entry.membership:type_name -> takt.control.log.v1.Membership
-	6,  // 21: takt.control.log.v1.Membership.configs:type_name -> takt.control.log.v1.Voters
-	18, // 22: takt.control.log.v1.Membership.nodes:type_name -> takt.control.log.v1.Membership.NodesEntry
-	3,  // 23: takt.control.log.v1.StoredMembership.id:type_name -> takt.control.log.v1.LogId
-	5,  // 24: takt.control.log.v1.StoredMembership.membership:type_name -> takt.control.log.v1.Membership
-	3,  // 25: takt.control.log.v1.Applied.last:type_name -> takt.control.log.v1.LogId
-	7,  // 26: takt.control.log.v1.Applied.membership:type_name -> takt.control.log.v1.StoredMembership
-	9,  // 27: takt.control.log.v1.Snapshot.applied:type_name -> takt.control.log.v1.Applied
-	9,  // 28: takt.control.log.v1.SealedSnapshot.applied:type_name -> takt.control.log.v1.Applied
-	13, // 29: takt.control.log.v1.AuditTrail.gap:type_name -> takt.control.log.v1.Stretch
-	13, // 30: takt.control.log.v1.AuditTrail.archived:type_name -> takt.control.log.v1.Stretch
-	0,  // 31: takt.control.log.v1.ArchivedBatches.batches:type_name -> takt.control.log.v1.Batch
-	37, // 32: takt.control.log.v1.State.tenants:type_name -> takt.control.log.v1.Tenant
-	38, // 33: takt.control.log.v1.State.layers:type_name -> takt.control.log.v1.Layer
-	17, // 34: takt.control.log.v1.State.seen:type_name -> takt.control.log.v1.SeenCommand
-	39, // 35: takt.control.log.v1.State.ring:type_name -> takt.control.log.v1.Rings
-	40, // 36: takt.control.log.v1.State.policies:type_name -> takt.control.log.v1.Policies
-	41, // 37: takt.control.log.v1.State.decisions:type_name -> takt.control.log.v1.Decisions
-	42, // 38: takt.control.log.v1.State.access:type_name -> takt.control.log.v1.Access
-	43, // 39: takt.control.log.v1.State.licences:type_name -> takt.control.log.v1.Licences
-	44, // 40: takt.control.log.v1.State.ledger:type_name -> takt.control.log.v1.Ledger
-	45, // 41: takt.control.log.v1.State.jobs:type_name -> takt.control.log.v1.Jobs
-	46, // 42: takt.control.log.v1.State.nodes:type_name -> takt.control.log.v1.Nodes
-	47, // 43: takt.control.log.v1.State.cluster:type_name -> takt.control.log.v1.Cluster
-	16, // 44: takt.control.log.v1.State.ahead:type_name -> takt.control.log.v1.ClockAhead
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	37, // 19: takt.control.log.v1.Event.rules:type_name -> takt.control.log.v1.RuleEvent
+	3,  // 20: takt.control.log.v1.Entry.id:type_name -> takt.control.log.v1.LogId
+	5,  // 21: takt.control.log.v1.Entry.membership:type_name -> takt.control.log.v1.Membership
+	6,  // 22: takt.control.log.v1.Membership.configs:type_name -> takt.control.log.v1.Voters
+	18, // 23: takt.control.log.v1.Membership.nodes:type_name -> takt.control.log.v1.Membership.NodesEntry
+	3,  // 24: takt.control.log.v1.StoredMembership.id:type_name -> takt.control.log.v1.LogId
+	5,  // 25: takt.control.log.v1.StoredMembership.membership:type_name -> takt.control.log.v1.Membership
+	3,  // 26: takt.control.log.v1.Applied.last:type_name -> takt.control.log.v1.LogId
+	7,  // 27: takt.control.log.v1.Applied.membership:type_name -> takt.control.log.v1.StoredMembership
+	9,  // 28: takt.control.log.v1.Snapshot.applied:type_name -> takt.control.log.v1.Applied
+	9,  // 29: takt.control.log.v1.SealedSnapshot.applied:type_name -> takt.control.log.v1.Applied
+	13, // 30: takt.control.log.v1.AuditTrail.gap:type_name -> takt.control.log.v1.Stretch
+	13, // 31: takt.control.log.v1.AuditTrail.archived:type_name -> takt.control.log.v1.Stretch
+	0,  // 32: takt.control.log.v1.ArchivedBatches.batches:type_name -> takt.control.log.v1.Batch
+	38, // 33: takt.control.log.v1.State.tenants:type_name -> takt.control.log.v1.Tenant
+	39, // 34: takt.control.log.v1.State.layers:type_name -> takt.control.log.v1.Layer
+	17, // 35: takt.control.log.v1.State.seen:type_name -> takt.control.log.v1.SeenCommand
+	40, // 36: takt.control.log.v1.State.ring:type_name -> takt.control.log.v1.Rings
+	41, // 37: takt.control.log.v1.State.policies:type_name -> takt.control.log.v1.Policies
+	42, // 38: takt.control.log.v1.State.decisions:type_name -> takt.control.log.v1.Decisions
+	43, // 39: takt.control.log.v1.State.access:type_name -> takt.control.log.v1.Access
+	44, // 40: takt.control.log.v1.State.licences:type_name -> takt.control.log.v1.Licences
+	45, // 41: takt.control.log.v1.State.ledger:type_name -> takt.control.log.v1.Ledger
+	46, // 42: takt.control.log.v1.State.jobs:type_name -> takt.control.log.v1.Jobs
+	47, // 43: takt.control.log.v1.State.nodes:type_name -> takt.control.log.v1.Nodes
+	48, // 44: takt.control.log.v1.State.cluster:type_name -> takt.control.log.v1.Cluster
+	16, // 45: takt.control.log.v1.State.ahead:type_name -> takt.control.log.v1.ClockAhead
+	49, // 46: takt.control.log.v1.State.rule_sets:type_name -> takt.control.log.v1.StoredRuleSet
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_takt_control_log_v1_log_proto_init() }
@@ -1795,11 +1826,13 @@ func file_takt_control_log_v1_log_proto_init() {
 	file_takt_control_log_v1_decisions_proto_init()
 	file_takt_control_log_v1_jobs_proto_init()
 	file_takt_control_log_v1_ledger_proto_init()
+	file_takt_control_log_v1_level_proto_init()
 	file_takt_control_log_v1_licences_proto_init()
 	file_takt_control_log_v1_nodes_proto_init()
 	file_takt_control_log_v1_overrides_proto_init()
 	file_takt_control_log_v1_policies_proto_init()
 	file_takt_control_log_v1_ring_proto_init()
+	file_takt_control_log_v1_rules_proto_init()
 	file_takt_control_log_v1_tenants_proto_init()
 	file_takt_control_log_v1_log_proto_msgTypes[1].OneofWrappers = []any{
 		(*Event_TenantCreated)(nil),
@@ -1820,6 +1853,7 @@ func file_takt_control_log_v1_log_proto_init() {
 		(*Event_Jobs)(nil),
 		(*Event_Nodes)(nil),
 		(*Event_Cluster)(nil),
+		(*Event_Rules)(nil),
 	}
 	file_takt_control_log_v1_log_proto_msgTypes[2].OneofWrappers = []any{
 		(*Entry_Batch)(nil),

@@ -99,7 +99,7 @@ INVOICE_STANDING_VOID: InvoiceStanding
 INVOICE_STANDING_WRITTEN_OFF: InvoiceStanding
 
 class LedgerEvent(_message.Message):
-    __slots__ = ("posted", "source_retired", "period_closed", "prices_put", "card_deleted", "terms_set", "credit_granted", "credit_voided", "credit_expired", "credit_forgotten", "commitment_made", "commitment_lapsed", "invoice_drafted", "invoice_discarded", "invoice_finalised", "invoice_paid", "invoice_written_off", "invoice_voided", "commitment_voided")
+    __slots__ = ("posted", "source_retired", "period_closed", "prices_put", "card_deleted", "terms_set", "credit_granted", "credit_voided", "credit_expired", "credit_forgotten", "commitment_made", "commitment_lapsed", "invoice_drafted", "invoice_discarded", "invoice_finalised", "invoice_paid", "invoice_written_off", "invoice_voided", "commitment_voided", "prices_deleted", "terms_deleted")
     POSTED_FIELD_NUMBER: _ClassVar[int]
     SOURCE_RETIRED_FIELD_NUMBER: _ClassVar[int]
     PERIOD_CLOSED_FIELD_NUMBER: _ClassVar[int]
@@ -119,6 +119,8 @@ class LedgerEvent(_message.Message):
     INVOICE_WRITTEN_OFF_FIELD_NUMBER: _ClassVar[int]
     INVOICE_VOIDED_FIELD_NUMBER: _ClassVar[int]
     COMMITMENT_VOIDED_FIELD_NUMBER: _ClassVar[int]
+    PRICES_DELETED_FIELD_NUMBER: _ClassVar[int]
+    TERMS_DELETED_FIELD_NUMBER: _ClassVar[int]
     posted: Posted
     source_retired: SourceRetired
     period_closed: PeriodClosed
@@ -138,7 +140,9 @@ class LedgerEvent(_message.Message):
     invoice_written_off: InvoiceWrittenOff
     invoice_voided: InvoiceVoided
     commitment_voided: CommitmentVoided
-    def __init__(self, posted: _Optional[_Union[Posted, _Mapping]] = ..., source_retired: _Optional[_Union[SourceRetired, _Mapping]] = ..., period_closed: _Optional[_Union[PeriodClosed, _Mapping]] = ..., prices_put: _Optional[_Union[PricesPut, _Mapping]] = ..., card_deleted: _Optional[_Union[CardDeleted, _Mapping]] = ..., terms_set: _Optional[_Union[TermsSet, _Mapping]] = ..., credit_granted: _Optional[_Union[CreditGranted, _Mapping]] = ..., credit_voided: _Optional[_Union[CreditVoided, _Mapping]] = ..., credit_expired: _Optional[_Union[CreditExpired, _Mapping]] = ..., credit_forgotten: _Optional[_Union[CreditForgotten, _Mapping]] = ..., commitment_made: _Optional[_Union[CommitmentMade, _Mapping]] = ..., commitment_lapsed: _Optional[_Union[CommitmentLapsed, _Mapping]] = ..., invoice_drafted: _Optional[_Union[InvoiceDrafted, _Mapping]] = ..., invoice_discarded: _Optional[_Union[InvoiceDiscarded, _Mapping]] = ..., invoice_finalised: _Optional[_Union[InvoiceFinalised, _Mapping]] = ..., invoice_paid: _Optional[_Union[InvoicePaid, _Mapping]] = ..., invoice_written_off: _Optional[_Union[InvoiceWrittenOff, _Mapping]] = ..., invoice_voided: _Optional[_Union[InvoiceVoided, _Mapping]] = ..., commitment_voided: _Optional[_Union[CommitmentVoided, _Mapping]] = ...) -> None: ...
+    prices_deleted: PricesDeleted
+    terms_deleted: TermsDeleted
+    def __init__(self, posted: _Optional[_Union[Posted, _Mapping]] = ..., source_retired: _Optional[_Union[SourceRetired, _Mapping]] = ..., period_closed: _Optional[_Union[PeriodClosed, _Mapping]] = ..., prices_put: _Optional[_Union[PricesPut, _Mapping]] = ..., card_deleted: _Optional[_Union[CardDeleted, _Mapping]] = ..., terms_set: _Optional[_Union[TermsSet, _Mapping]] = ..., credit_granted: _Optional[_Union[CreditGranted, _Mapping]] = ..., credit_voided: _Optional[_Union[CreditVoided, _Mapping]] = ..., credit_expired: _Optional[_Union[CreditExpired, _Mapping]] = ..., credit_forgotten: _Optional[_Union[CreditForgotten, _Mapping]] = ..., commitment_made: _Optional[_Union[CommitmentMade, _Mapping]] = ..., commitment_lapsed: _Optional[_Union[CommitmentLapsed, _Mapping]] = ..., invoice_drafted: _Optional[_Union[InvoiceDrafted, _Mapping]] = ..., invoice_discarded: _Optional[_Union[InvoiceDiscarded, _Mapping]] = ..., invoice_finalised: _Optional[_Union[InvoiceFinalised, _Mapping]] = ..., invoice_paid: _Optional[_Union[InvoicePaid, _Mapping]] = ..., invoice_written_off: _Optional[_Union[InvoiceWrittenOff, _Mapping]] = ..., invoice_voided: _Optional[_Union[InvoiceVoided, _Mapping]] = ..., commitment_voided: _Optional[_Union[CommitmentVoided, _Mapping]] = ..., prices_deleted: _Optional[_Union[PricesDeleted, _Mapping]] = ..., terms_deleted: _Optional[_Union[TermsDeleted, _Mapping]] = ...) -> None: ...
 
 class Posted(_message.Message):
     __slots__ = ("tenant", "posting")
@@ -301,6 +305,20 @@ class PriceTier(_message.Message):
     up_to: int
     unit_price: int
     def __init__(self, up_to: _Optional[int] = ..., unit_price: _Optional[int] = ...) -> None: ...
+
+class PricesDeleted(_message.Message):
+    __slots__ = ("card",)
+    CARD_FIELD_NUMBER: _ClassVar[int]
+    FROM_FIELD_NUMBER: _ClassVar[int]
+    card: str
+    def __init__(self, card: _Optional[str] = ..., **kwargs) -> None: ...
+
+class TermsDeleted(_message.Message):
+    __slots__ = ("tenant",)
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    FROM_FIELD_NUMBER: _ClassVar[int]
+    tenant: str
+    def __init__(self, tenant: _Optional[str] = ..., **kwargs) -> None: ...
 
 class CardDeleted(_message.Message):
     __slots__ = ("card",)

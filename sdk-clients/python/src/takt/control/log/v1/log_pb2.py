@@ -27,59 +27,65 @@ from takt.control.log.v1 import cluster_pb2 as takt_dot_control_dot_log_dot_v1_d
 from takt.control.log.v1 import decisions_pb2 as takt_dot_control_dot_log_dot_v1_dot_decisions__pb2
 from takt.control.log.v1 import jobs_pb2 as takt_dot_control_dot_log_dot_v1_dot_jobs__pb2
 from takt.control.log.v1 import ledger_pb2 as takt_dot_control_dot_log_dot_v1_dot_ledger__pb2
+from takt.control.log.v1 import level_pb2 as takt_dot_control_dot_log_dot_v1_dot_level__pb2
 from takt.control.log.v1 import licences_pb2 as takt_dot_control_dot_log_dot_v1_dot_licences__pb2
 from takt.control.log.v1 import nodes_pb2 as takt_dot_control_dot_log_dot_v1_dot_nodes__pb2
 from takt.control.log.v1 import overrides_pb2 as takt_dot_control_dot_log_dot_v1_dot_overrides__pb2
 from takt.control.log.v1 import policies_pb2 as takt_dot_control_dot_log_dot_v1_dot_policies__pb2
 from takt.control.log.v1 import ring_pb2 as takt_dot_control_dot_log_dot_v1_dot_ring__pb2
+from takt.control.log.v1 import rules_pb2 as takt_dot_control_dot_log_dot_v1_dot_rules__pb2
 from takt.control.log.v1 import tenants_pb2 as takt_dot_control_dot_log_dot_v1_dot_tenants__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/control/log/v1/log.proto\x12\x13takt.control.log.v1\x1a takt/control/log/v1/access.proto\x1a!takt/control/log/v1/cluster.proto\x1a#takt/control/log/v1/decisions.proto\x1a\x1etakt/control/log/v1/jobs.proto\x1a takt/control/log/v1/ledger.proto\x1a\"takt/control/log/v1/licences.proto\x1a\x1ftakt/control/log/v1/nodes.proto\x1a#takt/control/log/v1/overrides.proto\x1a\"takt/control/log/v1/policies.proto\x1a\x1etakt/control/log/v1/ring.proto\x1a!takt/control/log/v1/tenants.proto\"\x9a\x01\n\x05\x42\x61tch\x12\x12\n\ncommand_id\x18\x01 \x01(\x0c\x12\r\n\x05\x61\x63tor\x18\x02 \x01(\t\x12\n\n\x02\x61t\x18\x03 \x01(\x06\x12\x12\n\ndecided_at\x18\x04 \x01(\x04\x12*\n\x06\x65vents\x18\x05 \x03(\x0b\x32\x1a.takt.control.log.v1.Event\x12\r\n\x05\x61\x66ter\x18\x06 \x01(\x0c\x12\x13\n\x0b\x66ingerprint\x18\x07 \x01(\x0c\"\x88\x08\n\x05\x45vent\x12<\n\x0etenant_created\x18\x01 \x01(\x0b\x32\".takt.control.log.v1.TenantCreatedH\x00\x12<\n\x0etenant_renamed\x18\x02 \x01(\x0b\x32\".takt.control.log.v1.TenantRenamedH\x00\x12@\n\x10tenant_suspended\x18\x03 \x01(\x0b\x32$.takt.control.log.v1.TenantSuspendedH\x00\x12<\n\x0etenant_resumed\x18\x04 \x01(\x0b\x32\".takt.control.log.v1.TenantResumedH\x00\x12<\n\x0etenant_deleted\x18\x05 \x01(\x0b\x32\".takt.control.log.v1.TenantDeletedH\x00\x12\x38\n\x0coverride_set\x18\x06 \x01(\x0b\x32 .takt.control.log.v1.OverrideSetH\x00\x12@\n\x10override_cleared\x18\x07 \x01(\x0b\x32$.takt.control.log.v1.OverrideClearedH\x00\x12\x32\n\x06tenant\x18\x08 \x01(\x0b\x32 .takt.control.log.v1.TenantEventH\x00\x12\x38\n\toverrides\x18\t \x01(\x0b\x32#.takt.control.log.v1.OverridesEventH\x00\x12.\n\x04ring\x18\n \x01(\x0b\x32\x1e.takt.control.log.v1.RingEventH\x00\x12\x34\n\x08policies\x18\x0b \x01(\x0b\x32 .takt.control.log.v1.PolicyEventH\x00\x12\x37\n\tdecisions\x18\x0c \x01(\x0b\x32\".takt.control.log.v1.DecisionEventH\x00\x12\x32\n\x06\x61\x63\x63\x65ss\x18\r \x01(\x0b\x32 .takt.control.log.v1.AccessEventH\x00\x12\x35\n\x08licences\x18\x0e \x01(\x0b\x32!.takt.control.log.v1.LicenceEventH\x00\x12\x32\n\x06ledger\x18\x0f \x01(\x0b\x32 .takt.control.log.v1.LedgerEventH\x00\x12-\n\x04jobs\x18\x10 \x01(\x0b\x32\x1d.takt.control.log.v1.JobEventH\x00\x12/\n\x05nodes\x18\x11 \x01(\x0b\x32\x1e.takt.control.log.v1.NodeEventH\x00\x12\x34\n\x07\x63luster\x18\x12 \x01(\x0b\x32!.takt.control.log.v1.ClusterEventH\x00\x42\x07\n\x05\x65vent\"\x82\x01\n\x05\x45ntry\x12&\n\x02id\x18\x01 \x01(\x0b\x32\x1a.takt.control.log.v1.LogId\x12\x0f\n\x05\x62\x61tch\x18\x02 \x01(\x0cH\x00\x12\x35\n\nmembership\x18\x03 \x01(\x0b\x32\x1f.takt.control.log.v1.MembershipH\x00\x42\t\n\x07payload\"$\n\x05LogId\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\"5\n\x04Vote\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\x04\x12\x11\n\tcommitted\x18\x03 \x01(\x08\"\xa3\x01\n\nMembership\x12,\n\x07\x63onfigs\x18\x01 \x03(\x0b\x32\x1b.takt.control.log.v1.Voters\x12\x39\n\x05nodes\x18\x02 \x03(\x0b\x32*.takt.control.log.v1.Membership.NodesEntry\x1a,\n\nNodesEntry\x12\x0b\n\x03key\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x17\n\x06Voters\x12\r\n\x05nodes\x18\x01 \x03(\x04\"o\n\x10StoredMembership\x12&\n\x02id\x18\x01 \x01(\x0b\x32\x1a.takt.control.log.v1.LogId\x12\x33\n\nmembership\x18\x02 \x01(\x0b\x32\x1f.takt.control.log.v1.Membership\"A\n\x08Identity\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x0f\n\x07\x66ounder\x18\x02 \x01(\x08\x12\x13\n\x0b\x61\x64mitted_at\x18\x03 \x01(\x04\"n\n\x07\x41pplied\x12(\n\x04last\x18\x01 \x01(\x0b\x32\x1a.takt.control.log.v1.LogId\x12\x39\n\nmembership\x18\x02 \x01(\x0b\x32%.takt.control.log.v1.StoredMembership\"\x8c\x01\n\x08Snapshot\x12\x0f\n\x07version\x18\x01 \x01(\r\x12\r\n\x05level\x18\x02 \x01(\r\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12-\n\x07\x61pplied\x18\x04 \x01(\x0b\x32\x1c.takt.control.log.v1.Applied\x12\r\n\x05state\x18\x05 \x01(\x0c\x12\x10\n\x08\x63hecksum\x18\x06 \x01(\x0c\"l\n\x0eSealedSnapshot\x12\x0c\n\x04slot\x18\x01 \x01(\x04\x12\x0e\n\x06pieces\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12-\n\x07\x61pplied\x18\x04 \x01(\x0b\x32\x1c.takt.control.log.v1.Applied\"\x85\x01\n\nAuditTrail\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\r\n\x05\x62ytes\x18\x02 \x01(\x04\x12)\n\x03gap\x18\x03 \x01(\x0b\x32\x1c.takt.control.log.v1.Stretch\x12.\n\x08\x61rchived\x18\x04 \x01(\x0b\x32\x1c.takt.control.log.v1.Stretch\"\'\n\x07Stretch\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\r\n\x05up_to\x18\x02 \x01(\x04\">\n\x0f\x41rchivedBatches\x12+\n\x07\x62\x61tches\x18\x01 \x03(\x0b\x32\x1a.takt.control.log.v1.Batch\"\xfb\x04\n\x05State\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\n\n\x02\x61t\x18\x02 \x01(\x06\x12,\n\x07tenants\x18\x03 \x03(\x0b\x32\x1b.takt.control.log.v1.Tenant\x12*\n\x06layers\x18\x04 \x03(\x0b\x32\x1a.takt.control.log.v1.Layer\x12.\n\x04seen\x18\x05 \x03(\x0b\x32 .takt.control.log.v1.SeenCommand\x12(\n\x04ring\x18\n \x01(\x0b\x32\x1a.takt.control.log.v1.Rings\x12/\n\x08policies\x18\x0b \x01(\x0b\x32\x1d.takt.control.log.v1.Policies\x12\x31\n\tdecisions\x18\x0c \x01(\x0b\x32\x1e.takt.control.log.v1.Decisions\x12+\n\x06\x61\x63\x63\x65ss\x18\r \x01(\x0b\x32\x1b.takt.control.log.v1.Access\x12/\n\x08licences\x18\x0e \x01(\x0b\x32\x1d.takt.control.log.v1.Licences\x12+\n\x06ledger\x18\x0f \x01(\x0b\x32\x1b.takt.control.log.v1.Ledger\x12\'\n\x04jobs\x18\x10 \x01(\x0b\x32\x19.takt.control.log.v1.Jobs\x12)\n\x05nodes\x18\x11 \x01(\x0b\x32\x1a.takt.control.log.v1.Nodes\x12-\n\x07\x63luster\x18\x12 \x01(\x0b\x32\x1c.takt.control.log.v1.Cluster\x12.\n\x05\x61head\x18\x13 \x01(\x0b\x32\x1f.takt.control.log.v1.ClockAhead\"\'\n\nClockAhead\x12\n\n\x02\x61t\x18\x01 \x01(\x06\x12\r\n\x05hours\x18\x02 \x01(\r\"H\n\x0bSeenCommand\x12\x12\n\ncommand_id\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x13\n\x0b\x66ingerprint\x18\x03 \x01(\x0c\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/control/log/v1/log.proto\x12\x13takt.control.log.v1\x1a takt/control/log/v1/access.proto\x1a!takt/control/log/v1/cluster.proto\x1a#takt/control/log/v1/decisions.proto\x1a\x1etakt/control/log/v1/jobs.proto\x1a takt/control/log/v1/ledger.proto\x1a\x1ftakt/control/log/v1/level.proto\x1a\"takt/control/log/v1/licences.proto\x1a\x1ftakt/control/log/v1/nodes.proto\x1a#takt/control/log/v1/overrides.proto\x1a\"takt/control/log/v1/policies.proto\x1a\x1etakt/control/log/v1/ring.proto\x1a\x1ftakt/control/log/v1/rules.proto\x1a!takt/control/log/v1/tenants.proto\"\x9a\x01\n\x05\x42\x61tch\x12\x12\n\ncommand_id\x18\x01 \x01(\x0c\x12\r\n\x05\x61\x63tor\x18\x02 \x01(\t\x12\n\n\x02\x61t\x18\x03 \x01(\x06\x12\x12\n\ndecided_at\x18\x04 \x01(\x04\x12*\n\x06\x65vents\x18\x05 \x03(\x0b\x32\x1a.takt.control.log.v1.Event\x12\r\n\x05\x61\x66ter\x18\x06 \x01(\x0c\x12\x13\n\x0b\x66ingerprint\x18\x07 \x01(\x0c\"\xbf\x08\n\x05\x45vent\x12<\n\x0etenant_created\x18\x01 \x01(\x0b\x32\".takt.control.log.v1.TenantCreatedH\x00\x12<\n\x0etenant_renamed\x18\x02 \x01(\x0b\x32\".takt.control.log.v1.TenantRenamedH\x00\x12@\n\x10tenant_suspended\x18\x03 \x01(\x0b\x32$.takt.control.log.v1.TenantSuspendedH\x00\x12<\n\x0etenant_resumed\x18\x04 \x01(\x0b\x32\".takt.control.log.v1.TenantResumedH\x00\x12<\n\x0etenant_deleted\x18\x05 \x01(\x0b\x32\".takt.control.log.v1.TenantDeletedH\x00\x12\x38\n\x0coverride_set\x18\x06 \x01(\x0b\x32 .takt.control.log.v1.OverrideSetH\x00\x12@\n\x10override_cleared\x18\x07 \x01(\x0b\x32$.takt.control.log.v1.OverrideClearedH\x00\x12\x32\n\x06tenant\x18\x08 \x01(\x0b\x32 .takt.control.log.v1.TenantEventH\x00\x12\x38\n\toverrides\x18\t \x01(\x0b\x32#.takt.control.log.v1.OverridesEventH\x00\x12.\n\x04ring\x18\n \x01(\x0b\x32\x1e.takt.control.log.v1.RingEventH\x00\x12\x34\n\x08policies\x18\x0b \x01(\x0b\x32 .takt.control.log.v1.PolicyEventH\x00\x12\x37\n\tdecisions\x18\x0c \x01(\x0b\x32\".takt.control.log.v1.DecisionEventH\x00\x12\x32\n\x06\x61\x63\x63\x65ss\x18\r \x01(\x0b\x32 .takt.control.log.v1.AccessEventH\x00\x12\x35\n\x08licences\x18\x0e \x01(\x0b\x32!.takt.control.log.v1.LicenceEventH\x00\x12\x32\n\x06ledger\x18\x0f \x01(\x0b\x32 .takt.control.log.v1.LedgerEventH\x00\x12-\n\x04jobs\x18\x10 \x01(\x0b\x32\x1d.takt.control.log.v1.JobEventH\x00\x12/\n\x05nodes\x18\x11 \x01(\x0b\x32\x1e.takt.control.log.v1.NodeEventH\x00\x12\x34\n\x07\x63luster\x18\x12 \x01(\x0b\x32!.takt.control.log.v1.ClusterEventH\x00\x12\x35\n\x05rules\x18\x13 \x01(\x0b\x32\x1e.takt.control.log.v1.RuleEventB\x04\x88\xb5\x18\tH\x00\x42\x07\n\x05\x65vent\"\x82\x01\n\x05\x45ntry\x12&\n\x02id\x18\x01 \x01(\x0b\x32\x1a.takt.control.log.v1.LogId\x12\x0f\n\x05\x62\x61tch\x18\x02 \x01(\x0cH\x00\x12\x35\n\nmembership\x18\x03 \x01(\x0b\x32\x1f.takt.control.log.v1.MembershipH\x00\x42\t\n\x07payload\"$\n\x05LogId\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\"5\n\x04Vote\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\x04\x12\x11\n\tcommitted\x18\x03 \x01(\x08\"\xa3\x01\n\nMembership\x12,\n\x07\x63onfigs\x18\x01 \x03(\x0b\x32\x1b.takt.control.log.v1.Voters\x12\x39\n\x05nodes\x18\x02 \x03(\x0b\x32*.takt.control.log.v1.Membership.NodesEntry\x1a,\n\nNodesEntry\x12\x0b\n\x03key\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x17\n\x06Voters\x12\r\n\x05nodes\x18\x01 \x03(\x04\"o\n\x10StoredMembership\x12&\n\x02id\x18\x01 \x01(\x0b\x32\x1a.takt.control.log.v1.LogId\x12\x33\n\nmembership\x18\x02 \x01(\x0b\x32\x1f.takt.control.log.v1.Membership\"A\n\x08Identity\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x0f\n\x07\x66ounder\x18\x02 \x01(\x08\x12\x13\n\x0b\x61\x64mitted_at\x18\x03 \x01(\x04\"n\n\x07\x41pplied\x12(\n\x04last\x18\x01 \x01(\x0b\x32\x1a.takt.control.log.v1.LogId\x12\x39\n\nmembership\x18\x02 \x01(\x0b\x32%.takt.control.log.v1.StoredMembership\"\x8c\x01\n\x08Snapshot\x12\x0f\n\x07version\x18\x01 \x01(\r\x12\r\n\x05level\x18\x02 \x01(\r\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12-\n\x07\x61pplied\x18\x04 \x01(\x0b\x32\x1c.takt.control.log.v1.Applied\x12\r\n\x05state\x18\x05 \x01(\x0c\x12\x10\n\x08\x63hecksum\x18\x06 \x01(\x0c\"l\n\x0eSealedSnapshot\x12\x0c\n\x04slot\x18\x01 \x01(\x04\x12\x0e\n\x06pieces\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12-\n\x07\x61pplied\x18\x04 \x01(\x0b\x32\x1c.takt.control.log.v1.Applied\"\x85\x01\n\nAuditTrail\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\r\n\x05\x62ytes\x18\x02 \x01(\x04\x12)\n\x03gap\x18\x03 \x01(\x0b\x32\x1c.takt.control.log.v1.Stretch\x12.\n\x08\x61rchived\x18\x04 \x01(\x0b\x32\x1c.takt.control.log.v1.Stretch\"\'\n\x07Stretch\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\r\n\x05up_to\x18\x02 \x01(\x04\">\n\x0f\x41rchivedBatches\x12+\n\x07\x62\x61tches\x18\x01 \x03(\x0b\x32\x1a.takt.control.log.v1.Batch\"\xb8\x05\n\x05State\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\n\n\x02\x61t\x18\x02 \x01(\x06\x12,\n\x07tenants\x18\x03 \x03(\x0b\x32\x1b.takt.control.log.v1.Tenant\x12*\n\x06layers\x18\x04 \x03(\x0b\x32\x1a.takt.control.log.v1.Layer\x12.\n\x04seen\x18\x05 \x03(\x0b\x32 .takt.control.log.v1.SeenCommand\x12(\n\x04ring\x18\n \x01(\x0b\x32\x1a.takt.control.log.v1.Rings\x12/\n\x08policies\x18\x0b \x01(\x0b\x32\x1d.takt.control.log.v1.Policies\x12\x31\n\tdecisions\x18\x0c \x01(\x0b\x32\x1e.takt.control.log.v1.Decisions\x12+\n\x06\x61\x63\x63\x65ss\x18\r \x01(\x0b\x32\x1b.takt.control.log.v1.Access\x12/\n\x08licences\x18\x0e \x01(\x0b\x32\x1d.takt.control.log.v1.Licences\x12+\n\x06ledger\x18\x0f \x01(\x0b\x32\x1b.takt.control.log.v1.Ledger\x12\'\n\x04jobs\x18\x10 \x01(\x0b\x32\x19.takt.control.log.v1.Jobs\x12)\n\x05nodes\x18\x11 \x01(\x0b\x32\x1a.takt.control.log.v1.Nodes\x12-\n\x07\x63luster\x18\x12 \x01(\x0b\x32\x1c.takt.control.log.v1.Cluster\x12.\n\x05\x61head\x18\x13 \x01(\x0b\x32\x1f.takt.control.log.v1.ClockAhead\x12;\n\trule_sets\x18\x14 \x03(\x0b\x32\".takt.control.log.v1.StoredRuleSetB\x04\x88\xb5\x18\t\"\'\n\nClockAhead\x12\n\n\x02\x61t\x18\x01 \x01(\x06\x12\r\n\x05hours\x18\x02 \x01(\r\"H\n\x0bSeenCommand\x12\x12\n\ncommand_id\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x13\n\x0b\x66ingerprint\x18\x03 \x01(\x0c\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.control.log.v1.log_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_EVENT'].fields_by_name['rules']._loaded_options = None
+  _globals['_EVENT'].fields_by_name['rules']._serialized_options = b'\210\265\030\t'
   _globals['_MEMBERSHIP_NODESENTRY']._loaded_options = None
   _globals['_MEMBERSHIP_NODESENTRY']._serialized_options = b'8\001'
-  _globals['_BATCH']._serialized_start=436
-  _globals['_BATCH']._serialized_end=590
-  _globals['_EVENT']._serialized_start=593
-  _globals['_EVENT']._serialized_end=1625
-  _globals['_ENTRY']._serialized_start=1628
-  _globals['_ENTRY']._serialized_end=1758
-  _globals['_LOGID']._serialized_start=1760
-  _globals['_LOGID']._serialized_end=1796
-  _globals['_VOTE']._serialized_start=1798
-  _globals['_VOTE']._serialized_end=1851
-  _globals['_MEMBERSHIP']._serialized_start=1854
-  _globals['_MEMBERSHIP']._serialized_end=2017
-  _globals['_MEMBERSHIP_NODESENTRY']._serialized_start=1973
-  _globals['_MEMBERSHIP_NODESENTRY']._serialized_end=2017
-  _globals['_VOTERS']._serialized_start=2019
-  _globals['_VOTERS']._serialized_end=2042
-  _globals['_STOREDMEMBERSHIP']._serialized_start=2044
-  _globals['_STOREDMEMBERSHIP']._serialized_end=2155
-  _globals['_IDENTITY']._serialized_start=2157
-  _globals['_IDENTITY']._serialized_end=2222
-  _globals['_APPLIED']._serialized_start=2224
-  _globals['_APPLIED']._serialized_end=2334
-  _globals['_SNAPSHOT']._serialized_start=2337
-  _globals['_SNAPSHOT']._serialized_end=2477
-  _globals['_SEALEDSNAPSHOT']._serialized_start=2479
-  _globals['_SEALEDSNAPSHOT']._serialized_end=2587
-  _globals['_AUDITTRAIL']._serialized_start=2590
-  _globals['_AUDITTRAIL']._serialized_end=2723
-  _globals['_STRETCH']._serialized_start=2725
-  _globals['_STRETCH']._serialized_end=2764
-  _globals['_ARCHIVEDBATCHES']._serialized_start=2766
-  _globals['_ARCHIVEDBATCHES']._serialized_end=2828
-  _globals['_STATE']._serialized_start=2831
-  _globals['_STATE']._serialized_end=3466
-  _globals['_CLOCKAHEAD']._serialized_start=3468
-  _globals['_CLOCKAHEAD']._serialized_end=3507
-  _globals['_SEENCOMMAND']._serialized_start=3509
-  _globals['_SEENCOMMAND']._serialized_end=3581
+  _globals['_STATE'].fields_by_name['rule_sets']._loaded_options = None
+  _globals['_STATE'].fields_by_name['rule_sets']._serialized_options = b'\210\265\030\t'
+  _globals['_BATCH']._serialized_start=502
+  _globals['_BATCH']._serialized_end=656
+  _globals['_EVENT']._serialized_start=659
+  _globals['_EVENT']._serialized_end=1746
+  _globals['_ENTRY']._serialized_start=1749
+  _globals['_ENTRY']._serialized_end=1879
+  _globals['_LOGID']._serialized_start=1881
+  _globals['_LOGID']._serialized_end=1917
+  _globals['_VOTE']._serialized_start=1919
+  _globals['_VOTE']._serialized_end=1972
+  _globals['_MEMBERSHIP']._serialized_start=1975
+  _globals['_MEMBERSHIP']._serialized_end=2138
+  _globals['_MEMBERSHIP_NODESENTRY']._serialized_start=2094
+  _globals['_MEMBERSHIP_NODESENTRY']._serialized_end=2138
+  _globals['_VOTERS']._serialized_start=2140
+  _globals['_VOTERS']._serialized_end=2163
+  _globals['_STOREDMEMBERSHIP']._serialized_start=2165
+  _globals['_STOREDMEMBERSHIP']._serialized_end=2276
+  _globals['_IDENTITY']._serialized_start=2278
+  _globals['_IDENTITY']._serialized_end=2343
+  _globals['_APPLIED']._serialized_start=2345
+  _globals['_APPLIED']._serialized_end=2455
+  _globals['_SNAPSHOT']._serialized_start=2458
+  _globals['_SNAPSHOT']._serialized_end=2598
+  _globals['_SEALEDSNAPSHOT']._serialized_start=2600
+  _globals['_SEALEDSNAPSHOT']._serialized_end=2708
+  _globals['_AUDITTRAIL']._serialized_start=2711
+  _globals['_AUDITTRAIL']._serialized_end=2844
+  _globals['_STRETCH']._serialized_start=2846
+  _globals['_STRETCH']._serialized_end=2885
+  _globals['_ARCHIVEDBATCHES']._serialized_start=2887
+  _globals['_ARCHIVEDBATCHES']._serialized_end=2949
+  _globals['_STATE']._serialized_start=2952
+  _globals['_STATE']._serialized_end=3648
+  _globals['_CLOCKAHEAD']._serialized_start=3650
+  _globals['_CLOCKAHEAD']._serialized_end=3689
+  _globals['_SEENCOMMAND']._serialized_start=3691
+  _globals['_SEENCOMMAND']._serialized_end=3763
 # @@protoc_insertion_point(module_scope)

@@ -3,11 +3,13 @@ from takt.control.log.v1 import cluster_pb2 as _cluster_pb2
 from takt.control.log.v1 import decisions_pb2 as _decisions_pb2
 from takt.control.log.v1 import jobs_pb2 as _jobs_pb2
 from takt.control.log.v1 import ledger_pb2 as _ledger_pb2
+from takt.control.log.v1 import level_pb2 as _level_pb2
 from takt.control.log.v1 import licences_pb2 as _licences_pb2
 from takt.control.log.v1 import nodes_pb2 as _nodes_pb2
 from takt.control.log.v1 import overrides_pb2 as _overrides_pb2
 from takt.control.log.v1 import policies_pb2 as _policies_pb2
 from takt.control.log.v1 import ring_pb2 as _ring_pb2
+from takt.control.log.v1 import rules_pb2 as _rules_pb2
 from takt.control.log.v1 import tenants_pb2 as _tenants_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -36,7 +38,7 @@ class Batch(_message.Message):
     def __init__(self, command_id: _Optional[bytes] = ..., actor: _Optional[str] = ..., at: _Optional[int] = ..., decided_at: _Optional[int] = ..., events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., after: _Optional[bytes] = ..., fingerprint: _Optional[bytes] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("tenant_created", "tenant_renamed", "tenant_suspended", "tenant_resumed", "tenant_deleted", "override_set", "override_cleared", "tenant", "overrides", "ring", "policies", "decisions", "access", "licences", "ledger", "jobs", "nodes", "cluster")
+    __slots__ = ("tenant_created", "tenant_renamed", "tenant_suspended", "tenant_resumed", "tenant_deleted", "override_set", "override_cleared", "tenant", "overrides", "ring", "policies", "decisions", "access", "licences", "ledger", "jobs", "nodes", "cluster", "rules")
     TENANT_CREATED_FIELD_NUMBER: _ClassVar[int]
     TENANT_RENAMED_FIELD_NUMBER: _ClassVar[int]
     TENANT_SUSPENDED_FIELD_NUMBER: _ClassVar[int]
@@ -55,6 +57,7 @@ class Event(_message.Message):
     JOBS_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
     tenant_created: _tenants_pb2.TenantCreated
     tenant_renamed: _tenants_pb2.TenantRenamed
     tenant_suspended: _tenants_pb2.TenantSuspended
@@ -73,7 +76,8 @@ class Event(_message.Message):
     jobs: _jobs_pb2.JobEvent
     nodes: _nodes_pb2.NodeEvent
     cluster: _cluster_pb2.ClusterEvent
-    def __init__(self, tenant_created: _Optional[_Union[_tenants_pb2.TenantCreated, _Mapping]] = ..., tenant_renamed: _Optional[_Union[_tenants_pb2.TenantRenamed, _Mapping]] = ..., tenant_suspended: _Optional[_Union[_tenants_pb2.TenantSuspended, _Mapping]] = ..., tenant_resumed: _Optional[_Union[_tenants_pb2.TenantResumed, _Mapping]] = ..., tenant_deleted: _Optional[_Union[_tenants_pb2.TenantDeleted, _Mapping]] = ..., override_set: _Optional[_Union[_overrides_pb2.OverrideSet, _Mapping]] = ..., override_cleared: _Optional[_Union[_overrides_pb2.OverrideCleared, _Mapping]] = ..., tenant: _Optional[_Union[_tenants_pb2.TenantEvent, _Mapping]] = ..., overrides: _Optional[_Union[_overrides_pb2.OverridesEvent, _Mapping]] = ..., ring: _Optional[_Union[_ring_pb2.RingEvent, _Mapping]] = ..., policies: _Optional[_Union[_policies_pb2.PolicyEvent, _Mapping]] = ..., decisions: _Optional[_Union[_decisions_pb2.DecisionEvent, _Mapping]] = ..., access: _Optional[_Union[_access_pb2.AccessEvent, _Mapping]] = ..., licences: _Optional[_Union[_licences_pb2.LicenceEvent, _Mapping]] = ..., ledger: _Optional[_Union[_ledger_pb2.LedgerEvent, _Mapping]] = ..., jobs: _Optional[_Union[_jobs_pb2.JobEvent, _Mapping]] = ..., nodes: _Optional[_Union[_nodes_pb2.NodeEvent, _Mapping]] = ..., cluster: _Optional[_Union[_cluster_pb2.ClusterEvent, _Mapping]] = ...) -> None: ...
+    rules: _rules_pb2.RuleEvent
+    def __init__(self, tenant_created: _Optional[_Union[_tenants_pb2.TenantCreated, _Mapping]] = ..., tenant_renamed: _Optional[_Union[_tenants_pb2.TenantRenamed, _Mapping]] = ..., tenant_suspended: _Optional[_Union[_tenants_pb2.TenantSuspended, _Mapping]] = ..., tenant_resumed: _Optional[_Union[_tenants_pb2.TenantResumed, _Mapping]] = ..., tenant_deleted: _Optional[_Union[_tenants_pb2.TenantDeleted, _Mapping]] = ..., override_set: _Optional[_Union[_overrides_pb2.OverrideSet, _Mapping]] = ..., override_cleared: _Optional[_Union[_overrides_pb2.OverrideCleared, _Mapping]] = ..., tenant: _Optional[_Union[_tenants_pb2.TenantEvent, _Mapping]] = ..., overrides: _Optional[_Union[_overrides_pb2.OverridesEvent, _Mapping]] = ..., ring: _Optional[_Union[_ring_pb2.RingEvent, _Mapping]] = ..., policies: _Optional[_Union[_policies_pb2.PolicyEvent, _Mapping]] = ..., decisions: _Optional[_Union[_decisions_pb2.DecisionEvent, _Mapping]] = ..., access: _Optional[_Union[_access_pb2.AccessEvent, _Mapping]] = ..., licences: _Optional[_Union[_licences_pb2.LicenceEvent, _Mapping]] = ..., ledger: _Optional[_Union[_ledger_pb2.LedgerEvent, _Mapping]] = ..., jobs: _Optional[_Union[_jobs_pb2.JobEvent, _Mapping]] = ..., nodes: _Optional[_Union[_nodes_pb2.NodeEvent, _Mapping]] = ..., cluster: _Optional[_Union[_cluster_pb2.ClusterEvent, _Mapping]] = ..., rules: _Optional[_Union[_rules_pb2.RuleEvent, _Mapping]] = ...) -> None: ...
 
 class Entry(_message.Message):
     __slots__ = ("id", "batch", "membership")
@@ -205,7 +209,7 @@ class ArchivedBatches(_message.Message):
     def __init__(self, batches: _Optional[_Iterable[_Union[Batch, _Mapping]]] = ...) -> None: ...
 
 class State(_message.Message):
-    __slots__ = ("revision", "at", "tenants", "layers", "seen", "ring", "policies", "decisions", "access", "licences", "ledger", "jobs", "nodes", "cluster", "ahead")
+    __slots__ = ("revision", "at", "tenants", "layers", "seen", "ring", "policies", "decisions", "access", "licences", "ledger", "jobs", "nodes", "cluster", "ahead", "rule_sets")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     TENANTS_FIELD_NUMBER: _ClassVar[int]
@@ -221,6 +225,7 @@ class State(_message.Message):
     NODES_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     AHEAD_FIELD_NUMBER: _ClassVar[int]
+    RULE_SETS_FIELD_NUMBER: _ClassVar[int]
     revision: int
     at: int
     tenants: _containers.RepeatedCompositeFieldContainer[_tenants_pb2.Tenant]
@@ -236,7 +241,8 @@ class State(_message.Message):
     nodes: _nodes_pb2.Nodes
     cluster: _cluster_pb2.Cluster
     ahead: ClockAhead
-    def __init__(self, revision: _Optional[int] = ..., at: _Optional[int] = ..., tenants: _Optional[_Iterable[_Union[_tenants_pb2.Tenant, _Mapping]]] = ..., layers: _Optional[_Iterable[_Union[_overrides_pb2.Layer, _Mapping]]] = ..., seen: _Optional[_Iterable[_Union[SeenCommand, _Mapping]]] = ..., ring: _Optional[_Union[_ring_pb2.Rings, _Mapping]] = ..., policies: _Optional[_Union[_policies_pb2.Policies, _Mapping]] = ..., decisions: _Optional[_Union[_decisions_pb2.Decisions, _Mapping]] = ..., access: _Optional[_Union[_access_pb2.Access, _Mapping]] = ..., licences: _Optional[_Union[_licences_pb2.Licences, _Mapping]] = ..., ledger: _Optional[_Union[_ledger_pb2.Ledger, _Mapping]] = ..., jobs: _Optional[_Union[_jobs_pb2.Jobs, _Mapping]] = ..., nodes: _Optional[_Union[_nodes_pb2.Nodes, _Mapping]] = ..., cluster: _Optional[_Union[_cluster_pb2.Cluster, _Mapping]] = ..., ahead: _Optional[_Union[ClockAhead, _Mapping]] = ...) -> None: ...
+    rule_sets: _containers.RepeatedCompositeFieldContainer[_rules_pb2.StoredRuleSet]
+    def __init__(self, revision: _Optional[int] = ..., at: _Optional[int] = ..., tenants: _Optional[_Iterable[_Union[_tenants_pb2.Tenant, _Mapping]]] = ..., layers: _Optional[_Iterable[_Union[_overrides_pb2.Layer, _Mapping]]] = ..., seen: _Optional[_Iterable[_Union[SeenCommand, _Mapping]]] = ..., ring: _Optional[_Union[_ring_pb2.Rings, _Mapping]] = ..., policies: _Optional[_Union[_policies_pb2.Policies, _Mapping]] = ..., decisions: _Optional[_Union[_decisions_pb2.Decisions, _Mapping]] = ..., access: _Optional[_Union[_access_pb2.Access, _Mapping]] = ..., licences: _Optional[_Union[_licences_pb2.Licences, _Mapping]] = ..., ledger: _Optional[_Union[_ledger_pb2.Ledger, _Mapping]] = ..., jobs: _Optional[_Union[_jobs_pb2.Jobs, _Mapping]] = ..., nodes: _Optional[_Union[_nodes_pb2.Nodes, _Mapping]] = ..., cluster: _Optional[_Union[_cluster_pb2.Cluster, _Mapping]] = ..., ahead: _Optional[_Union[ClockAhead, _Mapping]] = ..., rule_sets: _Optional[_Iterable[_Union[_rules_pb2.StoredRuleSet, _Mapping]]] = ...) -> None: ...
 
 class ClockAhead(_message.Message):
     __slots__ = ("at", "hours")

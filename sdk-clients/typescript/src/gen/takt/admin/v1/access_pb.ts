@@ -181,7 +181,7 @@ export type Redaction = Message<"takt.admin.v1.Redaction"> & {
 
   /**
    * Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
-   * resource.service.name.
+   * resource.service.name. The entry span:name keeps the names of those spans.
    *
    * @generated from field: repeated string reveal = 2;
    */
@@ -1245,7 +1245,7 @@ export enum RedactionMode {
   UNSPECIFIED = 0,
 
   /**
-   * Restricted spans keep only their IDs, name, kind, times and status.
+   * Restricted spans keep only their IDs, kind, times and status.
    *
    * @generated from enum value: REDACTION_MODE_ATTRIBUTES = 1;
    */

@@ -96,7 +96,8 @@ export type Outcome = Message<"takt.admin.v1.Outcome"> & {
   sentences: string[];
 
   /**
-   * Consequences to read before you apply the change, such as how much data a shorter retention deletes. Set only for a dry run.
+   * Harmful effects to read before you apply the change, such as alerts that stop or traces that expire. Most are set only
+   * for a dry run.
    *
    * @generated from field: repeated string warnings = 6;
    */

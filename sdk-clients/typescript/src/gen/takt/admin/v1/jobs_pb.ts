@@ -584,8 +584,8 @@ export type RedactAttributesRequest = Message<"takt.admin.v1.RedactAttributesReq
   ruleNames: string[];
 
   /**
-   * Attribute rules for this job only, as a JSON array like the override `ingestion.attribute_rules`. The control log
-   * and the job do not record them, so a pattern may contain the value to erase.
+   * Attribute rules for this job only, as a JSON array. The control log and the job do not record them, so a pattern
+   * may contain the value to erase.
    *
    * @generated from field: string rules = 4;
    */

@@ -462,7 +462,7 @@ export type PreviewAttributeRulesRequest = Message<"takt.admin.v1.PreviewAttribu
   tenant: string;
 
   /**
-   * A JSON array of rules, as in the override `ingestion.attribute_rules`. If empty, the ready-made rules are used.
+   * A JSON array of attribute rules. If empty, the ready-made rules are used.
    *
    * @generated from field: string rules = 2;
    */

@@ -2,10 +2,12 @@
 // @generated from file takt/admin/v1/resources.proto (package takt.admin.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { AccessPolicy, OidcIssuer, Token } from "./access_pb.js";
 import { file_takt_admin_v1_access } from "./access_pb.js";
+import type { Change, Outcome } from "./common_pb.js";
+import { file_takt_admin_v1_common } from "./common_pb.js";
 import type { Segment } from "./decisions_pb.js";
 import { file_takt_admin_v1_decisions } from "./decisions_pb.js";
 import type { Job } from "./jobs_pb.js";
@@ -20,6 +22,8 @@ import type { PolicySet } from "./policies_pb.js";
 import { file_takt_admin_v1_policies } from "./policies_pb.js";
 import type { Partition, Ring } from "./ring_pb.js";
 import { file_takt_admin_v1_ring } from "./ring_pb.js";
+import type { AttributeRule, RuleGroup, RuleInheritance } from "./rules_pb.js";
+import { file_takt_admin_v1_rules } from "./rules_pb.js";
 import type { Resource, Subject } from "./subjects_pb.js";
 import { file_takt_admin_v1_subjects } from "./subjects_pb.js";
 import type { Tenant } from "./tenants_pb.js";
@@ -32,7 +36,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/resources.proto.
  */
 export const file_takt_admin_v1_resources: GenFile = /*@__PURE__*/
-  fileDesc("Ch10YWt0L2FkbWluL3YxL3Jlc291cmNlcy5wcm90bxINdGFrdC5hZG1pbi52MSLLBgoDUm93EicKBnRlbmFudBgBIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50SAASMgoJb3ZlcnJpZGVzGAIgASgLMh0udGFrdC5hZG1pbi52MS5PdmVycmlkZXNMYXllckgAEi4KCnBvbGljeV9zZXQYAyABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldEgAEiMKBHJpbmcYBCABKAsyEy50YWt0LmFkbWluLnYxLlJpbmdIABItCglwYXJ0aXRpb24YBSABKAsyGC50YWt0LmFkbWluLnYxLlBhcnRpdGlvbkgAEikKB3NlZ21lbnQYBiABKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnRIABI0Cg1hY2Nlc3NfcG9saWN5GAcgASgLMhsudGFrdC5hZG1pbi52MS5BY2Nlc3NQb2xpY3lIABIlCgV0b2tlbhgIIAEoCzIULnRha3QuYWRtaW4udjEuVG9rZW5IABIwCgtvaWRjX2lzc3VlchgJIAEoCzIZLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlckgAEikKB2xpY2VuY2UYCiABKAsyFi50YWt0LmFkbWluLnYxLkxpY2VuY2VIABIpCgdhY2NvdW50GAsgASgLMhYudGFrdC5hZG1pbi52MS5BY2NvdW50SAASLAoJcmF0ZV9jYXJkGAwgASgLMhcudGFrdC5hZG1pbi52MS5SYXRlQ2FyZEgAEicKBmNyZWRpdBgNIAEoCzIVLnRha3QuYWRtaW4udjEuQ3JlZGl0SAASLwoKY29tbWl0bWVudBgOIAEoCzIZLnRha3QuYWRtaW4udjEuQ29tbWl0bWVudEgAEikKB2ludm9pY2UYDyABKAsyFi50YWt0LmFkbWluLnYxLkludm9pY2VIABIhCgNqb2IYECABKAsyEi50YWt0LmFkbWluLnYxLkpvYkgAEiMKBG5vZGUYESABKAsyEy50YWt0LmFkbWluLnYxLk5vZGVIABIlCgVsZWFzZRgSIAEoCzIULnRha3QuYWRtaW4udjEuTGVhc2VIABIqCgdjbHVzdGVyGBMgASgLMhcudGFrdC5hZG1pbi52MS5Gb3VuZGluZ0gAQgUKA3JvdyJPCghGb3VuZGluZxIPCgdjbHVzdGVyGAEgASgJEhIKCmZvdW5kZWRfYXQYAiABKAYSDQoFbGV2ZWwYAyABKA0SDwoHdmVyc2lvbhgEIAEoBCKLAQoOT3ZlcnJpZGVzTGF5ZXISOQoGdmFsdWVzGAEgAygLMikudGFrdC5hZG1pbi52MS5PdmVycmlkZXNMYXllci5WYWx1ZXNFbnRyeRIPCgd2ZXJzaW9uGAIgASgEGi0KC1ZhbHVlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiggEKDFdhdGNoUmVxdWVzdBIWCg5hZnRlcl9yZXZpc2lvbhgBIAEoBBIqCglyZXNvdXJjZXMYAiADKA4yFy50YWt0LmFkbWluLnYxLlJlc291cmNlEg4KBnRlbmFudBgDIAEoCRIMCgRuYW1lGAQgASgJEhAKCGZyb21fbm93GAUgASgIIoIBCg1XYXRjaFJlc3BvbnNlEhAKCHJldmlzaW9uGAEgASgEEhIKCmRlY2lkZWRfYXQYAiABKAYSDQoFcmVzZXQYAyABKAgSDAoEbW9yZRgEIAEoCBIuCgdjaGFuZ2VzGAUgAygLMh0udGFrdC5hZG1pbi52MS5SZXNvdXJjZUNoYW5nZSJnCg5SZXNvdXJjZUNoYW5nZRInCgdzdWJqZWN0GAEgASgLMhYudGFrdC5hZG1pbi52MS5TdWJqZWN0Eh8KA3JvdxgCIAEoCzISLnRha3QuYWRtaW4udjEuUm93EgsKA2FsbBgDIAEoCCLbAQoSTGlzdEhpc3RvcnlSZXF1ZXN0EicKB3N1YmplY3QYASABKAsyFi50YWt0LmFkbWluLnYxLlN1YmplY3QSKgoJcmVzb3VyY2VzGAIgAygOMhcudGFrdC5hZG1pbi52MS5SZXNvdXJjZRIOCgZ0ZW5hbnQYAyABKAkSEQoJcGFnZV9zaXplGAQgASgNEhIKCnBhZ2VfdG9rZW4YBSABKAkSFAoMbWluX3JldmlzaW9uGAYgASgEEhQKDG1heF9yZXZpc2lvbhgHIAEoBBINCgVhY3RvchgIIAEoCSJaChNMaXN0SGlzdG9yeVJlc3BvbnNlEioKB2VudHJpZXMYASADKAsyGS50YWt0LmFkbWluLnYxLkF1ZGl0RW50cnkSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIqEBCgpBdWRpdEVudHJ5EhAKCHJldmlzaW9uGAEgASgEEgoKAmF0GAIgASgGEhEKCXByaW5jaXBhbBgDIAEoCRIPCgdhZGRyZXNzGAQgASgJEhIKCmNvbW1hbmRfaWQYBSABKAkSKgoGZXZlbnRzGAYgAygLMhoudGFrdC5jb250cm9sLmxvZy52MS5FdmVudBIRCglzZW50ZW5jZXMYByADKAkyrQEKD1Jlc291cmNlU2VydmljZRJECgVXYXRjaBIbLnRha3QuYWRtaW4udjEuV2F0Y2hSZXF1ZXN0GhwudGFrdC5hZG1pbi52MS5XYXRjaFJlc3BvbnNlMAESVAoLTGlzdEhpc3RvcnkSIS50YWt0LmFkbWluLnYxLkxpc3RIaXN0b3J5UmVxdWVzdBoiLnRha3QuYWRtaW4udjEuTGlzdEhpc3RvcnlSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_access, file_takt_admin_v1_decisions, file_takt_admin_v1_jobs, file_takt_admin_v1_ledger, file_takt_admin_v1_licences, file_takt_admin_v1_nodes, file_takt_admin_v1_policies, file_takt_admin_v1_ring, file_takt_admin_v1_subjects, file_takt_admin_v1_tenants, file_takt_control_log_v1_log]);
+  fileDesc("Ch10YWt0L2FkbWluL3YxL3Jlc291cmNlcy5wcm90bxINdGFrdC5hZG1pbi52MSLvBwoDUm93EicKBnRlbmFudBgBIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50SAASMgoJb3ZlcnJpZGVzGAIgASgLMh0udGFrdC5hZG1pbi52MS5PdmVycmlkZXNMYXllckgAEi4KCnBvbGljeV9zZXQYAyABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldEgAEiMKBHJpbmcYBCABKAsyEy50YWt0LmFkbWluLnYxLlJpbmdIABItCglwYXJ0aXRpb24YBSABKAsyGC50YWt0LmFkbWluLnYxLlBhcnRpdGlvbkgAEikKB3NlZ21lbnQYBiABKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnRIABI0Cg1hY2Nlc3NfcG9saWN5GAcgASgLMhsudGFrdC5hZG1pbi52MS5BY2Nlc3NQb2xpY3lIABIlCgV0b2tlbhgIIAEoCzIULnRha3QuYWRtaW4udjEuVG9rZW5IABIwCgtvaWRjX2lzc3VlchgJIAEoCzIZLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlckgAEikKB2xpY2VuY2UYCiABKAsyFi50YWt0LmFkbWluLnYxLkxpY2VuY2VIABIpCgdhY2NvdW50GAsgASgLMhYudGFrdC5hZG1pbi52MS5BY2NvdW50SAASLAoJcmF0ZV9jYXJkGAwgASgLMhcudGFrdC5hZG1pbi52MS5SYXRlQ2FyZEgAEicKBmNyZWRpdBgNIAEoCzIVLnRha3QuYWRtaW4udjEuQ3JlZGl0SAASLwoKY29tbWl0bWVudBgOIAEoCzIZLnRha3QuYWRtaW4udjEuQ29tbWl0bWVudEgAEikKB2ludm9pY2UYDyABKAsyFi50YWt0LmFkbWluLnYxLkludm9pY2VIABIhCgNqb2IYECABKAsyEi50YWt0LmFkbWluLnYxLkpvYkgAEiMKBG5vZGUYESABKAsyEy50YWt0LmFkbWluLnYxLk5vZGVIABIlCgVsZWFzZRgSIAEoCzIULnRha3QuYWRtaW4udjEuTGVhc2VIABIqCgdjbHVzdGVyGBMgASgLMhcudGFrdC5hZG1pbi52MS5Gb3VuZGluZ0gAEi4KCnJ1bGVfZ3JvdXAYFCABKAsyGC50YWt0LmFkbWluLnYxLlJ1bGVHcm91cEgAEjYKDmF0dHJpYnV0ZV9ydWxlGBUgASgLMhwudGFrdC5hZG1pbi52MS5BdHRyaWJ1dGVSdWxlSAASOgoQcnVsZV9pbmhlcml0YW5jZRgWIAEoCzIeLnRha3QuYWRtaW4udjEuUnVsZUluaGVyaXRhbmNlSABCBQoDcm93Ik8KCEZvdW5kaW5nEg8KB2NsdXN0ZXIYASABKAkSEgoKZm91bmRlZF9hdBgCIAEoBhINCgVsZXZlbBgDIAEoDRIPCgd2ZXJzaW9uGAQgASgEIosBCg5PdmVycmlkZXNMYXllchI5CgZ2YWx1ZXMYASADKAsyKS50YWt0LmFkbWluLnYxLk92ZXJyaWRlc0xheWVyLlZhbHVlc0VudHJ5Eg8KB3ZlcnNpb24YAiABKAQaLQoLVmFsdWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKCAQoMV2F0Y2hSZXF1ZXN0EhYKDmFmdGVyX3JldmlzaW9uGAEgASgEEioKCXJlc291cmNlcxgCIAMoDjIXLnRha3QuYWRtaW4udjEuUmVzb3VyY2USDgoGdGVuYW50GAMgASgJEgwKBG5hbWUYBCABKAkSEAoIZnJvbV9ub3cYBSABKAgiggEKDVdhdGNoUmVzcG9uc2USEAoIcmV2aXNpb24YASABKAQSEgoKZGVjaWRlZF9hdBgCIAEoBhINCgVyZXNldBgDIAEoCBIMCgRtb3JlGAQgASgIEi4KB2NoYW5nZXMYBSADKAsyHS50YWt0LmFkbWluLnYxLlJlc291cmNlQ2hhbmdlImcKDlJlc291cmNlQ2hhbmdlEicKB3N1YmplY3QYASABKAsyFi50YWt0LmFkbWluLnYxLlN1YmplY3QSHwoDcm93GAIgASgLMhIudGFrdC5hZG1pbi52MS5Sb3cSCwoDYWxsGAMgASgIItsBChJMaXN0SGlzdG9yeVJlcXVlc3QSJwoHc3ViamVjdBgBIAEoCzIWLnRha3QuYWRtaW4udjEuU3ViamVjdBIqCglyZXNvdXJjZXMYAiADKA4yFy50YWt0LmFkbWluLnYxLlJlc291cmNlEg4KBnRlbmFudBgDIAEoCRIRCglwYWdlX3NpemUYBCABKA0SEgoKcGFnZV90b2tlbhgFIAEoCRIUCgxtaW5fcmV2aXNpb24YBiABKAQSFAoMbWF4X3JldmlzaW9uGAcgASgEEg0KBWFjdG9yGAggASgJIloKE0xpc3RIaXN0b3J5UmVzcG9uc2USKgoHZW50cmllcxgBIAMoCzIZLnRha3QuYWRtaW4udjEuQXVkaXRFbnRyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiywEKCkF1ZGl0RW50cnkSEAoIcmV2aXNpb24YASABKAQSCgoCYXQYAiABKAYSEQoJcHJpbmNpcGFsGAMgASgJEg8KB2FkZHJlc3MYBCABKAkSEgoKY29tbWFuZF9pZBgFIAEoCRIqCgZldmVudHMYBiADKAsyGi50YWt0LmNvbnRyb2wubG9nLnYxLkV2ZW50EhEKCXNlbnRlbmNlcxgHIAMoCRIoCgR1bmRvGAggASgLMhoudGFrdC5hZG1pbi52MS5VbmRvYWJpbGl0eSJYCgtVbmRvYWJpbGl0eRIpCgZzdGF0dXMYASABKA4yGS50YWt0LmFkbWluLnYxLlVuZG9TdGF0dXMSDgoGcmVhc29uGAIgASgJEg4KBnJlbWVkeRgDIAEoCSJMChFVbmRvQ2hhbmdlUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIQCghyZXZpc2lvbhgCIAEoBCKVAQoSVW5kb0NoYW5nZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSKAoEdW5kbxgCIAEoCzIaLnRha3QuYWRtaW4udjEuVW5kb2FiaWxpdHkSLAoJY29uZmxpY3RzGAMgAygLMhkudGFrdC5hZG1pbi52MS5BdWRpdEVudHJ5KpEBCgpVbmRvU3RhdHVzEhsKF1VORE9fU1RBVFVTX1VOU1BFQ0lGSUVEEAASGAoUVU5ET19TVEFUVVNfUE9TU0lCTEUQARIYChRVTkRPX1NUQVRVU19DT05GTElDVBACEhoKFlVORE9fU1RBVFVTX0lNUE9TU0lCTEUQAxIWChJVTkRPX1NUQVRVU19VTkRPTkUQBDKAAgoPUmVzb3VyY2VTZXJ2aWNlEkQKBVdhdGNoEhsudGFrdC5hZG1pbi52MS5XYXRjaFJlcXVlc3QaHC50YWt0LmFkbWluLnYxLldhdGNoUmVzcG9uc2UwARJUCgtMaXN0SGlzdG9yeRIhLnRha3QuYWRtaW4udjEuTGlzdEhpc3RvcnlSZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5MaXN0SGlzdG9yeVJlc3BvbnNlElEKClVuZG9DaGFuZ2USIC50YWt0LmFkbWluLnYxLlVuZG9DaGFuZ2VSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5VbmRvQ2hhbmdlUmVzcG9uc2ViBnByb3RvMw", [file_takt_admin_v1_access, file_takt_admin_v1_common, file_takt_admin_v1_decisions, file_takt_admin_v1_jobs, file_takt_admin_v1_ledger, file_takt_admin_v1_licences, file_takt_admin_v1_nodes, file_takt_admin_v1_policies, file_takt_admin_v1_ring, file_takt_admin_v1_rules, file_takt_admin_v1_subjects, file_takt_admin_v1_tenants, file_takt_control_log_v1_log]);
 
 /**
  * The state of one resource.
@@ -159,6 +163,26 @@ export type Row = Message<"takt.admin.v1.Row"> & {
      */
     value: Founding;
     case: "cluster";
+  } | {
+    /**
+     * A rule group. Its resource kind is `RESOURCE_RULE_GROUP` or `RESOURCE_USER_RULE_GROUP`.
+     *
+     * @generated from field: takt.admin.v1.RuleGroup rule_group = 20;
+     */
+    value: RuleGroup;
+    case: "ruleGroup";
+  } | {
+    /**
+     * @generated from field: takt.admin.v1.AttributeRule attribute_rule = 21;
+     */
+    value: AttributeRule;
+    case: "attributeRule";
+  } | {
+    /**
+     * @generated from field: takt.admin.v1.RuleInheritance rule_inheritance = 22;
+     */
+    value: RuleInheritance;
+    case: "ruleInheritance";
   } | { case: undefined; value?: undefined };
 };
 
@@ -393,7 +417,8 @@ export type ListHistoryRequest = Message<"takt.admin.v1.ListHistoryRequest"> & {
   resources: Resource[];
 
   /**
-   * Return only changes to this tenant's resources. Cannot be combined with `subject`.
+   * Return only changes to this tenant's resources. They include its access policies and their tokens, as far as the
+   * caller may see those. Cannot be combined with `subject`.
    *
    * @generated from field: string tenant = 3;
    */
@@ -524,6 +549,13 @@ export type AuditEntry = Message<"takt.admin.v1.AuditEntry"> & {
    * @generated from field: repeated string sentences = 7;
    */
   sentences: string[];
+
+  /**
+   * Whether the change can be undone. Set only by `ListHistory`.
+   *
+   * @generated from field: takt.admin.v1.Undoability undo = 8;
+   */
+  undo?: Undoability | undefined;
 };
 
 /**
@@ -534,7 +566,143 @@ export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 8);
 
 /**
- * Watches control-plane resources of any kind and reads their change history.
+ * Whether a change can be undone.
+ *
+ * @generated from message takt.admin.v1.Undoability
+ */
+export type Undoability = Message<"takt.admin.v1.Undoability"> & {
+  /**
+   * @generated from field: takt.admin.v1.UndoStatus status = 1;
+   */
+  status: UndoStatus;
+
+  /**
+   * A sentence that says why the change cannot be undone. Empty if it can.
+   *
+   * @generated from field: string reason = 2;
+   */
+  reason: string;
+
+  /**
+   * A sentence that says what to do instead. Empty if the change can be undone, or if nothing needs to be done.
+   *
+   * @generated from field: string remedy = 3;
+   */
+  remedy: string;
+};
+
+/**
+ * Describes the message takt.admin.v1.Undoability.
+ * Use `create(UndoabilitySchema)` to create a new message.
+ */
+export const UndoabilitySchema: GenMessage<Undoability> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_resources, 9);
+
+/**
+ * @generated from message takt.admin.v1.UndoChangeRequest
+ */
+export type UndoChangeRequest = Message<"takt.admin.v1.UndoChangeRequest"> & {
+  /**
+   * @generated from field: takt.admin.v1.Change change = 1;
+   */
+  change?: Change | undefined;
+
+  /**
+   * Revision of the change, as the history lists it.
+   *
+   * @generated from field: uint64 revision = 2;
+   */
+  revision: bigint;
+};
+
+/**
+ * Describes the message takt.admin.v1.UndoChangeRequest.
+ * Use `create(UndoChangeRequestSchema)` to create a new message.
+ */
+export const UndoChangeRequestSchema: GenMessage<UndoChangeRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_resources, 10);
+
+/**
+ * @generated from message takt.admin.v1.UndoChangeResponse
+ */
+export type UndoChangeResponse = Message<"takt.admin.v1.UndoChangeResponse"> & {
+  /**
+   * The reverse change. It has no events unless the status is `UNDO_STATUS_POSSIBLE`.
+   *
+   * @generated from field: takt.admin.v1.Outcome outcome = 1;
+   */
+  outcome?: Outcome | undefined;
+
+  /**
+   * Whether the change could be undone when the request arrived.
+   *
+   * @generated from field: takt.admin.v1.Undoability undo = 2;
+   */
+  undo?: Undoability | undefined;
+
+  /**
+   * The later changes that conflict, newest first, with only their conflicting events. At most 20 are listed.
+   *
+   * @generated from field: repeated takt.admin.v1.AuditEntry conflicts = 3;
+   */
+  conflicts: AuditEntry[];
+};
+
+/**
+ * Describes the message takt.admin.v1.UndoChangeResponse.
+ * Use `create(UndoChangeResponseSchema)` to create a new message.
+ */
+export const UndoChangeResponseSchema: GenMessage<UndoChangeResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_resources, 11);
+
+/**
+ * Whether a change can be undone, regardless of the caller's rights.
+ *
+ * @generated from enum takt.admin.v1.UndoStatus
+ */
+export enum UndoStatus {
+  /**
+   * @generated from enum value: UNDO_STATUS_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * Nothing is known to prevent the undo. The reverse change must still be valid.
+   *
+   * @generated from enum value: UNDO_STATUS_POSSIBLE = 1;
+   */
+  POSSIBLE = 1,
+
+  /**
+   * Later changes have replaced the change or depend on it. A dry run of `UndoChange` lists them.
+   *
+   * @generated from enum value: UNDO_STATUS_CONFLICT = 2;
+   */
+  CONFLICT = 2,
+
+  /**
+   * Undoing the change is impossible or unsafe.
+   *
+   * @generated from enum value: UNDO_STATUS_IMPOSSIBLE = 3;
+   */
+  IMPOSSIBLE = 3,
+
+  /**
+   * The settings already have the values that they had before the change.
+   *
+   * @generated from enum value: UNDO_STATUS_UNDONE = 4;
+   */
+  UNDONE = 4,
+}
+
+/**
+ * Describes the enum takt.admin.v1.UndoStatus.
+ */
+export const UndoStatusSchema: GenEnum<UndoStatus> = /*@__PURE__*/
+  enumDesc(file_takt_admin_v1_resources, 0);
+
+/**
+ * Watches control-plane resources of any kind, reads their change history, and undoes changes.
  *
  * @generated from service takt.admin.v1.ResourceService
  */
@@ -560,6 +728,18 @@ export const ResourceService: GenService<{
     methodKind: "unary";
     input: typeof ListHistoryRequestSchema;
     output: typeof ListHistoryResponseSchema;
+  },
+  /**
+   * Reverts one past change, and keeps all others. The caller needs the rights that the reverse change would need.
+   * Fails with `UNDO_CONFLICT` if later changes conflict, and with `UNDO_IMPOSSIBLE` if the change cannot be undone. A
+   * dry run reports these two cases in its response instead.
+   *
+   * @generated from rpc takt.admin.v1.ResourceService.UndoChange
+   */
+  undoChange: {
+    methodKind: "unary";
+    input: typeof UndoChangeRequestSchema;
+    output: typeof UndoChangeResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_takt_admin_v1_resources, 0);

@@ -428,7 +428,7 @@ export type Remedy = Message<"takt.admin.v1.Remedy"> & {
   description: string;
 
   /**
-   * The attribute rule to add to the override `ingestion.attribute_rules`, as JSON. Empty for a sampling remedy.
+   * The attribute rule to pass to `CreateAttributeRule`, as JSON. Empty for a sampling remedy.
    *
    * @generated from field: string attribute_rule = 2;
    */
