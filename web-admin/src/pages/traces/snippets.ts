@@ -30,7 +30,7 @@ export function collectorSnippet(target: SnippetTarget): string {
   const { tenant, token, tls } = target;
   const lines = [
     "exporters:",
-    "  otlp/takt:",
+    "  otlp_grpc/takt:",
     `    endpoint: ${address(target, target.grpcPort)}`,
     !tls && "    tls: { insecure: true }",
     (token || tenant) && "    headers:",
