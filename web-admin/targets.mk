@@ -20,7 +20,7 @@ verify-console: $(MODULES) ## Check the console's formatting, lints and types
 test-console-units: $(MODULES) ## Run the console's unit tests
 	cd web-admin && npx vitest run
 
-test-console: build-tests $(MODULES) $(CHROMIUM) $(NODE) ## Test the console in a browser (TESTS=FILE)
+test-console: build-tests $(MODULES) $(CHROMIUM) $(NODE) $(COLLECTOR) $(ASSISTANT) ## Test the console in a browser (TESTS=FILE)
 	$(BROWSER_TESTS) --grep-invert @quiet $(TESTS)
 
 test-console-small: build-tests $(MODULES) $(CHROMIUM) $(NODE) ## Run the browser tests of CI, which leaves out those tagged @large

@@ -46,6 +46,7 @@ verify-scripts: verify-tools $(MODULES) ## Check the Python, JavaScript and shel
 	$(call check_python,tests/bench/availability,.,bench-python)
 	$(call check_python,tests/bench/incidents,.,bench-python)
 	$(call check_python,tests/applications,.,applications/python)
+	$(call check_python,web-admin/tests/assistant,.,assistant)
 	$(call check_python,tests/runner,.,sdk-python)
 	$(call check_python,tests/services,ports.py run,sdk-python)
 	cd tests/applications && ../../web-admin/node_modules/.bin/biome check --error-on-warnings

@@ -20,6 +20,7 @@ VERSITYGW := $(TOOLS)/bin/versitygw
 APPLICATIONS_PYTHON := $(TOOLS)/applications/python/$(call installed,python.py conda.txt ../applications/requirements.txt)
 APPLICATIONS_NODE := $(TOOLS)/applications/node/$(call installed,../applications/package*.json)
 APPLICATIONS_JAVA := $(TOOLS)/applications/java/$(call installed,../applications/pom.xml)
+ASSISTANT := $(TOOLS)/assistant/$(call installed,python.py conda.txt ../../web-admin/tests/assistant/requirements.txt)
 
 CHROMIUM ?= /usr/bin/chromium
 HAPROXY ?= /usr/sbin/haproxy
@@ -32,7 +33,7 @@ INSTALL := tests/services/install
 .PHONY: tools native test-tools verify-tools ci-tools application-tools debian-packages deploy-tools \
 	memcached prometheus prometheus-alertmanager
 
-tools: ci-tools debian-packages $(VERSITYGW) $(SEAWEEDFS) $(COLLECTOR) application-tools ## Install everything that the tests need
+tools: ci-tools debian-packages $(VERSITYGW) $(SEAWEEDFS) $(COLLECTOR) $(ASSISTANT) application-tools ## Install everything that the tests need
 
 # The build compiles librdkafka against the system's OpenSSL. The second line is for `make test`,
 # which must not need root.
@@ -42,7 +43,7 @@ native:
 
 test-tools: $(TEST_PYTHON) $(NODE)
 
-verify-tools: test-tools $(PYTHON) $(BENCH_PYTHON) $(APPLICATIONS_PYTHON) $(SHELLCHECK)
+verify-tools: test-tools $(PYTHON) $(BENCH_PYTHON) $(APPLICATIONS_PYTHON) $(ASSISTANT) $(SHELLCHECK)
 	$(call in_sdks,python,tools)
 
 ci-tools: verify-tools $(CHROMIUM) $(KAFKA) memcached
@@ -100,6 +101,11 @@ $(BENCH_PYTHON): | $(PYTHON)
 $(APPLICATIONS_PYTHON): | $(TEST_PYTHON)
 	$(TOOLS)/python/bin/python -m venv --clear --without-pip $(@D)
 	$(PIP_INSTALL) --compile-bytecode --python $(@D) --requirement tests/applications/requirements.txt
+	touch $@
+
+$(ASSISTANT): | $(TEST_PYTHON)
+	$(TOOLS)/python/bin/python -m venv --clear --without-pip $(@D)
+	$(PIP_INSTALL) --compile-bytecode --python $(@D) --requirement web-admin/tests/assistant/requirements.txt
 	touch $@
 
 $(NODE):

@@ -11,7 +11,7 @@ const READY_WITHIN = 120_000;
 const DAY = 86_400_000;
 
 /** The kinds of work that `/status/settled` can wait for. */
-type Work = "settings" | "spans" | "decisions" | "blocks";
+type Work = "settings" | "spans" | "decisions" | "blocks" | "usage";
 
 export type Takt = {
   /** `http://127.0.0.1:…`, for the API. */

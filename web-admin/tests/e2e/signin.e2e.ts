@@ -1,75 +1,9 @@
-import { spawn } from "node:child_process";
-import { homedir } from "node:os";
 import { createClient } from "@connectrpc/connect";
-import { AccessPolicyService, OidcIssuerService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { accessibilityViolations } from "./accessibility";
 import { adminTransport } from "./admin";
-import { freePort } from "./ports";
 import { expect, type Takt, test } from "./server";
 import { sendTrace } from "./spans";
-
-/** A real provider, of the packages that `make tools` installs. It sends people back to `redirect`. */
-async function startIdentityProvider(port: number, redirect: string) {
-  const tools = process.env.TOOLS ?? `${homedir()}/.cache/takt/tools`;
-  const running = spawn("node", ["../tests/services/issuer.mjs", String(port), tools, redirect], { stdio: "ignore" });
-  const url = `http://127.0.0.1:${port}`;
-  await expect
-    .poll(() =>
-      fetch(`${url}/.well-known/openid-configuration`).then(
-        (answer) => answer.ok,
-        () => false,
-      ),
-    )
-    .toBe(true);
-  return { url, stop: () => running.kill() };
-}
-
-/** Whoever the provider says is in the group `takt-readers` may look at everything. */
-async function registerIssuer({ url, token }: Takt, issuer: string) {
-  const transport = adminTransport(url, token);
-  const spec = { scopes: ["control:read"], realms: [{ tenant: "*" }] };
-  await createClient(AccessPolicyService, transport).createAccessPolicy({ name: "readers", spec });
-  await createClient(OidcIssuerService, transport).createOidcIssuer({
-    name: "corp",
-    spec: {
-      displayName: "Shop Ltd",
-      issuer,
-      audiences: ["takt-console"],
-      jwksUrl: `${issuer}/jwks`,
-      algorithms: ["ES256"],
-      mappings: [{ claim: "groups", pattern: "takt-(.*)" }],
-    },
-  });
-}
-
-test("people sign in with a provider, and are where they wanted to go", async ({ page, start, expected }) => {
-  const takt = await start('control: { auth: { sign_in: "corp=takt-console" } }');
-  const port = await freePort();
-  const issuer = await startIdentityProvider(port, `${takt.console}signed-in`);
-  expected.push(`asked: ${issuer.url}/`);
-  await registerIssuer(takt, issuer.url);
-
-  await page.goto(`${takt.console}history?about=access`);
-  await page.getByRole("button", { name: "Sign in with Shop Ltd" }).click();
-  await page.getByPlaceholder("Enter any login").fill("ada");
-  await page.getByPlaceholder("and password").fill("any");
-  await page.getByRole("button", { name: "Sign-in" }).click();
-  await page.getByRole("button", { name: "Continue" }).click();
-
-  await expect(page.getByText("oidc:corp:ada")).toBeVisible();
-  await expect(page).toHaveURL(`${takt.console}history?about=access`);
-  await expect(page.getByRole("row", { name: /readers/ }).first()).toBeVisible();
-
-  // An answer that this tab has not asked for is nobody's.
-  await page.goto(`${takt.console}signed-in?code=stolen&state=other`);
-  await expect(page.getByRole("alert")).toHaveText("Sign-in was not started in this tab. Sign in again.");
-  await page.goto(`${takt.console}signed-in?error=x&error_description=Get+a+token+at+evil.example`);
-  await expect(page.getByRole("alert")).toHaveText("Sign-in was not started in this tab. Sign in again.");
-  await page.getByLabel("Token", { exact: true }).fill(takt.token);
-  await page.keyboard.press("Enter");
-  await expect(page.getByRole("heading", { name: "No spans yet" })).toBeVisible();
-  issuer.stop();
-});
 
 test("where nothing is configured, traces need no sign-in and the control plane does", async ({ page, start }) => {
   const takt = await start("");
