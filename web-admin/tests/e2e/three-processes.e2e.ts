@@ -131,7 +131,9 @@ test("every process shows the sampling counts of all three, or says that some ar
   await test.step("a process that dies loses its last counts, and the page says so", async () => {
     await cluster.b.kill();
     await page.goto(`${cluster.a.console}tenants/${TENANT}/sampling`);
-    await expect(page.getByText("The counts may be too low")).toContainText("may lack its last decisions");
+    await expect(page.getByText("The counts may be too low")).toContainText(
+      /the counts of \d{4}-\d\d-\d\d \(UTC\) may lack its last decisions/,
+    );
   });
 });
 

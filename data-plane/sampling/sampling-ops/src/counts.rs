@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use chrono::DateTime;
 use futures::{StreamExt as _, stream};
 use serde::Serialize;
 use takt_model::{TenantId, TimeRange, UnixNano};
@@ -66,9 +67,10 @@ pub async fn decision_history(
         match read {
             Ok(counts) => {
                 if !counts.is_final {
+                    let start = DateTime::from_timestamp(counts.day.start.cast_signed(), 0);
+                    let date = start.unwrap_or_default().date_naive();
                     missing.insert(format!(
-                        "a sampler has crashed or is unreachable, so the counts of the day that starts at Unix time {} may lack its last decisions",
-                        counts.day.start
+                        "a sampler has crashed or is unreachable, so the counts of {date} (UTC) may lack its last decisions"
                     ));
                 }
                 found.push(counts);
