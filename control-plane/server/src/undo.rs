@@ -65,7 +65,7 @@ async fn undo_change(
         return decline(&call, &state, revision, status).await;
     }
 
-    validate_previous_values(&call, &reversal).await?;
+    validate_previous_values(&call, &reversal)?;
     let secret = generate_secret().map_err(|error| error.to_status())?;
     let cluster = log.describe_cluster().await.id;
     let command = Command {
@@ -175,10 +175,7 @@ async fn find_conflicting_changes(
 
 /// Runs the checks of the ordinary handlers that the domain cannot make. For example, a cell may have
 /// left the configuration.
-async fn validate_previous_values(
-    call: &AdminCallContext,
-    reversal: &Reversal,
-) -> Result<(), Status> {
+fn validate_previous_values(call: &AdminCallContext, reversal: &Reversal) -> Result<(), Status> {
     for step in &reversal.steps {
         match (&step.setting, &step.previous) {
             (Setting::Cell(_), Some(Value::Text(cell))) => {
@@ -188,7 +185,7 @@ async fn validate_previous_values(
                 validate_override_values(call, &[(name.clone(), value.clone())].into())?;
             }
             (_, Some(Value::SamplingPolicy(spec))) => {
-                validate_expressions(call, vec![(**spec).clone()]).await?;
+                validate_expressions(call, std::slice::from_ref(spec))?;
             }
             _ => {}
         }

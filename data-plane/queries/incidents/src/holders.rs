@@ -21,8 +21,10 @@ impl Holder for Incidents {
             };
             let mut writer = RecordWriter::default();
             let updated = Box::pin(writer.update(store, &tenant, expire)).await;
-            let updated = updated.map_err(|error| format!("tenant `{tenant}`: {error}"));
-            outcome = outcome.and(updated.map(drop));
+            let updated = updated
+                .map(drop)
+                .map_err(|error| format!("tenant `{tenant}`: {error}"));
+            outcome = outcome.and(updated);
         }
         Ok(outcome?)
     }

@@ -111,7 +111,8 @@ impl Operation<'_> {
                 Self::Erase(tenant, erasure) => holder.erase(tenant, erasure).await,
                 Self::Purge(tenant) => holder.purge(tenant).await,
             };
-            outcome = outcome.and(result.map_err(|reason| Error::Holder { owner, reason }));
+            let result = result.map_err(|reason| Error::Holder { owner, reason });
+            outcome = outcome.and(result);
         }
         outcome
     }

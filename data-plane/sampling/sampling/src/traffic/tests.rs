@@ -358,9 +358,9 @@ fn names_are_never_saved_and_expire_with_their_spans() {
     let saved = serde_json::to_string(&tenant.traffic).unwrap();
     assert_eq!(has_names(saved), [false; 3]);
 
-    let retention = std::time::Duration::from_secs(60);
+    let retention = Duration::from_secs(60);
     for (second, is_named) in [(0, true), (59, true), (60, false)] {
-        let now = takt_model::UnixNano::from_secs(second);
+        let now = UnixNano::from_secs(second);
         tenant.traffic.expire_names(now, retention);
         assert_eq!(has_names(report(&tenant)), [is_named; 3], "{second}");
     }

@@ -50,7 +50,7 @@ async fn every_alertmanager_gets_an_alert_while_another_one_hangs() {
         metrics: Metrics::default(),
         problems: Problems::default(),
         board: RuleStateStore::default(),
-        send_gate: takt_lifecycle::SendGate::default(),
+        send_gate: SendGate::default(),
     };
     let evaluation_context = EvaluationContext::new(settings, parts, &tasks).unwrap();
     let notice = AlertNotification {

@@ -186,7 +186,7 @@ impl World {
                 metrics: metrics.clone(),
                 problems: problems.clone(),
                 board: board.clone(),
-                send_gate: takt_lifecycle::SendGate::default(),
+                send_gate: SendGate::default(),
             },
             deliveries: Deliveries {
                 outboxes,
