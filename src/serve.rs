@@ -122,9 +122,8 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let services = (distributor, &frontend);
     let node_port = ports.nodes.take();
     server.serve_node_port(node_port, &control, &storage, services, node_routes);
-    let (membership, ring) = server
-        .join_cluster(&storage.placement, &control.following)
-        .await;
+    let joining = server.join_cluster(&storage.placement, &control.following);
+    let (membership, ring) = joining.await;
     let ServerBuilder {
         stages,
         registry,
@@ -162,8 +161,8 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     serve_ports(&stages, (ports, settings), &receiver, api, tls)?;
     announce_startup(settings);
 
-    let outcome = stages.run_until_drained(&ready, settings, &mut signals);
-    let outcome = outcome.await;
+    let drained = stages.run_until_drained(&ready, settings, &mut signals);
+    let outcome = drained.await;
     records.query_log.flush_at_shutdown().await;
     storage.placement.close().await;
     telemetry.flush().await;

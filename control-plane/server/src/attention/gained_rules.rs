@@ -12,7 +12,7 @@ pub(super) fn gained_rules_notice(state: &State) -> Option<wire::Need> {
     let sets = state.rules.iter();
     let mut gains = sets.filter_map(|(layer, set)| {
         let rules = &set.inheritance.gained_rules;
-        Some((layer.tenant()?, rules)).filter(|_| !rules.is_empty())
+        (!rules.is_empty()).then_some((layer.tenant()?, rules))
     });
     let named: Vec<_> = gains.by_ref().take(MAX_NAMED).collect();
     let more = gains.count();

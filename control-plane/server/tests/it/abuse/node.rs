@@ -127,9 +127,8 @@ impl Node {
         };
         for tenant in ["mine", "other"] {
             let method = AdminMethod::TenantCreateTenant;
-            let created = node
-                .call(method, &node.bearer(), &node.about(method, tenant))
-                .await;
+            let request = node.about(method, tenant);
+            let created = node.call(method, &node.bearer(), &request).await;
             assert_eq!(created.code, Code::Ok, "{created:?}");
         }
         node.viewer = node.token("viewer", &policy(&["control:read"], "*")).await;
