@@ -19,6 +19,7 @@ use super::CheckResult;
 use crate::certificates;
 use crate::config::{Backend, Config, ProcessRole, Settings, resident_bytes};
 use crate::serve::open_files::{self, ConnectionLimits};
+use crate::serve::preflight;
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Sync duration above which a disk counts as slow. Every acknowledgement waits for a sync.
@@ -27,10 +28,17 @@ const SLOW_SYNC: Duration = Duration::from_millis(100);
 /// while the object store is unavailable for a few minutes.
 const MIN_FREE_BYTES: u64 = 2 << 30;
 
-/// Checks a valid configuration for unusable files and risky settings.
+/// Checks a valid configuration for faults that prevent a start, unusable files and risky settings. Call it inside the
+/// runtime.
 pub(super) fn check_configuration(config: &Config) -> Vec<CheckResult> {
     let settings = &config.settings;
-    let mut findings = vec![CheckResult::ok("all fields are valid")];
+    let mut findings = vec![match preflight::check(settings) {
+        Ok(()) => CheckResult::ok("all fields are valid"),
+        Err(error) => CheckResult::problem(
+            format!("{error:#}"),
+            "fix the configuration file, because Takt cannot start with it",
+        ),
+    }];
     let server = &settings.server;
     findings.extend(check_credential_files(config));
     findings.extend(settings.warnings().into_iter().map(CheckResult::from));

@@ -1,4 +1,4 @@
-//! The checks with which both `takt serve` and `takt check-config` begin.
+//! The checks with which `takt serve`, `takt check-config` and `takt doctor` begin.
 //!
 //! They find the faults that the configuration file alone shows. They create the same clients as the server does, but
 //! bind no port, create no file, send no request, and use neither credential files nor the machine's cloud identity.

@@ -84,7 +84,16 @@ control: {{ auth: {{ admin_token_file: {junk} }} }}",
     );
     fs::write(&file, yaml).unwrap();
     let (_, said) = takt(&["doctor", "--config", &file.display().to_string()]);
-    assert_eq!(problems(&said), ["config", "config", "ports"], "{said}");
+    let expected = ["config", "config", "config", "ports"];
+    assert_eq!(problems(&said), expected, "{said}");
+}
+
+#[test]
+fn the_doctor_reports_a_configuration_with_which_takt_cannot_start() {
+    let dir = directory();
+    let (well, said) = doctor(dir.path(), "query: { http_api_prefix: '/{tenant}' }", 0);
+    assert!(!well && problems(&said) == ["config"], "{said}");
+    assert!(said.contains("must be a plain path"), "{said}");
 }
 
 #[tokio::test]
