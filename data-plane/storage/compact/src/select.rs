@@ -14,6 +14,15 @@ pub(crate) struct TraceSelector {
 }
 
 impl TraceSelector {
+    /// Calls [`new`](Self::new) outside the async threads, because compiling a regular expression can take long.
+    pub(crate) async fn compile(queries: Vec<String>, window: TimeRange) -> Result<Self, String> {
+        let compile = move || {
+            let queries = Vec::from_iter(queries.iter().map(String::as_str));
+            Self::new(&queries, window)
+        };
+        takt_kit::blocking(compile).await
+    }
+
     /// # Errors
     /// When one of `queries` is not a valid TraceQL search.
     pub(crate) fn new(queries: &[&str], window: TimeRange) -> Result<Self, String> {

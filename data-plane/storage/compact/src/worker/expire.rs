@@ -67,9 +67,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 progress.increment();
                 continue;
             }
-            let queries = Vec::from_iter(longer.iter().map(|rule| rule.query.as_str()));
+            let queries = Vec::from_iter(longer.iter().map(|rule| rule.query.clone()));
             // An invalid query fails the job, so that a typo cannot cause traces to be deleted.
-            let selector = TraceSelector::new(&queries, TimeRange::ALL).map_err(|error| {
+            let selector = TraceSelector::compile(queries, TimeRange::ALL).await;
+            let selector = selector.map_err(|error| {
                 JobError::Permanent(format!(
                     "the tenant's `compaction.keep` is invalid: {error}"
                 ))

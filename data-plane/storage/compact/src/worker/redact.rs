@@ -150,8 +150,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
         ledger: &mut Ledger,
         progress: &ProgressCounter,
     ) -> Result<(), JobError> {
-        let rewriter = criteria.rewriter(&self.parts.view)?;
-        let selector = criteria.selector(time_window(job))?;
+        let rewriter = criteria.rewriter(&self.parts.view).await?;
+        let selector = criteria.selector(time_window(job)).await?;
         let began = self.parts.clock.now();
         let stores = self.store_redactions(tenant, job);
         let mut copies = self.flush_recent_spans(tenant, job.dry_run).await?;

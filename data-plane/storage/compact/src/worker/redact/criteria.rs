@@ -76,14 +76,15 @@ impl<'a> Criteria<'a> {
     }
 
     /// Compiles the query, if there is one.
-    pub(super) fn selector(
+    pub(super) async fn selector(
         &self,
         window: TimeRange,
     ) -> Result<Option<Arc<TraceSelector>>, JobError> {
         if self.query().is_empty() {
             return Ok(None);
         }
-        let selector = TraceSelector::new(&[self.query()], window).map_err(|_quotes_query| {
+        let selector = TraceSelector::compile(vec![self.query().to_owned()], window).await;
+        let selector = selector.map_err(|_quotes_query| {
             let message = "the query is not a valid TraceQL search; try it with `takt query`";
             JobError::Permanent(message.to_owned())
         })?;
@@ -97,15 +98,23 @@ impl<'a> Criteria<'a> {
     }
 
     /// Returns the rewriter for the job's rules, or `None` if the job deletes traces.
-    pub(super) fn rewriter(&self, view: &ViewHandle) -> Result<Option<Arc<Rewriter>>, JobError> {
+    pub(super) async fn rewriter(
+        &self,
+        view: &ViewHandle,
+    ) -> Result<Option<Arc<Rewriter>>, JobError> {
         let Some(rules) = self.rules() else {
             return Ok(None);
         };
-        let rules = rules.parse();
-        let rules = rules.unwrap_or_else(|_| AttributeRules::unsupported());
+        let (rules, tenant) = (rules.to_owned(), self.tenant.clone());
         let secret = view.load().limits(self.tenant).hash_secret.clone();
 
-        let rewriter = Rewriter::new(&rules, secret.as_ref(), self.tenant)
+        let compile = move || {
+            let rules = rules.parse();
+            let rules = rules.unwrap_or_else(|_| AttributeRules::unsupported());
+            Rewriter::new(&rules, secret.as_ref(), &tenant)
+        };
+        let rewriter = takt_kit::blocking(compile)
+            .await
             .map_err(|why| JobError::Retryable(format!("cannot apply the job's rules: {why}")))?;
         Ok(Some(Arc::new(rewriter)))
     }
@@ -194,6 +203,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
 mod tests {
     use std::time::Duration;
 
+    use futures::FutureExt as _;
+
     use super::*;
     use crate::fixture::{Fixture, control};
     use crate::worker::ProgressCounter;
@@ -256,6 +267,39 @@ mod tests {
         let result = Box::pin(result_of_retry(&fixture, &job)).await;
 
         assert_eq!((result.traces, result.blocks.len()), (1, 1));
+    }
+
+    #[test]
+    fn patterns_are_compiled_outside_the_async_threads() {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime
+            .enable_all()
+            .max_blocking_threads(1)
+            .build()
+            .unwrap();
+        runtime.block_on(Box::pin(async {
+            let fixture = Fixture::new(Duration::ZERO).await;
+            let content = RedactionCriteria {
+                query: r#"{ name =~ "kep+t" }"#.to_owned(),
+                rules: r#"[{"name": "names", "action": "mask", "pattern": "kep+t"}]"#.to_owned(),
+                ..RedactionCriteria::default()
+            };
+            let job = job_with(&fixture, true, &content).await;
+            let (store, view) = (fixture.parts.catalogue.store(), &fixture.parts.view);
+            let criteria = Criteria::load(store, &fixture.tenant, Uuid::nil(), &job);
+            let criteria = criteria.await.unwrap();
+
+            // Nothing can be compiled while the only blocking thread is busy.
+            let (release, released) = tokio::sync::oneshot::channel::<()>();
+            let busy = takt_kit::spawn_blocking(move || released.blocking_recv().is_ok());
+            assert!(criteria.rewriter(view).now_or_never().is_none());
+            assert!(criteria.selector(TimeRange::ALL).now_or_never().is_none());
+
+            release.send(()).unwrap();
+            assert!(busy.await.unwrap());
+            assert!(criteria.rewriter(view).await.unwrap().is_some());
+            assert!(criteria.selector(TimeRange::ALL).await.unwrap().is_some());
+        }));
     }
 
     #[tokio::test]
