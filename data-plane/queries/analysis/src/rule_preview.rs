@@ -9,12 +9,16 @@ use std::sync::Arc;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 use takt_attribute_rules::{Change, Rewriter};
-use takt_model::attribute_rules::{AttributeRule, AttributeRules, SensitiveValue};
+use takt_model::attribute_rules::{
+    AttributeRule, AttributeRules, MAX_COMBINED_RULES, SensitiveValue,
+};
 use takt_model::{Secret, TenantId, TraceId};
 use takt_query::request::{RequestWindow, SearchCriteria, TraceLookupRequest, TraceSearchRequest};
 use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext, find_trace, search};
 
 const CONCURRENT_LOOKUPS: usize = 4;
+/// Maximum size of the rules as compact JSON: that of the defaults plus that of a tenant's own rules.
+const MAX_RULES_BYTES: usize = 128 << 10;
 /// Maximum number of keys in a preview. There can be very many if rules change the keys themselves.
 const MAX_KEYS: usize = 1000;
 /// Maximum size of a trace after the rules, as a multiple of its size before.
@@ -50,7 +54,7 @@ impl RulePreviewRequest {
         limit: u32,
     ) -> Result<Self, InvalidRequest> {
         let rules = match rules {
-            Some(text) => text.parse(),
+            Some(text) => parse_rules(text),
             None => AttributeRules::new(&SensitiveValue::ALL.map(AttributeRule::ready_made)),
         };
         let rules = rules.and_then(|rules| rules.check_field_keys().map(|()| rules));
@@ -66,6 +70,27 @@ impl RulePreviewRequest {
             },
         })
     }
+}
+
+/// Parses rules like those that apply to a tenant. They come from several scopes, so names may repeat.
+fn parse_rules(text: &str) -> Result<AttributeRules, String> {
+    if text.trim().is_empty() {
+        return Ok(AttributeRules::default());
+    }
+    let rules: Vec<AttributeRule> = serde_json::from_str(text)
+        .map_err(|error| format!("expected a JSON array of rules: {error}"))?;
+    let bytes: usize = rules.iter().map(|rule| rule.to_json().len()).sum();
+    if rules.len() > MAX_COMBINED_RULES || bytes > MAX_RULES_BYTES {
+        return Err(format!(
+            "a preview can have at most {MAX_COMBINED_RULES} rules and {MAX_RULES_BYTES} bytes; preview fewer rules"
+        ));
+    }
+
+    let mut validated = Vec::new();
+    for rule in rules {
+        validated.extend_from_slice(AttributeRules::new(&[rule])?.as_slice());
+    }
+    Ok(AttributeRules::combined(validated))
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -213,4 +238,27 @@ fn excerpt(text: &str, skipped: usize, max_chars: usize) -> String {
     let start = if skipped > 0 { "…" } else { "" };
     let end = characters.next().map_or("", |_| "…");
     format!("{start}{part}{end}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn preview_of(rules: &[String]) -> Result<RulePreviewRequest, InvalidRequest> {
+        let rules = format!("[{}]", rules.join(","));
+        RulePreviewRequest::new(Some(&rules), None, RequestWindow::Everything, 1)
+    }
+
+    #[test]
+    fn a_preview_accepts_all_the_rules_that_can_apply_to_a_tenant() {
+        let rule = |key: usize| format!(r#"{{"name":"same","action":"drop","keys":["{key}"]}}"#);
+        let mut rules = Vec::from_iter((0..MAX_COMBINED_RULES).map(rule));
+        let request = preview_of(&rules).unwrap();
+        assert_eq!(request.rules.as_slice().len(), MAX_COMBINED_RULES);
+
+        rules.push(rule(MAX_COMBINED_RULES));
+        assert!(preview_of(&rules).is_err());
+        let invalid = r#"{"name":"open","action":"mask","pattern":"("}"#.to_owned();
+        assert!(preview_of(&[rule(0), invalid]).is_err());
+    }
 }
