@@ -142,6 +142,37 @@ async fn kept_and_dropped_traces_are_found_together() {
 }
 
 #[tokio::test]
+async fn the_pages_list_a_split_trace_and_its_neighbours_once() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.sample(TenantId::SINGLE).await;
+    let order = |trace, id, second| span(trace, id).at(second, 5).with("order.id", "A-1");
+    // Trace 1 starts first, but its matching span is the newest, and is in another block.
+    for block in [
+        vec![span("1", 1).at(100, 5)],
+        vec![order("1", 2, 103).under(1), order("2", 1, 102)],
+    ] {
+        fixture.fill(&[block], Where::Blocks).await;
+    }
+    let dropped = [order("5", 1, 101)];
+    fixture.drop_spans(TenantId::SINGLE, &dropped).await;
+
+    for limit in [1, 2] {
+        let first = format!("{}&limit={limit}", path("A-1"));
+        let mut next = Some(first.clone());
+        let mut listed = Vec::new();
+        while let Some(page) = next {
+            let response = fixture.get(&page).await;
+            listed.extend(matches(&response));
+            assert!(listed.len() <= 3, "{listed:?}");
+            next = response.next_page.map(|it| format!("{first}&page={it}"));
+        }
+        listed.sort();
+        assert_eq!(listed, ["1 order.id", "2 order.id", "5 order.id"]);
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_label_policy_hides_trace_ids_and_values() {
     let fixture = Fixture::open(Settings::default());
     fixture.fill(&orders(), Where::Blocks).await;

@@ -1,5 +1,6 @@
 //! Looks up one value, both as a trace ID and as the value of any attribute.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use futures::future::{OptionFuture, join};
@@ -13,7 +14,7 @@ use takt_wire::tempopb::{SearchResponse, Span, TraceSearchMetadata};
 
 use super::cells::merge::merge_search_responses;
 use super::search::page::{self, PageCursor};
-use super::search::search;
+use super::search::{SortKeys, plan_search};
 use super::trace_by_id::find_trace;
 use crate::base::error::QueryError;
 use crate::base::request::{RequestWindow, SearchCriteria, TraceLookupRequest, TraceSearchRequest};
@@ -130,14 +131,17 @@ async fn search_attributes(
     };
     let dropped = OptionFuture::from(context.for_dropped_traces().map(|context| {
         let query = &query;
-        async move { Box::pin(search(&context, tenants, query)).await }
+        async move { Box::pin(search_page(&context, tenants, query)).await }
     }));
-    let (kept, dropped) = join(Box::pin(search(context, tenants, &query)), dropped).await;
-    let mut found = kept?;
+    let (kept, dropped) = join(Box::pin(search_page(context, tenants, &query)), dropped).await;
+    let (mut found, kept_keys) = kept?;
     let kept_traces = found.message.traces.iter();
     let kept_ids: BTreeSet<String> = kept_traces.map(|trace| trace.trace_id.clone()).collect();
     match dropped {
-        Some(Ok(dropped)) => merge_pages(&mut found, dropped, &query),
+        Some(Ok((dropped, mut sort_keys))) => {
+            sort_keys.extend(kept_keys);
+            merge_pages(&mut found, dropped, &sort_keys, &query);
+        }
         Some(Err(failure)) if kept_ids.is_empty() => return Err(failure),
         Some(Err(failure)) => {
             let reason = format!("the search of dropped traces failed: {failure}");
@@ -148,10 +152,21 @@ async fn search_attributes(
     Ok(found.map(|found| build_response(&request.value, found, &kept_ids)))
 }
 
+async fn search_page(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    query: &TraceSearchRequest,
+) -> Result<(QueryResponse<SearchResponse>, SortKeys), QueryError> {
+    let mut search = plan_search(context, tenants, query).await?;
+    while search.advance().await? {}
+    Box::pin(search.finish_with_sort_keys()).await
+}
+
 /// Merges the same page of two searches for `query`. The token of the next page is valid for both.
 fn merge_pages(
     found: &mut QueryResponse<SearchResponse>,
     other: QueryResponse<SearchResponse>,
+    sort_keys: &SortKeys,
     query: &TraceSearchRequest,
 ) {
     found.add_partial_reasons(other.partial_reasons);
@@ -161,18 +176,30 @@ fn merge_pages(
 
     // A restored trace is in both results, and must be listed once.
     let has_copies = true;
-    let limit = query.limit as usize;
-    let is_truncated = merge_search_responses(
+    merge_search_responses(
         &mut found.message,
         other.message,
-        (NEWEST_FIRST, limit),
+        (NEWEST_FIRST, usize::MAX),
         has_copies,
     );
-    if is_truncated && let Some(last) = found.message.traces.last() {
-        let cursor = PageCursor {
-            key: last.start_time_unix_nano,
-            trace: TraceId::parse(&last.trace_id).unwrap_or_default(),
-        };
+
+    // The page must end in the order in which the searches continue. Other cells send no sort keys.
+    let position = |found: &TraceSearchMetadata| {
+        let trace = TraceId::parse(&found.trace_id).unwrap_or_default();
+        let key = sort_keys.get(&trace).copied();
+        let key = key.unwrap_or(found.start_time_unix_nano);
+        PageCursor { key, trace }
+    };
+    let traces = &mut found.message.traces;
+    traces.sort_by_cached_key(|trace| {
+        let PageCursor { key, trace } = position(trace);
+        (Reverse(key), trace)
+    });
+
+    let limit = query.limit as usize;
+    let is_truncated = traces.len() > limit;
+    traces.truncate(limit);
+    if is_truncated && let Some(cursor) = traces.last().map(position) {
         found.next_page = Some(cursor.to_token(page::fingerprint(query)));
         if found.limit_notices.is_empty() {
             let notice = format!("the limit of {limit} traces was reached, and there are more");

@@ -29,6 +29,10 @@ const STREAMED_TOO_EARLY: &str = "some traces were streamed before their distant
 
 type Summaries = BTreeMap<TraceId, TraceSummary>;
 
+/// The values by which a search has ordered and paged its traces. For a split trace, the value can come from the
+/// matching part alone, whereas the response describes the whole trace.
+pub(crate) type SortKeys = BTreeMap<TraceId, u64>;
+
 /// A running search.
 #[derive(Debug)]
 pub struct SearchRun {
@@ -148,8 +152,19 @@ impl SearchRun {
     }
 
     /// Returns the complete result.
-    pub async fn finish(mut self) -> Result<QueryResponse<SearchResponse>, QueryError> {
+    pub async fn finish(self) -> Result<QueryResponse<SearchResponse>, QueryError> {
+        let (response, _) = Box::pin(self.finish_with_sort_keys()).await?;
+        Ok(response)
+    }
+
+    /// Returns the complete result, and the sort keys of the traces that this cell has found.
+    pub(crate) async fn finish_with_sort_keys(
+        mut self,
+    ) -> Result<(QueryResponse<SearchResponse>, SortKeys), QueryError> {
         let (hits, summaries) = Box::pin(self.load_final_hits()).await?;
+        let (order, limit) = (self.order, self.limit);
+        let sort_key = |hit: &TraceHit| (hit.trace, hit.start_or_duration(order));
+        let sort_keys: SortKeys = hits.iter().map(sort_key).collect();
         let cut = matches!(&self.run.result, MergedResult::Search(best) if best.is_truncated());
         let more = cut || self.run.progress.ended_early;
         let mut partial_reasons = Vec::new();
@@ -175,7 +190,6 @@ impl SearchRun {
         }
         partial_reasons.extend(self.run.partial_reasons()?);
         self.run.record_cost();
-        let (order, limit) = (self.order, self.limit);
         for other in self.remote.collect_responses(&mut partial_reasons).await? {
             limit_notices.extend(other.limit_notices);
             if merge::merge_search_responses(
@@ -194,13 +208,14 @@ impl SearchRun {
         }
         // Only a search in a single cell has pages. If that cell is remote, its token is passed on.
         next_page = next_page.filter(|_| !self.is_multi_cell);
-        Ok(QueryResponse {
+        let response = QueryResponse {
             message,
             partial_reasons,
             limit_notices,
             warnings: self.warnings,
             next_page,
-        })
+        };
+        Ok((response, sort_keys))
     }
 
     /// Returns the hits of the finished search and their summaries. Repeats the search if it has missed parts of these traces.
