@@ -351,7 +351,10 @@ fn check_override_clearable(current: &LayerOverrides, name: &str) -> Result<(), 
 }
 
 /// Rejects the two overrides that have become resources, and names what replaces them.
-fn check_not_moved(name: &str) -> Result<(), CommandError> {
+///
+/// # Errors
+/// Fails if `name` is one of them.
+pub fn check_not_moved(name: &str) -> Result<(), CommandError> {
     match name {
         rules::RULES_FIELD => Err(CommandError::OverrideMoved {
             name: rules::RULES_FIELD,

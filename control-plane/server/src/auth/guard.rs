@@ -49,6 +49,7 @@ use super::token_usage::store_report;
 use crate::errors::read_error_status;
 use crate::forward::is_dry_run;
 use crate::request::{AS_LEAD, AuditActorName, VisibleTenants};
+use denial::reject_moved_overrides;
 use recheck::RequestToReauthorise;
 use undo::UndoRights;
 
@@ -409,6 +410,9 @@ impl AuthGuard {
         if call.method == AdminMethod::ResourceUndoChange {
             call.undoing = Some(caller.clone());
             return Ok(VisibleTenants::All);
+        }
+        if let Some(frame) = frame {
+            reject_moved_overrides(call.method, frame)?;
         }
         if let Some((lead, frame)) = caller.lead.as_ref().zip(frame)
             && let Some(request) = LeadRequest::decode(lead, call.method, frame)

@@ -10,7 +10,7 @@ use takt_domain::access::{AccessError, AccessState, ExcessRight, Name, PolicySpe
 use takt_domain::rules::{RuleCommandError, effective_attribute_rules};
 use takt_domain::{OverrideLayer, State};
 use takt_kit::{ApiError, ErrorCode};
-use takt_model::attribute_rules::{AttributeRule, RULES_FIELD};
+use takt_model::attribute_rules::AttributeRule;
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
@@ -175,9 +175,6 @@ fn require_policy<'a>(
 fn check_override_names(request: &wire::ChangeOverridesRequest) -> Result<(), Status> {
     let mut names = request.set.keys().chain(&request.clear);
     match names.find(|name| !LEAD_OVERRIDES.contains(&name.as_str())) {
-        Some(name) if name == RULES_FIELD => Err(denied(format!(
-            "`{name}` is no longer an override; use `takt ctl attribute-rules` or the API's `AttributeRuleService`"
-        ))),
         Some(name) => Err(denied(format!(
             "a team lead cannot change `{name:.64}`, only `{}`",
             LEAD_OVERRIDES.join("`, `")

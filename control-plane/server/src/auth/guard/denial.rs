@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
+use prost::Message as _;
 use takt_domain::access::{AccessState, Scope};
+use takt_domain::overrides::check_not_moved;
 use takt_model::TenantId;
+use takt_wire::methods::AdminMethod;
+use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::AuthGuard;
@@ -11,6 +15,8 @@ use crate::auth::rules::MethodAccessRule;
 use crate::auth::{
     Caller, GrantExtent, PermissionResource, PermissionVerb, Principal, Role, RoleGrant,
 };
+use crate::errors::command_rejection_status;
+use crate::request::single_grpc_message;
 
 impl AuthGuard {
     /// Returns the message for a denied request. `checked` is the tenant for which the request needs
@@ -84,6 +90,33 @@ impl AuthGuard {
             }
         }
         Ok(scopes)
+    }
+}
+
+/// Rejects a request that names an override which has become a resource. No scope would allow it, so
+/// the caller needs the new command instead of a list of scopes.
+pub(super) fn reject_moved_overrides(
+    method: AdminMethod,
+    frame: &[u8],
+) -> Result<(), (Status, &'static str)> {
+    let names = changed_override_names(method, frame).unwrap_or_default();
+    let checked = names.iter().try_for_each(|name| check_not_moved(name));
+    checked.map_err(|moved| (command_rejection_status(&moved), moved.details().reason))
+}
+
+/// Returns `None` if the request changes no overrides, or is malformed.
+fn changed_override_names(method: AdminMethod, frame: &[u8]) -> Option<Vec<String>> {
+    let message = single_grpc_message(frame)?;
+    match method {
+        AdminMethod::OverridesChangeOverrides => {
+            let request = wire::ChangeOverridesRequest::decode(message).ok()?;
+            Some(request.set.into_keys().chain(request.clear).collect())
+        }
+        AdminMethod::OverridesReplaceOverrides => {
+            let request = wire::ReplaceOverridesRequest::decode(message).ok()?;
+            Some(request.fields.into_keys().collect())
+        }
+        _ => None,
     }
 }
 

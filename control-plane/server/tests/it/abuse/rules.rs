@@ -74,6 +74,44 @@ async fn rules_write_does_not_reach_other_scopes_or_tenants() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rules_write_learns_what_has_replaced_the_old_override() {
+    let node = Node::start().await;
+    let writer = writer(&node, "mine").await;
+    for (name, reason) in [
+        ("rules.groups", "OVERRIDE_MOVED"),
+        ("ingestion.rate_limit_bytes", "NOT_ALLOWED"),
+    ] {
+        let set = wire::ChangeOverridesRequest {
+            scope: Some(own("mine")),
+            set: [(name.to_owned(), "1".to_owned())].into(),
+            ..wire::ChangeOverridesRequest::default()
+        };
+        let clear = wire::ChangeOverridesRequest {
+            scope: Some(own("mine")),
+            clear: vec![name.to_owned()],
+            ..wire::ChangeOverridesRequest::default()
+        };
+        let replace = wire::ReplaceOverridesRequest {
+            scope: Some(own("mine")),
+            fields: set.set.clone(),
+            ..wire::ReplaceOverridesRequest::default()
+        };
+        for (method, request) in [
+            (AdminMethod::OverridesChangeOverrides, set.encode_to_vec()),
+            (AdminMethod::OverridesChangeOverrides, clear.encode_to_vec()),
+            (
+                AdminMethod::OverridesReplaceOverrides,
+                replace.encode_to_vec(),
+            ),
+        ] {
+            let answer = node.unchanged(node.call(method, &writer, &request)).await;
+            assert_eq!(answer.reason, reason, "{method:?} {name}");
+        }
+    }
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn rules_write_for_every_tenant_allows_no_other_method() {
     let node = Node::start().await;
     let writer = writer(&node, "*").await;

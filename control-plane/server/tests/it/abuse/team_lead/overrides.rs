@@ -87,7 +87,6 @@ async fn a_lead_changes_no_other_override() {
         set("mine", &[budget, limit]),
         set("mine", &[(HASH_SECRET_FIELD, "known")]),
         clear(HASH_SECRET_FIELD),
-        clear(RULES_FIELD),
         budget_and_clear,
         set("other", &[budget]),
         in_layer(Scope::Defaults(true)),
@@ -95,6 +94,7 @@ async fn a_lead_changes_no_other_override() {
     ] {
         assert_rejected(&node, &lead, &request, "NOT_ALLOWED").await;
     }
+    assert_rejected(&node, &lead, &clear(RULES_FIELD), "OVERRIDE_MOVED").await;
 
     // Both would also remove the operator's limit.
     let scope = Some(in_scope(Scope::Tenant("mine".into())));
