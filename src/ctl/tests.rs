@@ -448,6 +448,7 @@ fn every_method_is_a_command_with_flags_of_its_own() {
 struct Server {
     endpoint: String,
     log: takt_log::LogHandle,
+    clock: Arc<ManualClock>,
     tasks: Tasks,
     _dir: Option<tempfile::TempDir>,
 }
@@ -486,8 +487,8 @@ impl Server {
             takt_server::auth::AuthGuard::with_anonymous_admin(log.clone(), clock.clone(), &tasks)
                 .await
                 .unwrap();
-        let routes =
-            ControlServices::new(log.clone(), views, clock, Limits::default()).routes(&guard);
+        let routes = ControlServices::new(log.clone(), views, clock.clone(), Limits::default())
+            .routes(&guard);
         // At 127.0.0.1, `takt ctl` would send the admin token that `make run` has left in the checkout.
         let listener = TcpListener::bind("127.0.0.2:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -498,6 +499,7 @@ impl Server {
         Self {
             endpoint,
             log,
+            clock,
             tasks,
             _dir: None,
         }

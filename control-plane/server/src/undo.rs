@@ -10,7 +10,7 @@ use std::sync::Arc;
 use takt_domain::undo::{
     Command, Conflict, Obstacle, Reversal, Setting, Status as UndoStatus, UndoError, Value,
 };
-use takt_domain::{ResourceKey, State};
+use takt_domain::{CommandContext, CommandError, ResourceKey, State};
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, LogHandle};
 use takt_model::Revision;
@@ -68,19 +68,41 @@ async fn undo_change(
     validate_previous_values(&call, &reversal)?;
     let secret = generate_secret().map_err(|error| error.to_status())?;
     let cluster = log.describe_cluster().await.id;
-    let command = Command {
+    let command = takt_domain::Command::from(Command {
         reversal,
         by_lead: call.is_lead,
         configured_rules: call.shared.base_limits.attribute_rules.to_vec(),
         hash_secret: secret.reveal().into(),
         trust: Arc::clone(&call.shared.trust),
         cluster,
-    };
+    });
+
+    if call.dry_run
+        && let Some(obstacle) = find_obstacle(&call, &state, &command)
+    {
+        return decline(&call, &state, revision, UndoStatus::Impossible(obstacle)).await;
+    }
     Ok(wire::UndoChangeResponse {
         outcome: call.execute(command).await?.outcome,
         undo: Some(status_to_wire(&status)),
         conflicts: Vec::new(),
     })
+}
+
+/// Returns an obstacle that only deciding the reverse change reveals, such as a final invoice.
+fn find_obstacle(
+    call: &AdminCallContext,
+    state: &State,
+    command: &takt_domain::Command,
+) -> Option<Obstacle> {
+    let context = CommandContext {
+        at: call.now(),
+        command: call.command,
+    };
+    match takt_domain::decide(state, command, &context) {
+        Err(CommandError::Undo(UndoError::Impossible(obstacle))) => Some(obstacle),
+        Ok(_) | Err(_) => None,
+    }
 }
 
 /// Returns the change that ends at `revision`, if this node stores it.

@@ -16,6 +16,24 @@ async fn rejection(server: &Server, words: &str) -> String {
     error.to_string()
 }
 
+/// Asserts that the preview of `undo` and the undo itself both give `remedy`.
+async fn assert_impossible(server: &Server, undo: &str, remedy: &str) {
+    // The command words a declined preview differently from the server's error.
+    let preview = rejection(server, &format!("{undo} --dry-run")).await;
+    assert!(preview.contains("cannot undo this change. "), "{preview}");
+
+    let revision = undo.split(' ').nth(1).unwrap();
+    let direct = rejection(
+        server,
+        &format!("resource undo-change --revision {revision}"),
+    )
+    .await;
+    for error in [preview, direct] {
+        assert!(error.contains(remedy), "{error}");
+        assert!(error.ends_with("(UNDO_IMPOSSIBLE)"), "{error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn undoing_the_first_limit_keeps_the_tenant_and_its_later_masking() {
     let server = Server::start().await;
@@ -97,8 +115,51 @@ async fn a_rate_card_is_never_replaced_and_a_final_invoice_keeps_its_prices() {
             .contains("Void the invoice")
     );
     for undo in [raised, terms] {
-        assert!(rejection(&server, &undo).await.ends_with("(PERIOD_BILLED)"));
+        assert_impossible(&server, &undo, "Void that invoice first").await;
     }
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prices_within_a_month_can_be_undone_until_they_begin() {
+    let server = Server::start().await;
+    let card = "rate-card standard --currency EUR --minimum";
+    server
+        .ctl(&format!("billing create-{card} 5.00 --from 2023-10"))
+        .await;
+    let raised = change(
+        &server,
+        &format!("billing update-{card} 7.00 --from 2023-11-20"),
+    )
+    .await;
+    server.ctl(&format!("{raised} --dry-run")).await;
+
+    server.clock.advance(Duration::from_hours(7 * 24));
+    assert_impossible(&server, &raised, "Set them to the earlier amounts").await;
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn swapping_the_names_of_two_sampling_policies_has_a_remedy() {
+    let server = Server::start().await;
+    server.ctl("tenant create shop").await;
+    let rule = r#"{"always_sample":{}}"#;
+    for name in ["first", "second"] {
+        server
+            .ctl(&format!("policy create shop --name {name} --rule {rule}"))
+            .await;
+    }
+    let renamed = |id: u32, name: &str| {
+        format!(r#"--policies {{"id":{id},"spec":{{"name":"{name}","rule":{rule}}}}}"#)
+    };
+    let policies = [renamed(1, "second"), renamed(2, "first")].join(" ");
+    let swap = change(
+        &server,
+        &format!("policy replace-policy-set shop {policies}"),
+    )
+    .await;
+
+    assert_impossible(&server, &swap, "Rename the policies directly").await;
     server.stop().await;
 }
 

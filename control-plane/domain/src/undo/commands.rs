@@ -8,9 +8,9 @@ use takt_model::TenantId;
 use super::setting::find_sampling_policy;
 use super::{Command, Obstacle, Setting, Status, UndoError, Value};
 use crate::access::Name;
-use crate::ledger::{CardName, EffectiveDate};
+use crate::ledger::{CardName, EffectiveDate, LedgerError};
 use crate::overrides::OverridesCommand;
-use crate::policies::{PolicyId, PolicyRef};
+use crate::policies::{PolicyError, PolicyId, PolicyRef};
 use crate::ring::RingCommand;
 use crate::rules::{RuleChange, RuleCommandError, RulesCommand, WrittenRule};
 use crate::tenants::TenantFieldChanges;
@@ -70,8 +70,32 @@ fn decide_reverse(
             layer: command.layer.clone(),
             change: RuleChange::Exempted { rule },
         })]),
-        (decided, _) => decided,
+        (decided, _) => decided.map_err(explain_rejection),
     }
+}
+
+/// Replaces the error of an ordinary command with an obstacle, if its advice does not apply to an undo.
+fn explain_rejection(error: CommandError) -> CommandError {
+    let (reason, remedy) = match &error {
+        CommandError::Policy(PolicyError::NameTaken { .. }) => (
+            "Another sampling policy now has the name that the undo would restore.",
+            "Rename the policies directly, or roll them all back to the revision before this change.",
+        ),
+        CommandError::Ledger(LedgerError::PricesInEffect(_)) => (
+            "These prices have begun within a month, so usage may already be counted at them.",
+            "Set them to the earlier amounts.",
+        ),
+        CommandError::Ledger(LedgerError::PricesBegun { .. }) => (
+            "The deleted prices would have begun within a month, and usage since then is counted at other prices.",
+            "Start them tomorrow or later, or reprice the whole month.",
+        ),
+        CommandError::Ledger(LedgerError::Billed { .. }) => (
+            "The undo would change the prices or terms of a final invoice.",
+            "Void that invoice first, or set the earlier values for a later period.",
+        ),
+        _ => return error,
+    };
+    UndoError::Impossible(Obstacle { reason, remedy }).into()
 }
 
 /// Lets a rule that an operator restores belong to the team lead again. The operator's ordinary

@@ -86,7 +86,7 @@ const Change = ({ entry }: EntryProps) => (
 const Obstacle = ({ plan: { undo, conflicts } }: { plan: UndoChangeResponse }) => (
   <div className={css.obstacle}>
     <p role="alert">
-      <TextWithCode>{undo?.reason || (describeObstacle(undo) ?? "No changes.")}</TextWithCode>
+      <TextWithCode>{undo?.reason ? `${undo.reason} ${undo.remedy}`.trim() : "No changes."}</TextWithCode>
     </p>
     {conflicts.length > 0 && (
       <ul aria-label="Conflicting changes">
