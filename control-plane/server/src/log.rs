@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::{Stream, TryStreamExt as _, stream};
 use takt_domain::access::TeamLead;
-use takt_domain::{Event, ResourceKey, State};
+use takt_domain::{Event, ResourceKey, ResourceKind, State};
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, HistoryPage, LogHandle, PastStateError};
 use takt_model::Revision;
@@ -18,7 +18,8 @@ use crate::access::is_visible_to_lead;
 use crate::audit::audit_entry;
 use crate::call::HandlerRegistry;
 use crate::errors::{invalid_argument, past_state_error_status, read_error_status};
-use crate::rows::{self, WatchUpdateChunker, list_resource_keys, subject_to_wire};
+use crate::overrides::is_default_inherited;
+use crate::rows::{self, RowUpdate, WatchUpdateChunker, list_resource_keys, subject_to_wire};
 
 /// Maximum number of log records to read at once.
 const READ_MAX: usize = 256;
@@ -102,9 +103,8 @@ fn stream_resources(
         let (mut parts, lead) = next?;
         let mut part = parts.next(rows::find_row_with_size);
         if let Some(lead) = &lead {
-            let access = &parts.state.access;
             part.rows
-                .retain(|(key, _)| is_visible_to_lead(access, lead, key));
+                .retain_mut(|(key, row)| restrict_to_lead(&parts.state, lead, key, row));
         }
 
         let things = part.rows.into_iter().map(|(subject, stands)| wire::Thing {
@@ -118,6 +118,33 @@ fn stream_resources(
         };
         Some((Ok(response), part.more.then_some((parts, lead))))
     })
+}
+
+/// Removes from `row` what `lead` may not see. Returns `false` if that is all of it.
+fn restrict_to_lead(
+    state: &State,
+    lead: &TeamLead,
+    key: &ResourceKey,
+    row: &mut RowUpdate<wire::Row>,
+) -> bool {
+    if key.resource != ResourceKind::Overrides {
+        return is_visible_to_lead(&state.access, lead, key);
+    }
+    if let Some(tenant) = &key.tenant {
+        return lead.leads(tenant);
+    }
+
+    // As in the current state, a lead sees a default only as the effective value of a tenant.
+    if let RowUpdate::Upsert(stored) = row
+        && let Some(wire::row::Row::Overrides(defaults)) = &mut stored.row
+    {
+        let led = Vec::from_iter(state.tenants.keys().filter(|tenant| lead.leads(tenant)));
+        defaults.values.retain(|name, _| {
+            led.iter()
+                .any(|tenant| is_default_inherited(state, tenant, name))
+        });
+    }
+    true
 }
 
 async fn state_at(log: &LogHandle, revision: Revision) -> Result<Arc<State>, Status> {

@@ -151,6 +151,13 @@ fn stored_overrides(state: &State, layer: &OverrideLayer) -> LayerOverrides {
         .unwrap_or_default()
 }
 
+/// Returns whether the default of the override `name` applies to `tenant`, which has no value of its own.
+pub(crate) fn is_default_inherited(state: &State, tenant: &TenantId, name: &str) -> bool {
+    let [_defaults, own_layers @ ..] = OverrideLayer::for_tenant(tenant);
+    let mut own = own_layers.iter().filter_map(|it| state.overrides.get(it));
+    !own.any(|values| values.fields.contains_key(name))
+}
+
 /// Returns the overrides that are set in `layer` (the defaults, or one of a tenant's sets) and that the caller may see.
 fn visible_overrides(
     call: &AdminCallContext,

@@ -150,3 +150,19 @@ test("a team lead sees the policies and tokens of a past revision", async ({ pag
   for (const name of ["Access policies", "Tokens"])
     await expect(page.getByRole("table", { name }).locator("tbody tr")).toHaveText([/^earlier/]);
 });
+
+test("a team lead sees the limits of a past revision, including the inherited ones", async ({ page, start }) => {
+  const takt = await start(WITH_AUTHENTICATION);
+  const admin = adminTransport(takt.url, takt.token);
+  await createClient(TenantService, admin).createTenant({ tenant: TENANT });
+  const setDefaultRate = (rate: string) =>
+    createClient(OverridesService, admin).changeOverrides({
+      scope: { scope: { case: "defaults", value: true } },
+      set: { "ingestion.rate_limit_bytes": rate },
+    });
+  const { outcome } = await setDefaultRate("7MB");
+  await setDefaultRate("9MB");
+
+  await signIn(page, takt, `tenants/${TENANT}/limits?at=${outcome?.revision}`, await createLead(takt, TENANT));
+  await expect(page.getByRole("row", { name: /^ingestion\.\s?rate_limit_bytes/ })).toContainText("7 MB");
+});

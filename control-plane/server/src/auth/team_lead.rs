@@ -54,11 +54,16 @@ impl LeadRequest {
             | AdminMethod::TokenListTokens => Some(Self::FilteredRead),
             AdminMethod::LogAt => {
                 let request = wire::AtRequest::decode(message).ok()?;
-                let kinds = [wire::Resource::AccessPolicy, wire::Resource::Token].map(i32::from);
+                let kinds = [
+                    wire::Resource::AccessPolicy,
+                    wire::Resource::Token,
+                    wire::Resource::Overrides,
+                ]
+                .map(i32::from);
                 // An empty list would select every kind.
-                let is_about_access = !request.resources.is_empty()
+                let is_filtered = !request.resources.is_empty()
                     && request.resources.iter().all(|kind| kinds.contains(kind));
-                (is_about_access && request.tenant.is_empty()).then_some(Self::FilteredRead)
+                (is_filtered && request.tenant.is_empty()).then_some(Self::FilteredRead)
             }
             AdminMethod::TokenCreateToken => Message::decode(message).ok().map(Self::CreateToken),
             AdminMethod::TokenRevokeToken => {

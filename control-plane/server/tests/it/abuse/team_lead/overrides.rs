@@ -65,6 +65,49 @@ async fn a_lead_changes_the_budget_and_the_attribute_rules() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lead_sees_only_the_past_limits_that_applied_to_their_tenant() {
+    let (node, lead) = start_with_lead().await;
+    let (rate, burst) = ("ingestion.rate_limit_bytes", "ingestion.burst_size_bytes");
+    let defaults = wire::ChangeOverridesRequest {
+        scope: Some(in_scope(Scope::Defaults(true))),
+        ..set("", &[(rate, "1000"), (burst, "2000")])
+    };
+    for request in [
+        defaults,
+        set("mine", &[(rate, "3000")]),
+        set("other", &[(rate, "4000")]),
+    ] {
+        assert_eq!(call(&node, &node.admin, &request).await.code, Code::Ok);
+    }
+
+    let past = wire::AtRequest {
+        revision: node.log.local_state().revision.0,
+        resources: vec![wire::Resource::Overrides.into()],
+        ..wire::AtRequest::default()
+    };
+    let past = node
+        .call(AdminMethod::LogAt, &bearer(&lead), &past.encode_to_vec())
+        .await;
+    let parts = past.read_all::<wire::AtResponse>();
+    let mut shown = Vec::new();
+    for thing in parts.into_iter().flat_map(|part| part.things) {
+        let tenant = thing.subject.unwrap().tenant;
+        let Some(wire::row::Row::Overrides(layer)) = thing.row.unwrap().row else {
+            panic!("a resource of `{tenant}` is not a layer of overrides");
+        };
+        shown.extend(
+            layer
+                .values
+                .into_keys()
+                .map(|name| format!("{tenant}/{name}")),
+        );
+    }
+    shown.sort();
+    assert_eq!(shown, [format!("/{burst}"), format!("mine/{rate}")]);
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lead_changes_no_other_override() {
     let (node, lead) = start_with_lead().await;
     let limit = ("ingestion.rate_limit_bytes", "1GB");
