@@ -65,11 +65,18 @@ test("a value outside of the time range is one click away", async ({ page, takt 
   await expect(main(page)).toContainText("No trace has this ID. Searched all stored traces");
 });
 
-test("every empty result says what was searched", async ({ page, takt }) => {
-  await sendTrace(takt.otlp, 0xe397, [{ name: "GET /" }]);
+test.describe("an empty result says what was searched", () => {
   const absent = '{ name = "absent" }';
   const scope = "since=900&environment=live";
   const searched = "Searched the last 15 min in the environment “live”,";
+  const keptOnly = `${searched} without traces that sampling dropped.`;
+  // The facets beside a result say the same.
+  const inResult = (page: Page, text: string) => main(page).getByText(text).and(page.locator(":not(aside *)")).first();
+
+  test.beforeEach(async ({ takt }) => {
+    await sendTrace(takt.otlp, 0xe397, [{ name: "GET /" }]);
+  });
+
   const pages: [path: string, q: string][] = [
     ...["traces", "services", "services/shop", "map", "errors", "errors/shop", "incidents", "slower"].map(
       (path): [string, string] => [`${path}?${scope}`, absent],
@@ -79,13 +86,18 @@ test("every empty result says what was searched", async ({ page, takt }) => {
     [`traces?${scope}`, `${absent} | compare({ })`],
   ];
   for (const [path, q] of pages) {
-    await page.goto(withQuery(path, q));
-    await expect(main(page), `${path} ${q}`).toContainText(`${searched} without traces that sampling dropped.`);
+    test(`on ${path.split("?")[0]} for ${q}`, async ({ page }) => {
+      await page.goto(withQuery(path, q));
+      await expect(inResult(page, keptOnly)).toBeVisible();
+    });
   }
-  await page.goto(withQuery(`traces?${scope}`, `${absent} with (dropped=true)`));
-  await expect(main(page)).toContainText(`${searched} but only traces that sampling dropped.`);
-  await page.getByRole("button", { name: "Explain slow requests" }).click();
-  await expect(page.getByRole("alert")).toContainText(`No spans match. ${searched} but only`);
+
+  test("among dropped traces", async ({ page }) => {
+    await page.goto(withQuery(`traces?${scope}`, `${absent} with (dropped=true)`));
+    await expect(inResult(page, `${searched} but only traces that sampling dropped.`)).toBeVisible();
+    await page.getByRole("button", { name: "Explain slow requests" }).click();
+    await expect(page.getByRole("alert")).toContainText(`No spans match. ${searched} but only`);
+  });
 });
 
 test("a syntax error has its position in the typed query, whatever the environment", async ({ page }) => {
