@@ -92,6 +92,12 @@ test.describe("an empty result says what was searched", () => {
     });
   }
 
+  test("in a facet", async ({ page }) => {
+    await page.goto(withQuery(`traces?${scope}`, absent));
+    const facets = page.getByRole("complementary", { name: "Filters" });
+    await expect(facets).toContainText(`No matching span has a value. ${keptOnly}`);
+  });
+
   test("among dropped traces", async ({ page }) => {
     await page.goto(withQuery(`traces?${scope}`, `${absent} with (dropped=true)`));
     await expect(inResult(page, `${searched} but only traces that sampling dropped.`)).toBeVisible();

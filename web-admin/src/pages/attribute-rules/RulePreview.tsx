@@ -6,6 +6,7 @@ import type { AttributeRule } from "../../format/attributeRule";
 import { formatCount, pluralize } from "../../format/quantity";
 import { Button } from "../../ui/controls";
 import { QueryError } from "../../ui/QueryError";
+import { NoResults } from "../traces/NoResults";
 import css from "./AttributeRules.module.css";
 
 /** The response of `/api/attribute-rules/preview`. `after` is null if the attribute is dropped. */
@@ -58,9 +59,11 @@ export function RulePreview({ tenant, rules, query = "" }: Props) {
 }
 
 const summarize = ({ traces, values }: Preview) =>
-  traces === 0
-    ? "There are no traces to check."
-    : `${values > 0 ? pluralize(values, "value") : "Nothing"} would change in ${pluralize(traces, "recent trace")}.`;
+  traces === 0 ? (
+    <NoResults isMinor title="There are no traces to check." searched={{ traces: "kept" }} />
+  ) : (
+    `${values > 0 ? pluralize(values, "value") : "Nothing"} would change in ${pluralize(traces, "recent trace")}.`
+  );
 
 function Examples({ keys }: Pick<Preview, "keys">) {
   const sorted = Object.entries(keys).sort(([, a], [, b]) => b.values - a.values);

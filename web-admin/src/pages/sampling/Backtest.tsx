@@ -14,6 +14,7 @@ import { pluralize } from "../../format/quantity";
 import { SegmentedControl, StatusBadge } from "../../ui/controls";
 import { SimpleTable } from "../../ui/SimpleTable";
 import { TextWithCode } from "../../ui/TextWithCode";
+import { NoResults } from "../traces/NoResults";
 import css from "./Backtest.module.css";
 import {
   backtestCaveats,
@@ -107,7 +108,13 @@ function BacktestResults({ simulated, seconds, tenant, isChange, children }: Bac
   const sent = useAnswer(LedgerService.method.getUsage, { tenant }, { retry: false }).data?.usage.at(-1)?.quantities;
   const now = useInvoicePreview(tenant, extrapolateMonthlyUsage(simulated, simulated.now.bytes, seconds, sent));
   const tried = useInvoicePreview(tenant, extrapolateMonthlyUsage(simulated, simulated.kept.bytes, seconds, sent));
-  if (simulated.seen.traces === 0) return <p>No traces arrived in this time range.</p>;
+  const range = { since: String(seconds) };
+  if (simulated.seen.traces === 0)
+    return (
+      <p>
+        <NoResults isMinor title="No traces arrived." searched={{ range, traces: "both" }} />
+      </p>
+    );
   const { text, bad } = describeErrorTraces(simulated);
   const unpriced = now.error ?? tried.error;
   const costs = {

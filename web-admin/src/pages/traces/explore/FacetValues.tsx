@@ -7,7 +7,9 @@ import { buildMetricsQuery, type Query, selectedFields, withSelectedFields } fro
 import { isNil, toTraceQlLiteral, valueText } from "../../../traceql/values";
 import { IconButton } from "../../../ui/controls";
 import { inEnvironment } from "../environment";
+import { NoResults } from "../NoResults";
 import { rangeBounds } from "../range";
+import { searchedByQuery } from "../searchedData";
 import { isInvalidQuery } from "../TypedQueryError";
 import css from "./Facets.module.css";
 import { fetchFieldValues } from "./fields";
@@ -105,7 +107,11 @@ export function FacetValues({ scope, field }: { scope: SearchScope; field: strin
           </li>
         ))}
       </ul>
-      {values.length === 0 && <p className={css.note}>No matching span has a value.</p>}
+      {values.length === 0 && (
+        <p className={css.note}>
+          <NoResults isMinor title="No matching span has a value." searched={searchedByQuery(search)} />
+        </p>
+      )}
       {isExpanded && data.isTruncated && <p className={css.note}>Rarer values are not listed.</p>}
       <ResultNotes notes={data.remarks} />
       <p className={css.more}>
