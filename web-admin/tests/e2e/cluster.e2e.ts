@@ -125,7 +125,7 @@ test("a job that waits is cancelled", async ({ page, takt }) => {
   const job = page.getByRole("row", { name: /Delete data past retention shop Waiting/ });
   await job.getByRole("button", { name: "Cancel" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Cancel job" }).click();
-  await expect(page.getByText("No jobs.")).toBeVisible();
+  await expect(page.getByText("No open jobs.")).toBeVisible();
   await page.getByRole("button", { name: "Finished" }).click();
   await expect(page.getByRole("row", { name: /shop Cancelled/ })).toBeVisible();
   expect(await accessibilityViolations(page)).toEqual([]);

@@ -36,7 +36,9 @@ test("an auditor cancels a query, and finds it in the log", async ({ page, start
     await page.reload();
     await expect(log).toHaveText([/token:shop-collector/]);
     await page.getByLabel("Day (UTC)").fill("2020-01-01");
-    await expect(page.getByText("The log has no matching queries.")).toBeVisible();
+    await expect(page.getByText("The log has no matching queries.")).toContainText(
+      "Filtered by the outcome “Rejected” and the UTC day “2020-01-01”.",
+    );
   });
 
   await test.step("the admin token may not read queries", async () => {

@@ -1,6 +1,7 @@
 import { useState } from "react";
 import { type CreateTokenResponse, type Token, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { useAllPages } from "../../api/useAllPages";
+import { describeFilters } from "../../format/filters";
 import { formatDate } from "../../format/time";
 import { ActionButton } from "../../ui/ActionButton";
 import { SearchField, SegmentedControl, StatusBadge } from "../../ui/controls";
@@ -114,7 +115,7 @@ export function TokenList({ of, tenant }: Props) {
           id={({ id }) => id}
           empty={
             listed.length > 0 ? (
-              "No tokens match."
+              `No tokens match. ${describeFilters({ text: search })}`
             ) : (
               <>
                 <b>No tokens yet.</b> A token has the permissions of its access policy. Its secret is shown only once.

@@ -29,6 +29,7 @@ const choices = [
   ["over", "Finished"],
 ] as const;
 const statesByFilter = { all: [], failed: [POISONED], open: [LEASED, WAITING], over: [DONE, CANCELLED] };
+const emptyMessages = { all: "No jobs.", failed: "No failed jobs.", open: "No open jobs.", over: "No finished jobs." };
 
 /** The list of background jobs. Abandoned jobs come first, because they need an operator. */
 export function JobsPage() {
@@ -60,7 +61,7 @@ export function JobsPage() {
             columns={jobColumns}
             rows={jobs.slice(0, MAX_SHOWN)}
             id={({ job }) => job}
-            empty={<b>{state === "failed" ? "No failed jobs." : "No jobs."}</b>}
+            empty={<b>{emptyMessages[state]}</b>}
           />
         </SectionList>
       )}

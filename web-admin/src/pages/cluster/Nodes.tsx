@@ -1,6 +1,7 @@
 import { useMemo, useRef } from "react";
 import { type Node, NodeService, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
 import { useAllPages } from "../../api/useAllPages";
+import { choiceLabel, describeFilters } from "../../format/filters";
 import { pluralize } from "../../format/quantity";
 import { formatDate } from "../../format/time";
 import { nodes as route } from "../../routes";
@@ -65,7 +66,9 @@ export function NodesPage() {
             empty={
               all.length ? (
                 <>
-                  <b>No nodes match.</b> Clear the filter to see all nodes.
+                  <b>No nodes match.</b>{" "}
+                  {describeFilters({ text: q, state: state !== "all" && choiceLabel(choices, state) })} Clear the filter
+                  to see all nodes.
                 </>
               ) : (
                 <>

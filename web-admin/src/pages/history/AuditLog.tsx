@@ -8,6 +8,7 @@ import {
   type ListHistoryRequestSchema,
   ResourceService,
 } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import { describeFilters } from "../../format/filters";
 import { formatCount } from "../../format/quantity";
 import { formatDate, formatTime } from "../../format/time";
 import { Button } from "../../ui/controls";
@@ -29,7 +30,8 @@ type Props = {
   onlyUsers?: boolean;
   /** Renders the actions for an entry, other than its undo. */
   renderActions?: (entry: AuditEntry) => ReactNode;
-  empty: ReactNode;
+  /** The name of the chosen category of changes. */
+  category: string | undefined;
 };
 
 // A page can have few matches or none. The table reads on by itself until it has enough rows, up to a limit.
@@ -37,7 +39,7 @@ const MIN_ROWS = 20;
 const MAX_AUTOMATIC_PAGES = 10;
 
 /** Lists control log entries newest first, each with its author, time and undo. Loads older entries on request. */
-export function AuditLogTable({ label, filters, by = "", onlyUsers, renderActions, empty }: Props) {
+export function AuditLogTable({ label, filters, by = "", onlyUsers, renderActions, category }: Props) {
   const { data, error, hasNextPage, isFetching, isFetchingNextPage, fetchNextPage } = useInfiniteQuery(
     ResourceService.method.listHistory,
     { pageSize: 100, pageToken: "", ...filters, actor: by },
@@ -63,6 +65,8 @@ export function AuditLogTable({ label, filters, by = "", onlyUsers, renderAction
     </span>
   );
   const columns = [...entryColumns, { name: "(Actions)", width: "1px", number: true, cell: actions }];
+  const searched = describeFilters({ category, tenant: filters.tenant, author: by });
+  const empty = `The ${hasNextPage ? "recent" : "retained"} history has no matching changes. ${searched}`;
   if (error) return <ErrorMessage error={error} />;
   if (!data) return <Loading />;
   return (
@@ -72,7 +76,7 @@ export function AuditLogTable({ label, filters, by = "", onlyUsers, renderAction
         columns={columns}
         rows={rows}
         id={({ revision }) => String(revision)}
-        empty={isSearching ? "Searching…" : hasNextPage ? "The recent history has no matching changes." : empty}
+        empty={isSearching ? "Searching…" : empty}
       />
       {hasNextPage && (
         <p className={css.older}>

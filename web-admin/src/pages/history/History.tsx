@@ -1,5 +1,6 @@
 import { useState } from "react";
 import type { AuditEntry } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import { choiceLabel } from "../../format/filters";
 import { type HistoryPageSearch, history as route } from "../../routes";
 import { Button, SearchField, SegmentedControl } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
@@ -69,7 +70,7 @@ export function HistoryPage() {
               by={by}
               onlyUsers={about === "all" && !by}
               renderActions={compare}
-              empty="The retained history has no matching changes."
+              category={choiceLabel(choices, about)}
             />
           ) : (
             <RevisionDiff from={from} to={to} tenant={tenant} resources={resourcesByCategory[about]} />

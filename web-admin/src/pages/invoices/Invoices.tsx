@@ -4,6 +4,7 @@ import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { useMonthInvoices } from "../../api/invoices";
 import { useTenantNames } from "../../api/tenantNames";
 import { useAllPages } from "../../api/useAllPages";
+import { describeFilters } from "../../format/filters";
 import { formatCurrencyTotals, formatMonth } from "../../format/money";
 import { lastMonths, previousMonth } from "../../format/period";
 import { formatCount, pluralize } from "../../format/quantity";
@@ -161,7 +162,7 @@ function MatchesInOtherTabs({ q, month, names }: { q: string; month: string; nam
   });
   return (
     <>
-      <b>No invoices match in this tab.</b>{" "}
+      <b>No invoices match in this tab.</b> {describeFilters({ text: q, month: month && formatMonth(month) })}{" "}
       {elsewhere.length > 0 ? elsewhere : "Choose another month or clear the filter."}
     </>
   );

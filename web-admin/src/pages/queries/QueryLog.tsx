@@ -1,6 +1,7 @@
 import { useInfiniteQuery } from "@connectrpc/connect-query";
 import { keepPreviousData } from "@tanstack/react-query";
 import { QueryOutcome, type QueryRecord, QueryService } from "takt-admin/gen/takt/admin/v1/queries_pb";
+import { describeFilters } from "../../format/filters";
 import { formatCount, pluralize } from "../../format/quantity";
 import { formatDate, formatTime, nanosToDate, secondsToNanos } from "../../format/time";
 import { type QueriesSearch, queries as route } from "../../routes";
@@ -34,6 +35,7 @@ function dayRange(day: string | undefined) {
 /** Lists a tenant's query log, newest first, with the filters of the URL. */
 export function QueryLog({ tenant }: { tenant: string }) {
   const { caller = "", outcome = "", day, with: extra } = route.useSearch();
+  const chosenOutcome = OUTCOMES.find(({ slug }) => slug === outcome);
   const includeRules = extra === "rules";
   const navigate = route.useNavigate();
   const update = (change: QueriesSearch) => navigate({ search: (was) => ({ ...was, ...change }), replace: true });
@@ -44,7 +46,7 @@ export function QueryLog({ tenant }: { tenant: string }) {
     {
       tenant,
       caller,
-      outcome: OUTCOMES.find(({ slug }) => slug === outcome)?.value ?? QueryOutcome.UNSPECIFIED,
+      outcome: chosenOutcome?.value ?? QueryOutcome.UNSPECIFIED,
       includeRules,
       pageToken: "",
       ...dayRange(day),
@@ -111,7 +113,13 @@ export function QueryLog({ tenant }: { tenant: string }) {
           columns={columns}
           rows={pages.flatMap((one) => one.queries)}
           id={({ id }) => id}
-          empty={hasNextPage ? "No recent query matches." : "The log has no matching queries."}
+          empty={
+            <>
+              {hasNextPage ? "No recent query matches." : "The log has no matching queries."}{" "}
+              {describeFilters({ caller, outcome: chosenOutcome?.label, "UTC day": day })}{" "}
+              {!includeRules && "Evaluations of rules are not included."}
+            </>
+          }
         />
       )}
       {hasNextPage && (

@@ -1,5 +1,6 @@
 import type { AuditEntry } from "takt-admin/gen/takt/admin/v1/resources_pb";
 import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
+import { choiceLabel } from "../../format/filters";
 import { tenantHistory as route, type TenantHistorySearch } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
 import { SegmentedControl } from "../../ui/controls";
@@ -73,7 +74,7 @@ export function TenantHistoryTab() {
         label={`Changes to ${tenant}`}
         filters={{ tenant, resources: kinds[about] }}
         {...(renderRollback && { renderActions: renderRollback })}
-        empty="The retained history has no matching changes."
+        category={choiceLabel(choices, about)}
       />
     </div>
   );

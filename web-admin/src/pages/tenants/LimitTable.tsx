@@ -1,6 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import type { ReactNode } from "react";
 import { type GetOverridesResponse, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { describeFilters } from "../../format/filters";
 import { BUDGET_AMOUNT, formatLimit } from "../../format/limit";
 import type { LimitsSearch } from "../../routes";
 import { ActionButton } from "../../ui/ActionButton";
@@ -80,7 +81,11 @@ export function LimitTable({
         </p>
       ))}
       {shown.length === 0 ? (
-        <p className={css.none}>{q ? "No limits match." : "No limits have been changed. The built-in values apply."}</p>
+        <p className={css.none}>
+          {q
+            ? `No ${only ? "changed limits" : "limits"} match. ${describeFilters({ text: q })}`
+            : "No limits have been changed. The built-in values apply."}
+        </p>
       ) : (
         <table className={css.table}>
           <thead>

@@ -5,6 +5,7 @@ import { useCosts } from "../../api/costs";
 import { RevisionTimeContext } from "../../api/revisionTime";
 import { useTenantNames } from "../../api/tenantNames";
 import { useAllPages } from "../../api/useAllPages";
+import { describeFilters } from "../../format/filters";
 import { formatCurrencyTotals, formatMonth } from "../../format/money";
 import { lastMonths } from "../../format/period";
 import { formatCount, pluralize } from "../../format/quantity";
@@ -115,7 +116,7 @@ export function UsagePage() {
             id={({ id }) => id}
             to={to}
             scroller={scroller}
-            empty={q ? <NoMatchesMessage /> : <NoUsageMessage />}
+            empty={q ? <NoMatchesMessage q={q} /> : <NoUsageMessage />}
           />
         )}
       </div>
@@ -128,9 +129,9 @@ const formatRowCount = (rows: UsageRow[], what = "") =>
 const formatLastMonthTotal = (rows: UsageRow[]) =>
   `${formatMonth(last)}: ${formatCurrencyTotals(rows.flatMap(({ last }) => [...(last?.amounts ?? [])])) || "no costs"}`;
 
-const NoMatchesMessage = () => (
+const NoMatchesMessage = ({ q }: { q: string }) => (
   <>
-    <b>No results.</b> Clear the filter to see all usage.
+    <b>No usage matches in this month or the last.</b> {describeFilters({ text: q })} Clear the filter to see all usage.
   </>
 );
 const NoUsageMessage = () => (
