@@ -10,7 +10,7 @@ use takt_domain::access::{AccessError, AccessState, ExcessRight, Name, PolicySpe
 use takt_domain::rules::{RuleCommandError, effective_attribute_rules};
 use takt_domain::{OverrideLayer, State};
 use takt_kit::{ApiError, ErrorCode};
-use takt_model::attribute_rules::{AttributeRule, RULES_FIELD};
+use takt_model::attribute_rules::AttributeRule;
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
@@ -54,11 +54,16 @@ impl LeadRequest {
             | AdminMethod::TokenListTokens => Some(Self::FilteredRead),
             AdminMethod::LogAt => {
                 let request = wire::AtRequest::decode(message).ok()?;
-                let kinds = [wire::Resource::AccessPolicy, wire::Resource::Token].map(i32::from);
+                let kinds = [
+                    wire::Resource::AccessPolicy,
+                    wire::Resource::Token,
+                    wire::Resource::Overrides,
+                ]
+                .map(i32::from);
                 // An empty list would select every kind.
-                let is_about_access = !request.resources.is_empty()
+                let is_filtered = !request.resources.is_empty()
                     && request.resources.iter().all(|kind| kinds.contains(kind));
-                (is_about_access && request.tenant.is_empty()).then_some(Self::FilteredRead)
+                (is_filtered && request.tenant.is_empty()).then_some(Self::FilteredRead)
             }
             AdminMethod::TokenCreateToken => Message::decode(message).ok().map(Self::CreateToken),
             AdminMethod::TokenRevokeToken => {
@@ -175,9 +180,6 @@ fn require_policy<'a>(
 fn check_override_names(request: &wire::ChangeOverridesRequest) -> Result<(), Status> {
     let mut names = request.set.keys().chain(&request.clear);
     match names.find(|name| !LEAD_OVERRIDES.contains(&name.as_str())) {
-        Some(name) if name == RULES_FIELD => Err(denied(format!(
-            "`{name}` is no longer an override; use `takt ctl attribute-rules` or the API's `AttributeRuleService`"
-        ))),
         Some(name) => Err(denied(format!(
             "a team lead cannot change `{name:.64}`, only `{}`",
             LEAD_OVERRIDES.join("`, `")
