@@ -11,7 +11,7 @@ async fn rules_are_enabled_set_and_removed() {
     rules("enable shop --only email --except-keys support.*").await;
     rules("set shop --name sql --action truncate --keys db.* --max-bytes 1KiB").await;
     let enabled = rules("enable shop").await;
-    assert!(enabled.ends_with("Saved as revision 4.\n"), "{enabled}");
+    assert!(enabled.ends_with("Saved as revision 5.\n"), "{enabled}");
     expect_test::expect![[r#"
         NAME    ACTION                  MATCHES           KEYS  EXCEPT     FROM
         bearer  mask                    bearer tokens     all              tenant

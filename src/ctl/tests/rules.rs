@@ -79,12 +79,12 @@ async fn the_rules_of_a_tenant_are_set_from_a_file_and_printed_as_one() {
         The rules are valid (rules: 1, groups: 1)
         Rule group `g` of team-1 is created: `Slow`
         The rule groups of team-1 replace the inherited ones
-        Saved as revision 2.
-        version 2
+        Saved as revision 3.
+        version 3
     "]]
     .assert_eq(&server.ctl(&set).await);
     expect_test::expect![[r##"
-        # from tenant, version 2
+        # from tenant, version 3
         groups:
         - name: g
           rules:

@@ -1,4 +1,5 @@
-//! Finds out whether the store has newer tokens, tenants or overrides than this process.
+//! Finds out whether the store has newer tokens, tenants, overrides or masking rules than this
+//! process.
 //!
 //! A running process that loses its control plane keeps serving. Only a process that starts with
 //! older settings, or whose control plane has lost changes, stops (ADR 77).
@@ -15,7 +16,9 @@ use crate::installation::records::{JsonRecord as _, StaleLogRecord, StoreOwnerHe
 pub(super) fn settings_revision(state: &State) -> u64 {
     let tenants = state.tenants.values().map(|it| it.version);
     let overrides = state.overrides.values().map(|it| it.version);
-    let versions = tenants.chain(overrides);
+    let rules = state.rules.values();
+    let masking = rules.flat_map(|it| [it.attribute_rules.version, it.inheritance.version]);
+    let versions = tenants.chain(overrides).chain(masking);
     versions.fold(state.access.version(), Ord::max).0
 }
 

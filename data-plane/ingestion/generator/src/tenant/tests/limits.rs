@@ -133,7 +133,7 @@ fn one_slow_match_is_interrupted() {
         "processors=span-metrics-count",
         &format!("spans.filter_policies={slow}"),
     ]);
-    let spans = [20_000, 10].map(|length| recent_span("", json!({ "x": "1".repeat(length) })));
+    let spans = [100_000, 10].map(|length| recent_span("", json!({ "x": "1".repeat(length) })));
     world.send(json!({}), spans);
     assert_eq!(world.sum("calls_total"), 1.0);
 }
