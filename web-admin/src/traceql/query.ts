@@ -103,6 +103,9 @@ export function spanFilterText(q = "{ }"): string {
   return query.stages.length > 0 ? printQuery(query) : "{ }";
 }
 
+/** Returns the span filter of `q` without hints, because a report accepts none. */
+export const reportFilterText = (q?: string) => printQuery({ stages: parseQuery(spanFilterText(q)).stages });
+
 /** Returns a metrics query over the spans that `query` matches. */
 export const buildMetricsQuery = (query: Query, metric: string) => printQuery({ ...spanFilterOnly(query), metric });
 

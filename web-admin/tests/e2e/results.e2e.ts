@@ -81,6 +81,10 @@ test.describe("an empty result says what was searched", () => {
     ...["traces", "services", "services/shop", "map", "errors", "errors/shop", "incidents", "slower"].map(
       (path): [string, string] => [`${path}?${scope}`, absent],
     ),
+    ...["services", "errors", "incidents"].map((path): [string, string] => [
+      `${path}?${scope}`,
+      `${absent} with (dropped=true)`,
+    ]),
     [`differences?${scope}&selection={}`, absent],
     [`traces?${scope}`, `${absent} | rate() by (name)`],
     [`traces?${scope}`, `${absent} | compare({ })`],

@@ -2,7 +2,7 @@ import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useCallback } from "react";
 import { queryApi } from "../../api/queryApi";
-import { spanFilterText } from "../../traceql/query";
+import { reportFilterText } from "../../traceql/query";
 import { hideIncompleteSteps } from "../../ui/incompleteSteps";
 import { chosenEnvironment } from "../traces/environment";
 import { SendSpansGuide, useEmptyTenantCheck } from "../traces/Onboarding";
@@ -39,7 +39,7 @@ export function useSetRange() {
 /** Loads a service report, and shows what all its pages share: the tenant, the scope bar, errors and warnings. */
 export function ServiceReportLayout({ title, search, params, notice, children }: Props) {
   const { tenant } = search;
-  const q = search.q && spanFilterText(search.q);
+  const q = search.q && reportFilterText(search.q);
   const environment = chosenEnvironment(search);
   const range = rangeFromSearch(search);
   const set = useUpdateSearch();

@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { queryApi, type SearchResponse } from "../../api/queryApi";
 import { formatMinuteInZone, zoneName } from "../../format/timeZone";
-import { spanFilterText } from "../../traceql/query";
+import { reportFilterText } from "../../traceql/query";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { inEnvironment } from "../traces/environment";
 import { rangeFromSearch, type TracesSearch } from "../traces/range";
@@ -14,7 +14,7 @@ import { isUnusualSilence, lastActiveStep } from "./silence";
 export function useSilenceStart(report: ServiceReport, search: TracesSearch): number | undefined {
   const { tenant } = search;
   const range = rangeFromSearch(search);
-  const q = inEnvironment(spanFilterText(search.q), search);
+  const q = inEnvironment(reportFilterText(search.q), search);
 
   // A step can last an hour, so a search finds the exact time.
   const start = lastActiveStep(report);

@@ -1,6 +1,6 @@
 import { qualifiedName } from "../../trace/serviceName";
 import { addConditions } from "../../traceql/filter";
-import { parseQuery, printQuery, spanFilterText } from "../../traceql/query";
+import { parseQuery, printQuery, reportFilterText } from "../../traceql/query";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
 
 /** The rate is per second, and the percentiles are in seconds. */
@@ -114,5 +114,5 @@ export function formatPointChange(now: number | undefined, before: number | unde
 /** Returns the search parameters of a page, with more conditions in its filter. */
 export const searchWithConditions = (search: TracesSearch, ...conditions: string[]): TracesSearch => ({
   ...readTracesSearch(search),
-  q: printQuery(addConditions(parseQuery(spanFilterText(search.q)), ...conditions)),
+  q: printQuery(addConditions(parseQuery(reportFilterText(search.q)), ...conditions)),
 });

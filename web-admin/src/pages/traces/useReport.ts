@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { queryApi } from "../../api/queryApi";
-import { spanFilterText } from "../../traceql/query";
+import { reportFilterText } from "../../traceql/query";
 import { chosenEnvironment } from "./environment";
 import { alignedRangeBounds, rangeFromSearch, type TracesSearch } from "./range";
 
@@ -13,7 +13,7 @@ type Options = { params?: Record<string, string | undefined>; enabled?: boolean 
 
 /** Returns the parameters that limit a report to the filter and the environment of a page. */
 export const reportFilter = (search: TracesSearch) => ({
-  q: search.q && spanFilterText(search.q),
+  q: search.q && reportFilterText(search.q),
   environment: chosenEnvironment(search),
 });
 
