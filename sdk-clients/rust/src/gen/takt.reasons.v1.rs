@@ -356,6 +356,15 @@ pub enum Reason {
     QueryNotRunning = 347,
     RemedyInvalid = 348,
     TimeRangeInvalid = 349,
+    ChangeUnknown = 350,
+    OverrideMoved = 351,
+    RateCardExists = 352,
+    RuleExists = 353,
+    RuleInvalid = 354,
+    RuleProtected = 355,
+    RuleUnknown = 356,
+    UndoConflict = 357,
+    UndoImpossible = 358,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -714,6 +723,15 @@ impl Reason {
             Self::QueryNotRunning => "REASON_QUERY_NOT_RUNNING",
             Self::RemedyInvalid => "REASON_REMEDY_INVALID",
             Self::TimeRangeInvalid => "REASON_TIME_RANGE_INVALID",
+            Self::ChangeUnknown => "REASON_CHANGE_UNKNOWN",
+            Self::OverrideMoved => "REASON_OVERRIDE_MOVED",
+            Self::RateCardExists => "REASON_RATE_CARD_EXISTS",
+            Self::RuleExists => "REASON_RULE_EXISTS",
+            Self::RuleInvalid => "REASON_RULE_INVALID",
+            Self::RuleProtected => "REASON_RULE_PROTECTED",
+            Self::RuleUnknown => "REASON_RULE_UNKNOWN",
+            Self::UndoConflict => "REASON_UNDO_CONFLICT",
+            Self::UndoImpossible => "REASON_UNDO_IMPOSSIBLE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1075,6 +1093,15 @@ impl Reason {
             "REASON_QUERY_NOT_RUNNING" => Some(Self::QueryNotRunning),
             "REASON_REMEDY_INVALID" => Some(Self::RemedyInvalid),
             "REASON_TIME_RANGE_INVALID" => Some(Self::TimeRangeInvalid),
+            "REASON_CHANGE_UNKNOWN" => Some(Self::ChangeUnknown),
+            "REASON_OVERRIDE_MOVED" => Some(Self::OverrideMoved),
+            "REASON_RATE_CARD_EXISTS" => Some(Self::RateCardExists),
+            "REASON_RULE_EXISTS" => Some(Self::RuleExists),
+            "REASON_RULE_INVALID" => Some(Self::RuleInvalid),
+            "REASON_RULE_PROTECTED" => Some(Self::RuleProtected),
+            "REASON_RULE_UNKNOWN" => Some(Self::RuleUnknown),
+            "REASON_UNDO_CONFLICT" => Some(Self::UndoConflict),
+            "REASON_UNDO_IMPOSSIBLE" => Some(Self::UndoImpossible),
             _ => None,
         }
     }
