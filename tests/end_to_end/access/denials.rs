@@ -28,6 +28,11 @@ async fn a_denial_names_the_action_the_tenant_and_the_scopes_that_allow_it() {
         it needs one of the scopes `admin`, `control:operate`, with";
     assert!(error.contains(expected), "{error}");
 
+    let exempt = v1::CreateExemptionRequest::default();
+    let error = lead.call(exempt).await.unwrap_err().to_string();
+    let expected = "manage exemptions from attribute rules";
+    assert!(error.contains(expected), "{error}");
+
     let of_all = v1::ListInvoicesRequest::default();
     let error = lead.call(of_all).await.unwrap_err().to_string();
     let expected = "view usage and billing for all tenants; \

@@ -427,7 +427,13 @@ impl AuthGuard {
             return Ok(visible);
         }
 
-        let text = self.explain_denial(access, rule, about.as_ref(), call.tenant.as_ref())?;
+        let text = self.explain_denial(
+            access,
+            call.method,
+            rule,
+            about.as_ref(),
+            call.tenant.as_ref(),
+        )?;
         let error = ApiError::new(ErrorCode::Denied, "NOT_ALLOWED", text);
         Err((error.to_grpc_status(), error.reason))
     }

@@ -24,6 +24,7 @@ impl AuthGuard {
     pub(super) fn explain_denial(
         &self,
         access: &AccessState,
+        method: AdminMethod,
         rule: MethodAccessRule,
         checked: Option<&TenantId>,
         named: Option<&TenantId>,
@@ -35,7 +36,7 @@ impl AuthGuard {
             }
             None => String::new(),
         };
-        let action = describe_action(rule);
+        let action = describe_action(method, rule);
 
         // For a filtered list, permission for any one tenant is enough.
         let any_tenant = rule
@@ -120,7 +121,7 @@ fn changed_override_names(method: AdminMethod, frame: &[u8]) -> Option<Vec<Strin
     }
 }
 
-fn describe_action(rule: MethodAccessRule) -> String {
+fn describe_action(method: AdminMethod, rule: MethodAccessRule) -> String {
     let verb = match rule.verb {
         PermissionVerb::Read => "view",
         PermissionVerb::Write => "manage",
@@ -136,7 +137,19 @@ fn describe_action(rule: MethodAccessRule) -> String {
         PermissionResource::Licence => "licences",
         PermissionResource::Log => "copies of the control log, which contain secrets",
         PermissionResource::Node => "nodes",
-        PermissionResource::Overrides => "limits and other overrides",
+        PermissionResource::Overrides => match method {
+            AdminMethod::AttributeRuleCreateExemption
+            | AdminMethod::AttributeRuleDeleteExemption => "exemptions from attribute rules",
+            AdminMethod::AttributeRuleAcknowledgeGainedRules => "default attribute rules",
+            AdminMethod::AttributeRuleCreateAttributeRule
+            | AdminMethod::AttributeRuleDeleteAttributeRule
+            | AdminMethod::AttributeRuleGetAttributeRule
+            | AdminMethod::AttributeRuleListAttributeRules
+            | AdminMethod::AttributeRuleReplaceAttributeRules
+            | AdminMethod::AttributeRuleUpdateAttributeRule
+            | AdminMethod::OverridesPreviewAttributeRules => "attribute rules",
+            _ => "limits and other overrides",
+        },
         PermissionResource::Queries => "logged and running queries",
         PermissionResource::Resource => "revisions and operations",
         PermissionResource::Ring => "rings and partitions",
