@@ -12,8 +12,8 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use derive_more::Display;
-use takt_model::Secret;
 use takt_model::attribute_rules::AttributeRule;
+use takt_model::{Secret, UnixNano};
 
 use crate::cluster::ClusterId;
 use crate::describe::DisplayReasonSuffix;
@@ -91,7 +91,9 @@ impl Reversal {
         let mut steps = Vec::new();
         for event in intended_events(&batch.events)?.into_iter().rev() {
             match verdict(event) {
-                Verdict::Writes(write) => steps.push(Step::new(event.affected_resource(), *write)),
+                Verdict::Writes(write) => {
+                    steps.push(Step::new(event.affected_resource(), *write, batch.at));
+                }
                 Verdict::Follows => {}
                 Verdict::Irreversible(obstacle) => return Err(obstacle),
             }
@@ -236,11 +238,16 @@ pub struct Step {
 }
 
 impl Step {
-    fn new(resource: ResourceKey, write: Write) -> Self {
+    /// `at` is the time of the change.
+    fn new(resource: ResourceKey, write: Write, at: UnixNano) -> Self {
+        let written = match write.setting {
+            Setting::Deletion(_) => Value::DeletedAt(at),
+            _ => write.value,
+        };
         Self {
             resource,
             setting: write.setting,
-            written: write.value,
+            written,
             previous: write.previous,
             price_lists: BTreeMap::new(),
         }

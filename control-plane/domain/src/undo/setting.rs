@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use takt_model::{BlockFormat, TenantId};
+use takt_model::{BlockFormat, TenantId, UnixNano};
 use uuid::Uuid;
 
 use super::{Conflict, Obstacle};
@@ -55,6 +55,9 @@ pub enum Value {
     Unset,
     /// The setting is in effect, and has nothing else that can change.
     Set,
+    /// The time of a tenant's deletion, which tells it apart from others. They can differ in their
+    /// grace periods.
+    DeletedAt(UnixNano),
     Text(String),
     BlockFormat(BlockFormat),
     Rule {
@@ -124,10 +127,11 @@ impl Setting {
                 TenantStatus::Deleting(purge) => Value::text(purge.suspension.as_ref()?),
                 TenantStatus::Active | TenantStatus::Deleted => Value::Unset,
             },
-            Self::Deletion(id) => Value::flag(matches!(
-                tenant(id)?.status,
-                TenantStatus::Deleting(_) | TenantStatus::Deleted
-            )),
+            Self::Deletion(id) => match &tenant(id)?.status {
+                TenantStatus::Deleting(purge) => Value::DeletedAt(purge.deleted_at),
+                TenantStatus::Deleted => Value::Set,
+                TenantStatus::Active | TenantStatus::Suspended { .. } => Value::Unset,
+            },
             Self::Override(layer, name) => {
                 Value::text(state.overrides.get(layer)?.fields.get(name)?)
             }
@@ -287,7 +291,7 @@ impl Setting {
     pub(super) fn tenant_deletion(&self, state: &State) -> Option<Conflict> {
         let tenant = self.living_tenant()?;
         let setting = Self::Deletion(tenant.clone());
-        (setting != *self && setting.read(state) == Value::Set).then(|| Conflict {
+        (setting != *self && setting.read(state) != Value::Unset).then(|| Conflict {
             resource: ResourceKey::for_tenant(ResourceKind::Tenant, tenant),
             setting,
         })
