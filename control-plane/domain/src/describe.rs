@@ -5,6 +5,7 @@
 //! Most events declare their description in a `#[display]` attribute. This module has the helpers for those
 //! attributes, and the descriptions that need more than a format string.
 
+mod billing;
 mod limits;
 mod rules;
 
@@ -12,15 +13,16 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use chrono::DateTime;
-use takt_model::TenantId;
 use takt_model::attribute_rules::RULES_FIELD;
+use takt_model::{TenantId, UnixNano};
 use takt_stored::PolicyField;
 
-use crate::jobs::NewJob;
+use crate::jobs::{JobParams, NewJob};
 use crate::ledger::{Currency, chain};
 use crate::licences::LicenceStatus;
 use crate::tenants::BlockFormat;
 use crate::{OverrideLayer, access, licences, nodes, overrides, ring};
+pub(crate) use billing::{describe_prices, describe_terms};
 pub(crate) use limits::{describe_attribute_rule, format_duration};
 use limits::{describe_attribute_rules, format_limit};
 
@@ -66,6 +68,11 @@ fn format_thousands(number: u64) -> String {
         0 => number.to_string(),
         thousands => format!("{},{:03}", format_thousands(thousands), number % 1000),
     }
+}
+
+fn format_time(time: UnixNano) -> String {
+    let time = DateTime::from_timestamp_nanos(i64::try_from(time.0).unwrap_or(i64::MAX));
+    time.format("%Y-%m-%d at %H:%M UTC").to_string()
 }
 
 fn join_with_commas<T: Display>(all: impl IntoIterator<Item = T>) -> String {
@@ -319,24 +326,23 @@ pub(crate) fn describe_posting(tenant: &TenantId, what: &chain::PostingContent) 
 
 pub(crate) fn describe_queued_job(job: &NewJob) -> String {
     let tenant = &job.tenant;
-    if let Some(end) = job.grace_period_end() {
-        let end = DateTime::from_timestamp_nanos(i64::try_from(end.0).unwrap_or(i64::MAX));
-        let end = end.format("%Y-%m-%d at %H:%M UTC");
+    if let Some(end) = job.grace_period_end().map(format_time) {
         return format!("The purge of {tenant} starts on {end}, when its grace period ends");
     }
-    let kind = job.payload.kind().name().replace('_', " ");
+    let has_rules = job.payload.criteria().is_some_and(|it| it.has_rules);
+    let target = if has_rules { "attributes" } else { "traces" };
+    let kind = match job.payload {
+        JobParams::Redaction { dry_run: true, .. } => {
+            format!("counting the matches for a redaction of {target}, which changes nothing")
+        }
+        JobParams::Redaction { .. } => format!("redaction of {target}"),
+        _ => job.payload.kind().name().replace('_', " "),
+    };
     format!("A job is queued for {tenant}: {kind}")
 }
 
 pub(crate) fn role_names(profile: &nodes::NodeInfo) -> String {
     join_with_commas(profile.roles.iter().map(|role| role.name()))
-}
-
-pub(crate) fn describe_tax(ppm: u32) -> String {
-    let tax = takt_policy::sampling::Fraction::from_billionths(ppm.saturating_mul(1000))
-        .filter(|_| ppm > 0);
-    tax.map(|tax| format!(", with {tax} tax"))
-        .unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -55,7 +55,9 @@ pub(crate) use rules::decide;
 pub use tenant_ledger::{KEPT_ENTRIES, KEPT_PERIODS, TenantLedger};
 pub(crate) use terms::update_billing_end_date;
 
-use crate::describe::{DisplayReasonSuffix, Money, describe_posting, describe_tax};
+use crate::describe::{
+    DisplayReasonSuffix, Money, describe_posting, describe_prices, describe_terms,
+};
 use crate::{Map, ResourceKey, ResourceKind};
 
 /// Maximum number of usage sources (reporters of usage, such as nodes) that can be recorded as no longer reporting.
@@ -248,7 +250,7 @@ pub enum Event {
         tenant: TenantId,
         period: BillingPeriod,
     },
-    #[display("Rate card {card} has new prices starting {from}")]
+    #[display("Rate card {card} has new prices starting {from}: {}", describe_prices(*currency, list))]
     PricesPut {
         card: CardName,
         currency: Currency,
@@ -259,7 +261,7 @@ pub enum Event {
     PricesDeleted { card: CardName, from: EffectiveDate },
     #[display("Rate card {card} is deleted")]
     CardDeleted { card: CardName },
-    #[display("{tenant} is billed with rate card {} starting {from}{}", terms.card, describe_tax(terms.tax_ppm))]
+    #[display("{}", describe_terms(tenant, *from, terms))]
     TermsSet {
         tenant: TenantId,
         from: BillingPeriod,

@@ -12,6 +12,7 @@ mod budget;
 mod check;
 mod covers;
 mod decide;
+mod effects;
 mod lint;
 mod normalise;
 mod replace;
@@ -39,6 +40,7 @@ pub use check::{
 };
 pub use decide::{check_policy_set_limits, due_commands};
 pub(crate) use decide::{decide, tenant_cleanup_event};
+pub use effects::lost_traces;
 pub use lint::{FindingKind, LintFinding, lint};
 pub use normalise::normalise_policy;
 pub use replace::DesiredPolicy;

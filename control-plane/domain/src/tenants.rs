@@ -161,7 +161,7 @@ pub enum Event {
     Suspended { tenant: TenantId, reason: String },
     #[display("{tenant} is resumed and can write again")]
     Resumed { tenant: TenantId },
-    #[display("{tenant} is deleted, and its blocks are purged")]
+    #[display("{tenant} is deleted, and its blocks will be purged")]
     Deleted { tenant: TenantId },
     #[display("{tenant} has the label {key}={value}")]
     LabelSet {

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use takt_domain::jobs::{self, JobParams};
 use takt_domain::ledger::invoice::InvoiceStatus;
-use takt_domain::ledger::{CardName, EffectiveDate};
+use takt_domain::ledger::{BillingPeriod, BillingTerms, CardName, EffectiveDate};
 use takt_domain::rules::harmful_effects;
 use takt_domain::{Event, OverrideLayer, State, access, ledger, policies, tenants};
 use takt_model::{TenantId, UnixNano};
-use takt_policy::support::can_keep_traces;
 
 use crate::RetentionChange;
 use crate::call::HandlerState;
@@ -34,14 +34,19 @@ impl ProposedChange<'_> {
             warnings.extend(harmful_effects(self.before, self.after, base, tenant));
         }
 
-        if let Some(preview) = &shared.retention {
-            for layer in self.changed_override_layers() {
-                let change = RetentionChange {
-                    layer: layer.clone(),
-                    before: Arc::clone(self.before),
-                    after: Arc::clone(self.after),
-                    base: Arc::clone(&shared.base_limits),
-                };
+        for tenant in self.tenants_with_changed_policies() {
+            warnings.extend(policies::lost_traces(self.before, self.after, tenant));
+        }
+
+        for layer in self.changed_override_layers() {
+            let change = RetentionChange {
+                layer: layer.clone(),
+                before: Arc::clone(self.before),
+                after: Arc::clone(self.after),
+                base: Arc::clone(&shared.base_limits),
+            };
+            warnings.extend(change.dropped_traces_warning());
+            if let Some(preview) = &shared.retention {
                 warnings.extend(preview.warnings(change).await);
             }
         }
@@ -51,6 +56,7 @@ impl ProposedChange<'_> {
         }
         warnings.extend(self.stopped_tokens(shared.clock.now()));
         warnings.extend(self.discarded_invoices());
+        warnings.dedup();
         warnings
     }
 
@@ -58,6 +64,14 @@ impl ProposedChange<'_> {
     fn tenants_with_changed_rules(&self) -> BTreeSet<Option<&TenantId>> {
         let tenants = self.events.iter().filter_map(|event| match event {
             Event::Rule(event) => Some(event.layer.tenant()),
+            _ => None,
+        });
+        tenants.collect()
+    }
+
+    fn tenants_with_changed_policies(&self) -> BTreeSet<&TenantId> {
+        let tenants = self.events.iter().filter_map(|event| match event {
+            Event::Policy(event) => Some(event.tenant()),
             _ => None,
         });
         tenants.collect()
@@ -82,22 +96,6 @@ impl ProposedChange<'_> {
                     "All traces of {tenant} are deleted {when}, and its alerts stop."
                 ))
             }
-            Event::Policy(policies::Event::Deleted {
-                tenant,
-                policy,
-                name,
-            }) => {
-                let deleted = self
-                    .before
-                    .policies
-                    .for_tenant(tenant)?
-                    .policies
-                    .get(policy)?;
-                let mut remaining = self.after.policies.for_tenant(tenant)?.specs();
-                (can_keep_traces(&deleted.spec) && remaining.any(can_keep_traces)).then(|| {
-                    format!("Traces that only the policy “{name}” keeps are dropped from now on.")
-                })
-            }
             Event::Ledger(
                 ledger::Event::PricesPut { card, from, .. }
                 | ledger::Event::PricesDeleted { card, from },
@@ -105,10 +103,52 @@ impl ProposedChange<'_> {
                 &format!("Tenants whose prices change starting {from}"),
                 &self.tenants_billed_with(card, *from),
             ),
+            Event::Ledger(
+                ledger::Event::TermsSet { tenant, from, .. }
+                | ledger::Event::TermsDeleted { tenant, from },
+            ) => self.changed_terms(tenant, *from),
+            Event::Job(jobs::Event::Planned { draft, .. }) => {
+                let redacts = matches!(draft.payload, JobParams::Redaction { dry_run: false, .. });
+                let tenant = &draft.tenant;
+                redacts.then(|| {
+                    format!("The redaction permanently removes the matching data of {tenant}.")
+                })
+            }
             Event::Access(access::Event::IssuerDeleted { name }) => {
                 Some(format!("Users of the issuer {name} can no longer sign in."))
             }
             _ => None,
+        }
+    }
+
+    /// Compares the terms that apply to `tenant` in the month `from`. Its first terms are harmless.
+    fn changed_terms(&self, tenant: &TenantId, from: BillingPeriod) -> Option<String> {
+        let (_, old) = self.before.ledger.tenant_ledger(tenant).terms(from)?;
+        let book = self.after.ledger.tenant_ledger(tenant);
+        let Some((_, new)) = book.terms(from) else {
+            let next = book.terms.keys().next();
+            let until = next.map_or_else(String::new, |next| format!(", until {next}"));
+            return Some(format!(
+                "The usage of {tenant} is no longer billed starting {from}{until}."
+            ));
+        };
+
+        let end = |terms: &BillingTerms| terms.until.unwrap_or(UnixNano::MAX);
+        if old.card != new.card {
+            Some(format!(
+                "The prices of {tenant} change starting {from}, from rate card {} to {}.",
+                old.card, new.card
+            ))
+        } else if old.overrides != new.overrides || old.minimum != new.minimum {
+            Some(format!(
+                "The negotiated prices of {tenant} change starting {from}."
+            ))
+        } else if end(new) < end(old) {
+            Some(format!(
+                "The usage of {tenant} is no longer billed once its terms have ended."
+            ))
+        } else {
+            None
         }
     }
 

@@ -4,6 +4,7 @@ mod access;
 mod scan;
 
 use takt_domain::access::{RealmTenants, TeamLead};
+use takt_domain::jobs::{self, JobKind};
 use takt_domain::undo::{Obstacle, Reversal, Status as UndoStatus};
 use takt_domain::{Event, ResourceKey};
 use takt_log::{AppliedBatch, LogHandle};
@@ -40,9 +41,11 @@ async fn list_history(
 ) -> Result<wire::ListHistoryResponse, Status> {
     wait_for_revision(&call.shared.views, Revision(request.min_revision)).await?;
     let page = PageRequest::parse(request.page_size, &request.page_token, parse_revision_token)?;
+    let filter = rows::parse_filter(&request.resources, &request.tenant, String::new())?;
     let query = HistoryQuery {
         log: &call.shared.log,
-        filter: rows::parse_filter(&request.resources, &request.tenant, String::new())?,
+        may_see_jobs: may_see_jobs(&call, &guard, &filter)?,
+        filter,
         actor: request.actor.trim().to_lowercase(),
         visible_access: VisibleAccess::of(&call, &guard)?,
         before: page.after.unwrap_or_else(|| match request.max_revision {
@@ -67,6 +70,20 @@ async fn list_history(
         entries,
         next_page_token: next.map(|next| next.to_string()).unwrap_or_default(),
     })
+}
+
+/// Returns whether the caller may read the jobs of the tenant in `filter`. The event of a redaction
+/// has trace IDs, and in earlier releases also the query.
+fn may_see_jobs(
+    call: &AdminCallContext,
+    guard: &AuthGuard,
+    filter: &ResourceFilter,
+) -> Result<bool, Status> {
+    let (Some(caller), Some(tenant)) = (&call.caller, &filter.tenant) else {
+        return Ok(false);
+    };
+    let kind = PermissionResource::Job;
+    guard.has_permission(caller, PermissionVerb::Read, kind, Some(tenant))
 }
 
 /// The access policies that a tenant's history may show to the caller, with their tokens.
@@ -96,6 +113,8 @@ struct HistoryQuery<'a> {
     /// Text that the caller of a change must contain, in lower case.
     actor: String,
     visible_access: VisibleAccess,
+    /// Whether a tenant's history may show its redactions and its purge.
+    may_see_jobs: bool,
     /// The page has only changes that end before this revision.
     before: Revision,
     size: usize,
@@ -174,6 +193,14 @@ impl HistoryQuery<'_> {
     /// Returns whether the query includes an event of the change that ends at `revision`.
     async fn shows(&self, event: &Event, revision: Revision) -> Result<bool, Status> {
         let resource = event.affected_resource();
+        if let Event::Job(jobs::Event::Planned { draft, .. }) = event
+            && self.filter.tenant.as_ref() == Some(&draft.tenant)
+        {
+            let removes_data = [JobKind::Redaction, JobKind::TenantPurge];
+            return Ok(self.may_see_jobs
+                && removes_data.contains(&draft.payload.kind())
+                && self.filter.matches_kind(resource.resource));
+        }
         let (Event::Access(event), Some(tenant)) = (event, &self.filter.tenant) else {
             return Ok(self.filter.matches(&resource));
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use takt_domain::{OverrideLayer, State, overrides};
-use takt_model::{Limits, TenantId};
+use takt_model::{Limits, TenantId, format_duration};
 
 /// The overrides that decide when blocks are deleted.
 const FIELDS: [&str; 2] = ["compaction.block_retention", "compaction.keep"];
@@ -40,10 +40,26 @@ impl RetentionChange {
     /// Otherwise they are the default limits.
     #[must_use]
     pub fn resulting_limits(&self) -> Limits {
+        self.limits_in(&self.after)
+    }
+
+    /// Returns a warning if the change shortens `sampling.dropped_retention`.
+    pub(crate) fn dropped_traces_warning(&self) -> Option<String> {
+        let [old, new] = [&self.before, &self.after].map(|it| self.limits_in(it).dropped_retention);
+        (new < old).then(|| {
+            format!(
+                "Traces that sampling dropped expire after {} instead of {}, and then cannot be restored.",
+                format_duration(new),
+                format_duration(old)
+            )
+        })
+    }
+
+    fn limits_in(&self, state: &State) -> Limits {
         if let Some(tenant) = self.tenant() {
-            return overrides::effective_limits(&self.after, &self.base, tenant);
+            return overrides::effective_limits(state, &self.base, tenant);
         }
-        let defaults = self.after.overrides.get(&OverrideLayer::Defaults);
+        let defaults = state.overrides.get(&OverrideLayer::Defaults);
         let patch = defaults.map(|values| values.to_patch().0);
         patch.unwrap_or_default().apply_to(&self.base)
     }

@@ -264,7 +264,7 @@ async fn apply_plans_and_sets_rate_cards_and_terms() {
     write_file("0.25", "7%");
     expect_test::expect![[r#"
         rate-card standard from 2023-12 update
-          Rate card standard has new prices starting 2023-12
+          Rate card standard has new prices starting 2023-12: ingest costs EUR 0.25 per 1,000 received_bytes; the minimum is EUR 0.00
           warning: Tenants whose prices change starting 2023-12: shop.
             prices.ingest.tiers[0].unit_price  0.35 → 0.25
         terms shop from 2023-10 update

@@ -1,5 +1,7 @@
 //! Tests `takt ctl undo`, and the effects that previews name.
 
+mod effects;
+mod history;
 mod random_changes;
 
 use super::*;
@@ -98,7 +100,7 @@ async fn a_rate_card_is_never_replaced_and_a_final_invoice_keeps_its_prices() {
         .await;
     let preview = server.ctl(&format!("{raised} --dry-run")).await;
     expect_test::expect![[r"
-        Rate card standard has new prices starting 2023-10
+        Rate card standard has new prices starting 2023-10: the minimum is EUR 5.00
         An invoice of shop is discarded
         warning: Tenants whose prices change starting 2023-10: shop.
         warning: Draft invoices that are discarded: shop for 2023-10.

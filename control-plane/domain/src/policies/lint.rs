@@ -320,7 +320,8 @@ fn policy_subsumes(a: &ValidPolicy<'_>, b: &ValidPolicy<'_>) -> bool {
         && matches_superset_of(&a.normal_form, &b.normal_form)
 }
 
-fn schedule_includes(a: &Spec, b: &Spec) -> bool {
+/// Returns whether policy `a` is certainly active whenever `b` is.
+pub(super) fn schedule_includes(a: &Spec, b: &Spec) -> bool {
     let begins = a.starts_at.is_none() || a.starts_at <= b.starts_at;
     let ends = match (a.expires_at, b.expires_at) {
         (None, _) => true,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use takt_model::attribute_rules::{AttributeAction, AttributeRule};
+use takt_model::attribute_rules::{AttributeAction, AttributeRule, matches_key};
 use takt_model::rules::{RuleGroup, RuleKind};
 use takt_model::{Limits, Revision, TenantId, combine_attribute_rules, combine_groups};
 
@@ -178,13 +178,35 @@ pub fn harmful_effects(
         let rules = rules.iter().filter_map(parse_attribute_rule);
         rules.collect::<Vec<_>>()
     });
-    for rule in old.iter().filter(|rule| !new.contains(rule)) {
+    let is_lost = |rule: &&AttributeRule| !new.iter().any(|it| is_same_or_wider(it, rule));
+    for rule in old.iter().filter(is_lost) {
         let warning = describe_lost_rule(rule, new.iter().any(|it| it.name == rule.name));
         if !warnings.contains(&warning) {
             warnings.push(warning);
         }
     }
     warnings
+}
+
+/// Returns whether `new` is a version of the rule `old` that certainly changes every value which
+/// `old` changes.
+fn is_same_or_wider(new: &AttributeRule, old: &AttributeRule) -> bool {
+    // The key of a field, such as `span:name`, is only compared as a whole.
+    let includes = |patterns: &[String], keys: &[String]| {
+        keys.iter().all(|key| {
+            patterns.iter().any(|pattern| {
+                pattern == key
+                    || (!key.contains(':') && matches_key(pattern.as_bytes(), key.as_bytes()))
+            })
+        })
+    };
+    let has_keys = new.keys.is_empty() || (!old.keys.is_empty() && includes(&new.keys, &old.keys));
+
+    (&new.name, new.action) == (&old.name, old.action)
+        && (new.detect, &new.pattern, new.group) == (old.detect, &old.pattern, old.group)
+        && new.max_bytes <= old.max_bytes
+        && has_keys
+        && includes(&old.except_keys, &new.except_keys)
 }
 
 /// The name and the labels by which the ruler recognizes an alerting or recording rule.

@@ -167,8 +167,24 @@ async fn plan_redaction(
         let advice = "redact the traces in that cell, then repeat this request with `here_only`";
         crate::tenants::require_local_cell_only(call, &tenant, advice).await?;
     }
-    let job = new_job(tenant, payload, REDACTION_PRIORITY, REDACTION_ATTEMPTS);
-    plan_jobs(call, vec![job], rules).await
+    let job = new_job(
+        tenant.clone(),
+        payload,
+        REDACTION_PRIORITY,
+        REDACTION_ATTEMPTS,
+    );
+    let mut changed = plan_jobs(call, vec![job], rules).await?;
+
+    // A tenant can have recent spans without having been created, which only the job finds out.
+    let is_known = tenant.as_str() == TenantId::SINGLE
+        || changed.state.tenants.contains_key(&tenant)
+        || changed.state.ledger.books.contains_key(&tenant);
+    if !is_known && let Some(outcome) = &mut changed.outcome {
+        outcome.warnings.push(format!(
+            "Tenant `{tenant}` has not been created, so check its name. The job fails if the tenant has no traces."
+        ));
+    }
+    Ok(changed)
 }
 
 fn new_job(tenant: TenantId, payload: JobParams, priority: u8, max_attempts: u32) -> NewJob {

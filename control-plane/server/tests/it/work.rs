@@ -22,6 +22,7 @@ use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
 use takt_wire::takt::admin::v1::job_service_client::JobServiceClient;
 use takt_wire::takt::admin::v1::node_service_client::NodeServiceClient;
 use takt_wire::takt::admin::v1::operation_service_client::OperationServiceClient;
+use takt_wire::takt::admin::v1::resource_service_client::ResourceServiceClient;
 use takt_wire::takt::admin::v1::ring_service_client::RingServiceClient;
 use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
 use takt_wire::takt::admin::v1::{self as wire, JobState, NodeState, PartitionState, RingPurpose};
@@ -395,6 +396,42 @@ async fn a_redaction_that_keeps_failing_needs_a_person_until_it_is_done() {
     }
 
     assert_eq!(crate::needs(&voter.routes).await, [""; 0]);
+    voter.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_finished_redaction_cannot_be_undone() {
+    let voter = Voter::founded().await;
+    let mut jobs = JobServiceClient::new(voter.routes.clone());
+    let mut worker = WorkerServiceClient::new(voter.routes.clone());
+    let mut resources = ResourceServiceClient::new(voter.routes.clone());
+    let redact = wire::RedactTracesRequest {
+        tenant: "team".into(),
+        trace_ids: vec!["01".repeat(16)],
+        ..wire::RedactTracesRequest::default()
+    };
+    let queued = jobs.redact_traces(redact).await.unwrap().into_inner();
+
+    let lease = control::LeaseJobsRequest {
+        worker: "w".into(),
+        ..control::LeaseJobsRequest::default()
+    };
+    let leased = worker.lease_jobs(lease).await.unwrap().into_inner().jobs;
+    let complete = control::CompleteJobRequest {
+        job: leased[0].job.clone(),
+        fence: leased[0].fence,
+        ..control::CompleteJobRequest::default()
+    };
+    worker.complete_job(complete).await.unwrap();
+
+    let undo = wire::UndoChangeRequest {
+        change: None,
+        revision: queued.outcome.unwrap().revision,
+    };
+    let error = resources.undo_change(undo).await.unwrap_err();
+    refused(&error, Code::FailedPrecondition, "UNDO_IMPOSSIBLE");
+    let remedy = "only sending the spans again restores them";
+    assert!(error.message().contains(remedy), "{error}");
     voter.stop().await;
 }
 

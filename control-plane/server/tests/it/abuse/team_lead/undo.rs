@@ -122,6 +122,28 @@ async fn a_lead_sees_who_ended_a_token_but_nothing_of_another_tenant_with_its_na
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_tenants_history_shows_a_redaction_only_to_those_who_may_read_jobs() {
+    let (node, lead) = start_with_lead().await;
+    let redact = wire::RedactTracesRequest {
+        tenant: "mine".into(),
+        trace_ids: vec!["01".repeat(16)],
+        ..wire::RedactTracesRequest::default()
+    };
+    change(&node, &node.admin, &redact).await;
+
+    let request = wire::ListHistoryRequest {
+        tenant: "mine".into(),
+        resources: vec![wire::Resource::Job.into()],
+        ..wire::ListHistoryRequest::default()
+    };
+    let of_admin: wire::ListHistoryResponse = call(&node, &node.admin, &request).await.read();
+    assert_eq!(of_admin.entries.len(), 1);
+    let of_lead: wire::ListHistoryResponse = call(&node, &lead, &request).await.read();
+    assert_eq!(of_lead.entries, []);
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_retried_undo_returns_its_first_result() {
     let (node, lead) = start_with_lead().await;
     let mut undo = change(&node, &lead, &set("mine", &[BUDGET])).await;
