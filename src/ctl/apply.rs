@@ -420,6 +420,13 @@ async fn preview_step(
             (vec![note], None)
         }
     };
+    if let (Some(current), Some(result)) = (&step.current, &result) {
+        // Sending a team lead's rule again would take it from the lead, which the document does not ask for.
+        if plan::has_same_definition(current, result) {
+            return Ok(Vec::new());
+        }
+        lines.extend(plan::describe_new_owner(current, result));
+    }
     if !lines.is_empty() && step.verb.name != "delete" {
         let current = step.current.as_ref();
         lines.extend(plan::describe_changed_settings(

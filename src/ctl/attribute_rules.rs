@@ -209,6 +209,12 @@ impl AttributeRulesCommand {
     }
 }
 
+/// Returns the sentence for a change in which an operator sets a team lead's rule.
+pub(super) fn describe_takeover(name: &str) -> String {
+    let name = escape_for_terminal(name, "");
+    format!("The rule `{name}` becomes an operator's, so a team lead can no longer change it.")
+}
+
 /// Dismisses the notice of gained rules for `tenant`, or for all tenants if it is empty.
 async fn acknowledge(client: &AdminClient, tenant: String, dry_run: bool) -> Result<ChangeReport> {
     ChangeReport::collect(dry_run, async |change| {

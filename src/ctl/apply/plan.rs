@@ -11,6 +11,7 @@ use serde_json::{Map, Value as Json};
 use takt_wire::takt::admin::v1::Outcome;
 
 use super::prune::format_unquoted;
+use crate::ctl::attribute_rules::describe_takeover;
 use crate::ctl::show;
 use crate::ctl::table::format_table;
 use crate::ctl::update::get_nested_message;
@@ -51,6 +52,23 @@ pub(in crate::ctl) fn describe_dry_run(response: &DynamicMessage) -> Result<Vec<
 
     lines.extend(show::format_warnings(&outcome));
     Ok(lines)
+}
+
+/// Whether `current` and `result` are rules with the same definition.
+pub(super) fn has_same_definition(current: &DynamicMessage, result: &DynamicMessage) -> bool {
+    let definition = current.get_field_by_name("definition");
+    definition.is_some() && definition == result.get_field_by_name("definition")
+}
+
+/// Returns a line if `current` is a team lead's rule, and `result` is an operator's.
+pub(super) fn describe_new_owner(
+    current: &DynamicMessage,
+    result: &DynamicMessage,
+) -> Option<String> {
+    let is_leads = |rule: &DynamicMessage| rule.has_field_by_name("set_by_lead");
+    let name = current.get_field_by_name("name")?;
+    let name = name.as_str()?;
+    (is_leads(current) && !is_leads(result)).then(|| describe_takeover(name))
 }
 
 /// Returns a line for each setting that `request` changes in the resource `current`. `result` is the

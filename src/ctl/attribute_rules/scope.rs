@@ -10,6 +10,7 @@ use takt_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServ
 use takt_wire::takt::admin::v1::scope::Scope;
 use tonic::transport::Channel;
 
+use super::describe_takeover;
 use crate::ctl::CtlError;
 use crate::ctl::call::{AdminClient, reason_code};
 use crate::ctl::change_report::ChangeReport;
@@ -40,7 +41,7 @@ pub(super) struct ListedRule {
 pub(super) struct EditedRules {
     /// The rules that apply afterwards.
     pub(super) rules: Vec<ListedRule>,
-    /// Lines about the inherited rules.
+    /// Lines about the inherited rules, and about those that an operator takes over.
     pub(super) notes: String,
     pub(super) report: ChangeReport,
 }
@@ -183,8 +184,14 @@ impl<'a> RuleScope<'a> {
 
         listed.effective.retain(|rule| self.is_inherited(rule));
         listed.effective.extend_from_slice(&rules_after);
-        listed.rules = rules_after;
-        let (rules, notes) = self.describe(&listed)?;
+        let rules_before = std::mem::replace(&mut listed.rules, rules_after);
+        let (rules, mut notes) = self.describe(&listed)?;
+        for old in rules_before.iter().filter(|old| old.set_by_lead) {
+            let mut after = listed.rules.iter();
+            if after.any(|new| new.name == old.name && !new.set_by_lead) {
+                writeln!(notes, "{}", describe_takeover(&old.name))?;
+            }
+        }
         Ok(EditedRules {
             rules,
             notes,

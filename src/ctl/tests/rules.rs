@@ -281,3 +281,38 @@ async fn a_file_with_an_invalid_rule_changes_nothing() {
     server.try_ctl("tenant get shop").await.unwrap_err();
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leads_rule_is_taken_over_only_on_purpose() {
+    let server = Server::start().await;
+    server.ctl("tenant create shop").await;
+    let policy = r#"access-policy create lead --scopes tenant:lead --realms {"tenant":"shop"}"#;
+    server.ctl(policy).await;
+    let token = server.ctl("token create lead --policy lead -o json").await;
+    let token: serde_json::Value = serde_json::from_str(&token).unwrap();
+    let token = file_with(token["secret"].as_str().unwrap());
+    let as_lead = |words: &str| format!("--token-file {} {words}", token.path().display());
+    let set = |name: &str| {
+        format!("attribute-rules set shop --name {name} --action mask --pattern {name}-secret")
+    };
+    for name in ["aa", "bb"] {
+        server.ctl(&as_lead(&set(name))).await;
+    }
+
+    let export = server.ctl("attribute-rules export shop").await;
+    assert_eq!(apply(&server, &export, "--yes").await, "nothing to do\n");
+
+    let changed = export.replace("aa-secret", "password");
+    let plan = apply(&server, &changed, "--yes").await;
+    assert_contains(&plan, &["`aa` becomes an operator's"]);
+    assert!(!plan.contains("`bb`"), "{plan}");
+    assert_contains(
+        &server.ctl(&set("bb")).await,
+        &["`bb` becomes an operator's"],
+    );
+
+    let removal = as_lead("attribute-rules remove shop --name bb");
+    let error = server.try_ctl(&removal).await.unwrap_err();
+    assert_contains(&error.to_string(), &["RULE_PROTECTED"]);
+    server.stop().await;
+}
