@@ -304,6 +304,9 @@ impl<'a> RuleScope<'a> {
 
 /// Returns the ready-made rules in `only`, or all of them. Without `except_keys`, each keeps the
 /// exceptions that it has among the `current` rules.
+///
+/// # Errors
+/// Fails if another kind of rule has one of their names.
 fn ready_made_rules(
     only: &[SensitiveValue],
     except_keys: &[String],
@@ -313,10 +316,19 @@ fn ready_made_rules(
     let mut rules = Vec::new();
     for kind in kinds.filter(|kind| only.is_empty() || only.contains(kind)) {
         let mut rule = AttributeRule::ready_made(kind);
-        rule.except_keys = match current.iter().find(|old| old.name == rule.name) {
-            Some(old) if except_keys.is_empty() => parse_stored_rule(old)?.except_keys,
-            _ => except_keys.to_vec(),
-        };
+        if let Some(old) = current.iter().find(|old| old.name == rule.name) {
+            let old = parse_stored_rule(old)?;
+            rule.except_keys.clone_from(&old.except_keys);
+            if rule != old {
+                bail!(
+                    "the rule `{}` already exists, and is not the ready-made one; remove it first, or choose the other rules with `--only`",
+                    rule.name
+                );
+            }
+        }
+        if !except_keys.is_empty() {
+            rule.except_keys = except_keys.to_vec();
+        }
         rules.push(rule);
     }
     Ok(rules)

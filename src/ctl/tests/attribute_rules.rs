@@ -122,3 +122,20 @@ async fn mistakes_are_rejected_and_change_nothing() {
     assert_eq!(rules, "[]\n");
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn enable_does_not_replace_another_rule_of_the_same_name() {
+    let server = Server::start().await;
+    server.ctl("tenant create shop").await;
+    let set = "attribute-rules set shop --name email --action mask --keys secret";
+    server.ctl(set).await;
+    let before = server.ctl("attribute-rules list shop").await;
+
+    let enable = server.try_ctl("attribute-rules enable shop");
+    let error = enable.await.unwrap_err().to_string();
+    assert!(error.contains("`email` already exists"), "{error}");
+    assert_eq!(server.ctl("attribute-rules list shop").await, before);
+
+    server.ctl("attribute-rules enable shop --only card").await;
+    server.stop().await;
+}
