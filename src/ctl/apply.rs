@@ -26,6 +26,8 @@ use super::{currency, flags, money, show, warnings};
 /// A prepared request that creates, changes or deletes one resource.
 struct ApplyStep<'a> {
     verb: &'a MethodCommand,
+    /// The word for the step in the plan, such as `create`.
+    action: &'a str,
     /// Kind and name of the resource, for display.
     title: String,
     /// Location of the document that the step comes from, for messages. `None` for a deletion.
@@ -104,7 +106,7 @@ pub(super) async fn run(
         return emit("nothing to do\n");
     }
     for step in &steps {
-        emit(&format!("{} {}\n", step.title, step.verb.name))?;
+        emit(&format!("{} {}\n", step.title, step.action))?;
         for line in &step.plan {
             emit(&format!("  {line}\n"))?;
         }
@@ -223,8 +225,11 @@ fn build_step<'a>(
     let left_out = document.unsettable_fields(noun, verb, &json, current);
     let left_out = left_out.map(|field| format!("{title}: `{field}` differs from the server's value, but `apply` cannot set it; it stays unchanged"));
     let left_out = left_out.collect();
+    // One method both creates and updates a dated resource.
+    let is_new = is_dated && !resource.as_ref().is_some_and(plan::has_dated_settings);
     let step = ApplyStep {
         verb,
+        action: if is_new { "create" } else { verb.name.as_str() },
         title,
         location: Some(&document.location),
         json: Value::Object(json),
@@ -415,9 +420,7 @@ async fn preview_step(
             let Some(needed) = find_missing_dependency(earlier, &error) else {
                 return Err(error);
             };
-            let note =
-                format!("(not validated: it depends on {needed}, which will be applied first)");
-            (vec![note], None)
+            (plan::describe_unvalidated(&request, needed), None)
         }
     };
     if let (Some(current), Some(result)) = (&step.current, &result) {

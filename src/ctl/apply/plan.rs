@@ -54,6 +54,42 @@ pub(in crate::ctl) fn describe_dry_run(response: &DynamicMessage) -> Result<Vec<
     Ok(lines)
 }
 
+/// Returns the lines for a request that has no dry run, because it depends on the earlier step
+/// `needed`. They stand in for the server's sentences about exemptions and overrides.
+pub(super) fn describe_unvalidated(request: &DynamicMessage, needed: &str) -> Vec<String> {
+    let note = format!("(not validated: it depends on {needed}, which will be applied first)");
+    let mut lines = vec![note];
+
+    if let Some(name) = request.get_field_by_name("name")
+        && let Some(name) = name.as_str()
+        && request.descriptor().name() == "CreateExemptionRequest"
+    {
+        let name = escape_for_terminal(name, "");
+        lines.push(format!(
+            "warning: Values are no longer masked by rule `{name}`."
+        ));
+    }
+
+    let overrides = request.get_field_by_name("fields");
+    let overrides = overrides.iter().filter_map(|it| it.as_map()).flatten();
+    let mut rows: Vec<[String; 2]> = overrides
+        .map(|(name, value)| {
+            let value = value.as_str().unwrap_or_default();
+            [show::key_text(name), value.to_owned()]
+        })
+        .collect();
+    rows.sort();
+    lines.extend(format_settings(&rows));
+    lines
+}
+
+/// Whether a rate card has any prices, or an account any terms.
+pub(super) fn has_dated_settings(resource: &DynamicMessage) -> bool {
+    DATED_FIELDS
+        .iter()
+        .any(|name| resource.has_field_by_name(name))
+}
+
 /// Whether `current` and `result` are rules with the same definition.
 pub(super) fn has_same_definition(current: &DynamicMessage, result: &DynamicMessage) -> bool {
     let definition = current.get_field_by_name("definition");
@@ -101,7 +137,12 @@ pub(super) fn describe_changed_settings(
             changed.map(row).collect()
         }
     };
-    let table = format_table(&rows);
+    format_settings(&rows)
+}
+
+/// Formats the names and values of settings as an indented table.
+fn format_settings(rows: &[[String; 2]]) -> Vec<String> {
+    let table = format_table(rows);
     table.lines().map(|line| format!("  {line}")).collect()
 }
 

@@ -57,6 +57,7 @@ pub(super) async fn plan_deletions<'a>(
                 }
                 steps.push(ApplyStep {
                     verb: delete,
+                    action: &delete.name,
                     title: resource_title(noun, &named),
                     location: None,
                     json: Value::Object(build_request(delete, &named, Some(&resource))),

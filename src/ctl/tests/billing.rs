@@ -259,6 +259,10 @@ async fn apply_plans_and_sets_rate_cards_and_terms() {
     write_file("0.35", "19%");
     let plan = server.ctl(&apply("--yes")).await;
     assert!(plan.contains("it depends on tenant shop"), "{plan}");
+    for step in ["rate-card standard", "terms shop"] {
+        let heading = format!("{step} from 2023-10 create\n");
+        assert!(plan.contains(&heading), "{plan}");
+    }
     assert_eq!(server.ctl(&apply("--yes")).await, "nothing to do\n");
 
     write_file("0.25", "7%");

@@ -316,3 +316,20 @@ async fn a_leads_rule_is_taken_over_only_on_purpose() {
     assert_contains(&error.to_string(), &["RULE_PROTECTED"]);
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_plan_for_a_new_tenant_shows_its_overrides_and_exemptions() {
+    let server = Server::start().await;
+    server.ctl("attribute-rules enable --defaults").await;
+    let text = "kind: tenant\ntenant: cafe\n---\n\
+        kind: overrides\nscope: { tenant: cafe }\nfields: { compaction.block_retention: 1d }\n---\n\
+        kind: exemption\nscope: { tenant: cafe }\nname: email\n";
+
+    let plan = apply(&server, text, "--dry-run").await;
+    let parts = [
+        "compaction.block_retention  1d",
+        "no longer masked by rule `email`",
+    ];
+    assert_contains(&plan, &parts);
+    server.stop().await;
+}
