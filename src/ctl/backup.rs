@@ -1,17 +1,19 @@
 //! `takt ctl log backup` and `restore`: copy the control log to and from a file or a bucket.
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use futures::TryStreamExt as _;
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use object_store::ObjectStoreExt as _;
 use object_store::buffered::BufWriter;
+use object_store::local::LocalFileSystem;
+use prost_reflect::DynamicMessage;
 use takt_reconcile::generation::ControlPlaneBucket;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::{StreamReader, SyncIoBridge};
+use uuid::Uuid;
 
 use super::call::AdminClient;
 use super::schema::MethodCommand;
@@ -70,6 +72,7 @@ pub(super) async fn backup(
 ) -> Result<String> {
     let to = string_arg(matches, "to");
     let location = StorageLocation::parse(to)?;
+    let is_local = !to.contains("://") || to.starts_with("file://");
     let to = printable_location(to);
     match location.store.head(&location.path).await {
         Err(object_store::Error::NotFound { .. }) => {}
@@ -80,29 +83,80 @@ pub(super) async fn backup(
     }
     let document = flags::build_document(verb, matches)?;
     let request = flags::message_from_json(verb.method.input(), document)?;
-    let mut stream = client.stream(verb, request).await?;
-    let mut file = BufWriter::new(Arc::clone(&location.store), location.path.clone());
+    let stream = client.stream(verb, request).await?;
+    let pieces = stream.map(|message| piece_of(&message?));
+
+    let written = if is_local {
+        let path = LocalFileSystem::new().path_to_filesystem(&location.path)?;
+        write_private_file(&path, pieces).await
+    } else {
+        upload(location, pieces).await
+    };
+    let bytes = written.with_context(|| format!("cannot write `{to}`"))?;
+    Ok(format!("wrote {bytes} bytes to {to}\n"))
+}
+
+fn piece_of(message: &DynamicMessage) -> Result<Bytes> {
+    let piece = message.get_field_by_name("piece");
+    piece
+        .and_then(|piece| piece.as_bytes().cloned())
+        .context("the server's response is not backup data")
+}
+
+/// Writes a backup to a file that only its owner can read, and returns its size. An object store cannot set the mode.
+async fn write_private_file(
+    path: &Path,
+    mut pieces: impl Stream<Item = Result<Bytes>> + Unpin,
+) -> Result<usize> {
+    if let Some(dir) = path.parent() {
+        tokio::fs::create_dir_all(dir).await?;
+    }
+    let unfinished = path.with_added_extension(Uuid::new_v4().to_string());
+    let mut options = tokio::fs::OpenOptions::new();
+    options.write(true).create_new(true).mode(0o600);
+    let mut file = options.open(&unfinished).await?;
+
+    let written: Result<usize> = async {
+        let mut bytes = 0;
+        while let Some(piece) = pieces.try_next().await? {
+            bytes += piece.len();
+            file.write_all(&piece).await?;
+        }
+        file.flush().await?;
+        file.sync_all().await?;
+        takt_kit::file::rename_durably(&unfinished, path)?;
+        Ok(bytes)
+    }
+    .await;
+    if written.is_err() {
+        // Report the original error, even if the cleanup fails too.
+        let _removed = tokio::fs::remove_file(&unfinished).await;
+    }
+    written
+}
+
+/// Uploads a backup to a bucket, and returns its size.
+async fn upload(
+    location: StorageLocation,
+    mut pieces: impl Stream<Item = Result<Bytes>> + Unpin,
+) -> Result<usize> {
+    let mut object = BufWriter::new(location.store, location.path);
     let mut bytes = 0;
     let written: Result<()> = async {
-        while let Some(message) = stream.try_next().await? {
-            let piece = message.get_field_by_name("piece");
-            let piece: Bytes = piece
-                .and_then(|piece| piece.as_bytes().cloned())
-                .context("the server's response is not backup data")?;
+        while let Some(piece) = pieces.try_next().await? {
             bytes += piece.len();
-            file.put(piece).await?;
+            object.put(piece).await?;
         }
         Ok(())
     }
     .await;
     if let Err(error) = written {
         // Report the original error, even if the cleanup fails too.
-        let _aborted = file.abort().await;
+        let _aborted = object.abort().await;
         return Err(error);
     }
-    let finished = file.shutdown().await;
-    finished.with_context(|| format!("cannot write `{to}`"))?;
-    Ok(format!("wrote {bytes} bytes to {to}\n"))
+    object.shutdown().await?;
+    Ok(bytes)
 }
 
 /// Restores the backup at `--from`: into the bucket of an existing cluster, and otherwise onto this machine's disk.

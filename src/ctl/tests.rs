@@ -1,5 +1,6 @@
 //! Tests `takt ctl` against a control plane that each test starts and reaches over a socket.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -363,6 +364,10 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
         restored.contains("restored revisions 0 to 1 into "),
         "{restored}"
     );
+    for secret in [&file, &data.join("control/control.redb")] {
+        let mode = std::fs::metadata(secret).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600, "{}", secret.display());
+    }
     let again = ask(&unused_endpoint(), &restore).await.unwrap_err();
     assert!(again.to_string().contains("already exists"), "{again}");
     let nowhere = "log restore --from s4://bucket/key";

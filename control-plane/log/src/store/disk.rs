@@ -1,7 +1,9 @@
 //! Selects the storage for the log, a real file or a simulated disk, and where its blocking I/O runs.
 
 use std::fmt::Debug;
+use std::fs::OpenOptions;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,6 +61,9 @@ impl Disk {
         file: &Path,
         reserve: Option<Arc<DiskReserve>>,
     ) -> Result<Database, DatabaseError> {
+        if matches!(self, Self::File) {
+            create_private_file(file)?;
+        }
         let mut builder = Database::builder();
         builder.set_cache_size(CACHE_BYTES);
         match (self, reserve) {
@@ -99,6 +104,15 @@ impl Disk {
         if !duration.is_zero() {
             tokio::time::sleep(duration).await;
         }
+    }
+}
+
+/// Creates an empty file that only its owner can read, because the log has secrets. An existing file keeps its mode.
+fn create_private_file(path: &Path) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    match options.write(true).create_new(true).mode(0o600).open(path) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        Ok(_) | Err(_) => Ok(()),
     }
 }
 
