@@ -66,6 +66,8 @@ pub(super) static KINDS: &[Kind] = &[
     command("defaults/limit/compaction.block_retention", "overrides change --defaults --set compaction.block_retention=<N>d"),
     command("TENANT/limit/", "overrides rollback --tenant TENANT --to-revision REVISION"),
     apply("TENANT/limit/", "kind: overrides\nscope: { tenant: TENANT }\nfields: { compaction.block_retention: <N>d }"),
+    command("TENANT/limit/", "overrides replace --tenant TENANT --fields ingestion.rate_limit_bytes=<N>MB"),
+    command("own-TENANT/limit/metrics_generator.collection_interval", "overrides change --user-configurable TENANT --set metrics_generator.collection_interval=<N>m"),
 
     with_file("TENANT/group/NAME", "rules load TENANT --file FILE", RULE_FILE),
     with_file("defaults/group/NAME", "rules load --defaults --file FILE", RULE_FILE),
@@ -85,12 +87,14 @@ pub(super) static KINDS: &[Kind] = &[
     apply("TENANT/attribute/NAME", ATTRIBUTE_RULE),
     prune("TENANT/attribute/", ATTRIBUTE_RULE),
     apply("TENANT/exemption/NAME", "kind: exemption\nscope: { tenant: TENANT }\nname: NAME"),
+    command("TENANT/attribute/email TENANT/attribute/bearer TENANT/attribute/card", "attribute-rules enable TENANT --except-keys key<N>"),
 
     command("TENANT/policy/NAME", "policy create TENANT --name NAME --rule {\"always_sample\":{}}"),
     command("TENANT/policy/NAME", "policy update TENANT NAME --max-spans-per-second <N>"),
     command("TENANT/policy/NAME", "policy delete TENANT NAME"),
     apply("TENANT/policy/NAME", POLICY),
     prune("TENANT/policy/", POLICY),
+    with_file("TENANT/policy/", "policy replace-policy-set TENANT -f FILE", "policies: [{ spec: { name: NAME, rule: { latency: { above_ns: <N>s } } } }]"),
 
     apply("access-policy/NAME", "kind: access-policy\nname: NAME\nspec: { scopes: [traces:read], realms: [{ tenant: TENANT }] }"),
     command("access-policy/NAME", "access-policy update NAME --display-name <N>"),
