@@ -48,7 +48,7 @@ def write_stale_log(writer: Writer) -> None:
     box.stop()
     shutil.copytree(box.directory / "data/control", box.directory / "older")
     writer.start()
-    # Without a lost change to tokens, tenants or overrides, Takt still accepts spans.
+    # Without a lost change to tokens, tenants, overrides or attribute rules, Takt still accepts spans.
     month = time.strftime("%Y-%m", time.gmtime())
     box.ctl("billing", "update-rate-card", "forgotten", "--currency", "EUR", "--from", month, "--minimum", "5.00")
     box.stop()

@@ -147,7 +147,7 @@ impl StoreOwnershipChecker {
                 "The control log lacks changes that its backup has",
                 format!(
                     "`{store}` records a backup at revision {backup} that this control log does not contain, so its settings may be out of date. {PAUSED} \
-                     If the log lacks a change to tokens, tenants or overrides, Takt also rejects all spans, and all tokens except the admin token. \
+                     If the log lacks a change to tokens, tenants, overrides or attribute rules, Takt also rejects all spans, and all tokens except the admin token. \
                      To restore that backup, {restore_newer}. To keep this control log, repeat the later changes that you need, then {TAKE_OVER}."
                 ),
             ),

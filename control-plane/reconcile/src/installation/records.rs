@@ -61,7 +61,8 @@ pub(super) struct StoreOwnerHeartbeat {
     pub(super) running: bool,
     /// The last command in the newest backup of the control log, as far as known. A log without it is out of date.
     pub(super) backup: Option<BackupPosition>,
-    /// The revision of the last change to tokens, tenants or overrides in that backup. Release 0.3.0 omits it.
+    /// The revision of the last change to tokens, tenants, overrides or attribute rules in that backup.
+    /// Release 0.3.0 omits it.
     #[serde(default)]
     pub(super) settings_revision: Option<u64>,
     /// The paths of the cluster's blocks and journals, or `None` for a single process.
@@ -91,7 +92,7 @@ pub(super) struct RollbackRecord {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct StaleLogRecord {
     pub(super) backup: BackupPosition,
-    /// Whether the missing changes include any to tokens, tenants or overrides.
+    /// Whether the missing changes include any to tokens, tenants, overrides or attribute rules.
     #[serde(default)]
     pub(super) lacks_settings: bool,
 }
