@@ -111,7 +111,7 @@ async fn write_private_file(
     if let Some(dir) = path.parent() {
         tokio::fs::create_dir_all(dir).await?;
     }
-    let unfinished = path.with_added_extension(Uuid::new_v4().to_string());
+    let unfinished = path.with_added_extension(Uuid::now_v7().to_string());
     let mut options = tokio::fs::OpenOptions::new();
     options.write(true).create_new(true).mode(0o600);
     let mut file = options.open(&unfinished).await?;
