@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use prost_reflect::{DynamicMessage, FieldDescriptor, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
 use serde_json::{Map, Value as Json};
 use takt_wire::takt::admin::v1::Outcome;
 
 use super::prune::format_unquoted;
+use crate::ctl::attribute_rules::describe_takeover;
 use crate::ctl::show;
 use crate::ctl::table::format_table;
 use crate::ctl::update::get_nested_message;
@@ -53,6 +54,59 @@ pub(in crate::ctl) fn describe_dry_run(response: &DynamicMessage) -> Result<Vec<
     Ok(lines)
 }
 
+/// Returns the lines for a request that has no dry run, because it depends on the earlier step
+/// `needed`. They stand in for the server's sentences about exemptions and overrides.
+pub(super) fn describe_unvalidated(request: &DynamicMessage, needed: &str) -> Vec<String> {
+    let note = format!("(not validated: it depends on {needed}, which will be applied first)");
+    let mut lines = vec![note];
+
+    if let Some(name) = request.get_field_by_name("name")
+        && let Some(name) = name.as_str()
+        && request.descriptor().name() == "CreateExemptionRequest"
+    {
+        let name = escape_for_terminal(name, "");
+        lines.push(format!(
+            "warning: Values are no longer masked by rule `{name}`."
+        ));
+    }
+
+    let overrides = request.get_field_by_name("fields");
+    let overrides = overrides.iter().filter_map(|it| it.as_map()).flatten();
+    let mut rows: Vec<[String; 2]> = overrides
+        .map(|(name, value)| {
+            let value = value.as_str().unwrap_or_default();
+            [show::key_text(name), value.to_owned()]
+        })
+        .collect();
+    rows.sort();
+    lines.extend(format_settings(&rows));
+    lines
+}
+
+/// Whether a rate card has any prices, or an account any terms.
+pub(super) fn has_dated_settings(resource: &DynamicMessage) -> bool {
+    DATED_FIELDS
+        .iter()
+        .any(|name| resource.has_field_by_name(name))
+}
+
+/// Whether `current` and `result` are rules with the same definition.
+pub(super) fn has_same_definition(current: &DynamicMessage, result: &DynamicMessage) -> bool {
+    let definition = current.get_field_by_name("definition");
+    definition.is_some() && definition == result.get_field_by_name("definition")
+}
+
+/// Returns a line if `current` is a team lead's rule, and `result` is an operator's.
+pub(super) fn describe_new_owner(
+    current: &DynamicMessage,
+    result: &DynamicMessage,
+) -> Option<String> {
+    let is_leads = |rule: &DynamicMessage| rule.has_field_by_name("set_by_lead");
+    let name = current.get_field_by_name("name")?;
+    let name = name.as_str()?;
+    (is_leads(current) && !is_leads(result)).then(|| describe_takeover(name))
+}
+
 /// Returns a line for each setting that `request` changes in the resource `current`. `result` is the
 /// resource after a dry run, in which the server has filled in defaults.
 pub(super) fn describe_changed_settings(
@@ -83,7 +137,12 @@ pub(super) fn describe_changed_settings(
             changed.map(row).collect()
         }
     };
-    let table = format_table(&rows);
+    format_settings(&rows)
+}
+
+/// Formats the names and values of settings as an indented table.
+fn format_settings(rows: &[[String; 2]]) -> Vec<String> {
+    let table = format_table(rows);
     table.lines().map(|line| format!("  {line}")).collect()
 }
 
