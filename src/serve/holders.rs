@@ -14,6 +14,7 @@ use takt_lifecycle::{
     async_trait, inventory,
 };
 use takt_model::TenantId;
+use takt_query::Executor;
 use takt_store::Catalogue;
 
 use super::peer_http::{OtherProcesses, Responses};
@@ -22,6 +23,7 @@ use super::{ServerBuilder, SpanStorage};
 
 const PATH: &str = "/takt/v1/holders";
 const TIMEOUT: Duration = Duration::from_secs(60);
+const EVICT_EVERY: Duration = Duration::from_secs(60);
 /// The roles whose processes a redaction waits for, because they derive data from spans.
 const ROLES: &[Role] = &[
     Role::Control,
@@ -37,6 +39,20 @@ impl ServerBuilder<'_> {
         let holders = LocalHolders::new(kept.store(), view.clone(), Some(file));
         holders.register(&inventory::BLOCKS, BlockList(kept.clone()));
         holders
+    }
+
+    /// Makes erased and expired data leave the caches in memory, even if no query arrives.
+    pub(super) fn start_cache_eviction(&self, executor: &Executor) {
+        let executor = executor.clone();
+        let evicting = async move {
+            loop {
+                tokio::time::sleep(EVICT_EVERY).await;
+                Box::pin(executor.evict_idle_cache_entries()).await;
+            }
+        };
+        self.stages
+            .api
+            .spawn_until_stopped("cache_eviction", evicting);
     }
 
     /// Starts to apply the redactions that this process misses, and returns the route through which

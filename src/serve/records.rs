@@ -40,6 +40,7 @@ impl ServerBuilder<'_> {
 
         let keys = TruncatedKeys(Arc::clone(distributor));
         storage.holders.register(&inventory::TRUNCATED_KEYS, keys);
+        self.start_cache_eviction(executor);
         super::rule_preview::connect_admin_api(control, executor);
 
         let records = TenantRecords {

@@ -172,6 +172,18 @@ impl Executor {
         })
     }
 
+    /// Frees the cached results and block data that were not used for
+    /// [`CACHE_IDLE_TIME`](takt_store_reader::CACHE_IDLE_TIME). Without this call, only a later query frees them.
+    pub async fn evict_idle_cache_entries(&self) {
+        self.0.job_cache.results.run_pending_tasks().await;
+
+        let deps = &self.0.deps;
+        deps.catalogue.store().evict_idle_cache_entries().await;
+        if let Some(dropped) = &deps.dropped {
+            dropped.catalogue.store().evict_idle_cache_entries().await;
+        }
+    }
+
     pub(crate) fn state(&self) -> &ExecutorState {
         &self.0
     }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use moka::future::Cache;
@@ -19,6 +20,10 @@ use takt_trace::{Column, Projection, SpanColumns};
 use uuid::Uuid;
 
 use crate::Error;
+
+/// How long a cache in memory keeps an unused entry (ADR 153). No query reads a block that a
+/// redaction or retention has removed, so this limits how long its data stays in memory.
+pub const CACHE_IDLE_TIME: Duration = Duration::from_hours(1);
 
 /// Fixed memory overhead of decoded spans and their key. It dominates for a single trace.
 const SPANS_ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
@@ -135,8 +140,9 @@ pub(crate) struct ReadCaches {
 }
 
 impl ReadCaches {
-    pub(crate) fn new(bytes: u64) -> Self {
+    pub(crate) fn new(bytes: u64, idle_time: Duration) -> Self {
         let opened = Cache::builder()
+            .time_to_idle(idle_time)
             .max_capacity(bytes / 4)
             .weigher(|_, opened: &Arc<BlockReader>| cache_weight(opened.memory()))
             .build();
@@ -146,6 +152,7 @@ impl ReadCaches {
         let lru = |capacity: u64| {
             moka::sync::Cache::builder()
                 .eviction_policy(EvictionPolicy::lru())
+                .time_to_idle(idle_time)
                 .max_capacity(capacity)
                 .weigher(|key: &IndexPartKey, part: &CachedIndexPart| {
                     cache_weight(key.memory() + part.memory())
@@ -173,6 +180,14 @@ impl ReadCaches {
     {
         let key = |offset| IndexPartKey::new(tenant, object, offset);
         get_or_read_extents(&self.parts, key, extents, read).await
+    }
+
+    pub(crate) async fn evict_idle(&self) {
+        self.opened.run_pending_tasks().await;
+
+        let caches = [self.parts.clone(), self.columns.clone()];
+        let evict = move || caches.iter().for_each(PartCache::run_pending_tasks);
+        takt_kit::blocking(evict).await;
     }
 
     pub(crate) fn clear(&self) {
@@ -237,6 +252,23 @@ fn cache_weight(bytes: usize) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn idle_entries_leave_memory_without_another_query() {
+        for (idle_time, remaining) in [(CACHE_IDLE_TIME, 1), (Duration::ZERO, 0)] {
+            let caches = ReadCaches::new(1 << 20, idle_time);
+            let key = IndexPartKey::new(&TenantId::for_single_tenant_mode(), Uuid::nil(), 0);
+            for cache in [&caches.parts, &caches.columns] {
+                cache.insert(key.clone(), CachedIndexPart::Bytes("ada".into()));
+            }
+
+            caches.evict_idle().await;
+
+            assert_eq!(caches.parts.entry_count(), remaining);
+            assert_eq!(caches.columns.entry_count(), remaining);
+            assert_eq!(caches.opened.policy().time_to_idle(), Some(idle_time));
+        }
+    }
 
     #[test]
     fn shrinking_releases_a_shared_buffer_and_does_not_copy_an_exact_one() {

@@ -43,6 +43,7 @@ use takt_block::partition::PartitionId;
 use takt_kit::StoreAccess;
 use takt_model::{BlockId, TenantId, UnixNano};
 
+pub use cache::CACHE_IDLE_TIME;
 pub use catalogue::{
     CatalogueDelta, CatalogueReader, IndexPartitions, TenantBlocks, UnreadableBlock,
 };
@@ -220,11 +221,16 @@ impl StoreReader {
             files: connection.files,
             prefix: connection.prefix,
             access: StoreAccess::default(),
-            caches: ReadCaches::new(cache_bytes),
+            caches: ReadCaches::new(cache_bytes, CACHE_IDLE_TIME),
             shared: SharedCaches::default(),
             suspects: Arc::default(),
             metrics,
         }
+    }
+
+    /// Frees the cached data that was not used for [`CACHE_IDLE_TIME`]. Without this call, only a later read frees it.
+    pub async fn evict_idle_cache_entries(&self) {
+        self.caches.evict_idle().await;
     }
 
     /// Attaches shared caches, which the reader checks for block indexes and footers before it reads the store.

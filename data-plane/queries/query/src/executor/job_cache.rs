@@ -7,6 +7,7 @@ use moka::future::Cache;
 use moka::policy::EvictionPolicy;
 use takt_block::partition::{PartitionId, SpanRow};
 use takt_block::{BlockKey, StripeKey};
+use takt_store_reader::CACHE_IDLE_TIME;
 
 use crate::base::TraceFingerprint;
 use crate::plan::partial_result::PartialResult;
@@ -50,6 +51,7 @@ impl JobCache {
         let results = Cache::builder()
             // The default policy would keep the results of blocks that have been merged or indexed since, and reject new ones.
             .eviction_policy(EvictionPolicy::lru())
+            .time_to_idle(CACHE_IDLE_TIME)
             .max_capacity(max_bytes as u64)
             .weigher(|key: &JobCacheKey, result: &Arc<PartialResult>| {
                 u32::try_from(key.memory() + result.memory()).unwrap_or(u32::MAX)
@@ -69,5 +71,17 @@ impl JobCacheKey {
             JobInput::SplitTraces(parts) => size_of_val(&parts[..]),
         };
         size_of::<Self>() + self.query.len() + input
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unused_result_expires_and_a_used_one_does_not() {
+        let policy = JobCache::new(1 << 20).results.policy();
+        assert_eq!(policy.time_to_idle(), Some(CACHE_IDLE_TIME));
+        assert_eq!(policy.time_to_live(), None);
     }
 }
