@@ -74,7 +74,7 @@ pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Hold
         kept: store.clone(),
         dropped: storage.dropped.store().clone(),
     };
-    let holders = Holders::new(storage.holders.clone())
+    let mut holders = Holders::new(storage.holders.clone())
         .with_peers(storage.other_processes())
         .with_shared(&inventory::VOLUME, records.volume)
         .with_shared(&inventory::INCIDENTS, records.incidents)
@@ -86,10 +86,14 @@ pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Hold
         )
         .with_shared(&inventory::QUARANTINE, quarantined);
 
-    match storage.leftovers.damaged_objects(storage.view.clone()) {
-        Some(damaged) => holders.with_shared(&inventory::JOURNALS, damaged),
-        None => holders,
+    if let Some(damaged) = storage.leftovers.damaged_objects(storage.view.clone()) {
+        holders = holders.with_shared(&inventory::JOURNALS, damaged);
     }
+    let stale_duration = storage.generators.stale_duration();
+    if let Some(series) = storage.leftovers.partition_series(stale_duration) {
+        holders = holders.with_shared(&inventory::GENERATOR, series);
+    }
+    holders
 }
 
 /// This process's list of blocks. With an old list, cached results would give the other holders

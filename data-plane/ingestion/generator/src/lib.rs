@@ -42,7 +42,7 @@ pub use exposition::Format;
 pub use labels::is_usable_label_name;
 pub use metrics::Metrics;
 pub use scrape::Scrape;
-pub use state::GeneratorState;
+pub use state::{GeneratorState, checkpoint_without_series};
 
 /// The label that names the tenant of an alert or a series if multi-tenancy is enabled.
 pub const TENANT_LABEL: &str = "takt_tenant";
@@ -120,6 +120,12 @@ impl Generators {
         checkpoints: OpenedLog,
     ) -> (Generator, GeneratorHandle) {
         Generator::new(Arc::clone(&self.0), instance, checkpoints)
+    }
+
+    /// Returns how long a series stays after its last span.
+    #[must_use]
+    pub fn stale_duration(&self) -> Duration {
+        self.0.settings.stale_duration
     }
 
     /// Returns a tenant's current series as chunks of text. Blocks on locks, so call it on a thread that may block.

@@ -57,6 +57,18 @@ impl GeneratorCheckpoint {
     }
 }
 
+/// Returns a checkpoint with the same offsets, but without the state of any tenant. Returns `None` if it has no such
+/// state, or is unreadable.
+#[must_use]
+pub fn checkpoint_without_series(packed: &[u8]) -> Option<Vec<u8>> {
+    let mut checkpoint = GeneratorCheckpoint::from_compressed(packed).ok()?;
+    if checkpoint.tenants.is_empty() {
+        return None;
+    }
+    checkpoint.tenants.clear();
+    zstd::bulk::compress(&checkpoint.encode_to_vec(), ZSTD_LEVEL).ok()
+}
+
 impl GeneratorState {
     /// Creates a state without series. All series get `instance` as a label.
     #[must_use]
@@ -306,4 +318,28 @@ impl Drop for TenantWithGauges {
 fn report_invalid_overrides(tenant: &TenantId, why: &str, metrics: &Metrics) {
     metrics.for_tenant(tenant).failed_updates.inc();
     tracing::error!(%tenant, why, "metrics generation is stopped for this tenant: an override under `metrics_generator` is invalid");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_without_series_keeps_its_offsets() {
+        let mut checkpoint = GeneratorCheckpoint {
+            offsets: BTreeMap::from([("log".to_owned(), 7)]),
+            is_used: true,
+            tenants: vec![TenantCheckpoint::default()],
+        };
+        let packed = zstd::bulk::compress(&checkpoint.encode_to_vec(), ZSTD_LEVEL).unwrap();
+
+        let emptied = checkpoint_without_series(&packed).unwrap();
+
+        checkpoint.tenants.clear();
+        assert_eq!(
+            GeneratorCheckpoint::from_compressed(&emptied).unwrap(),
+            checkpoint
+        );
+        assert_eq!(checkpoint_without_series(&emptied), None);
+    }
 }

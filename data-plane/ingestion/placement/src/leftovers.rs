@@ -5,6 +5,7 @@
 //! stopped. The list also has the damaged journal files, for the workers of release 0.3.0.
 
 mod damaged;
+mod series;
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -15,16 +16,17 @@ use std::{fs, io};
 
 use futures::TryStreamExt as _;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
 use takt_journal::Topic;
 use takt_journal::bucket::SPOOL_MARKERS;
 use takt_kit::Tasks;
 use takt_lane::quarantine::{QuarantineDir, parse_file_name};
-use takt_model::TenantId;
+use takt_model::{TenantId, UnixNano};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 pub use self::damaged::{DamagedJournalFiles, DamagedJournalObjects};
+pub use self::series::PartitionSeries;
 
 /// Directory in the cluster's bucket with one object for each node that has leftover files. It has one path per line.
 const FILE_LISTS: &str = "leftovers";
@@ -234,6 +236,10 @@ fn list_dirs(dirs: Vec<PathBuf>) -> Result<Vec<PathBuf>, LeftoverError> {
         }
     }
     Ok(paths)
+}
+
+fn time_of_writing(object: &ObjectMeta) -> UnixNano {
+    UnixNano::from_secs(u64::try_from(object.last_modified.timestamp()).unwrap_or(0))
 }
 
 fn unless_missing<T>(result: object_store::Result<T>) -> object_store::Result<Option<T>> {

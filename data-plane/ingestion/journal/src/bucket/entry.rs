@@ -153,6 +153,28 @@ impl Entry {
         };
         (first..first + records).map(read).collect()
     }
+
+    /// Encodes the entry again, with the same header, checkpoints and offsets. `replace` returns a record's new body, or
+    /// `None` to keep it. Returns `None` if no body changes, or the entry is damaged.
+    #[must_use]
+    pub fn with_replaced_bodies(
+        mut self,
+        replace: impl Fn(&Record) -> Option<Bytes>,
+    ) -> Option<Bytes> {
+        let checkpoints = self.checkpoints()?;
+        let (mut records, mut has_changed) = (Vec::new(), false);
+        for record in self.records()? {
+            let body = replace(&record);
+            has_changed |= body.is_some();
+            records.push(NewRecord {
+                tenant: record.tenant,
+                received: record.received,
+                origin: record.origin,
+                body: body.unwrap_or(record.body),
+            });
+        }
+        has_changed.then(|| encode(&mut self.header, &checkpoints, &records))
+    }
 }
 
 /// Encodes an entry with the checkpoints `notes` and with `records`, and stores their sizes in `head`. This compresses
@@ -192,4 +214,30 @@ fn zstd_encoder(out: &mut Vec<u8>) -> io::Result<zstd::Encoder<'static, &mut Vec
     let mut packer = zstd::Encoder::new(out, LEVEL)?;
     packer.include_checksum(true)?;
     Ok(packer)
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_model::{TenantId, UnixNano};
+
+    use super::*;
+
+    #[test]
+    fn replacing_a_body_keeps_the_rest_of_the_entry() {
+        let tenant = TenantId::for_single_tenant_mode();
+        let records = ["ada", "bob"].map(|it| NewRecord::new(&tenant, UnixNano(1), it.into()));
+        let mut header = EntryHeader {
+            first: 7,
+            records: 2,
+            ..EntryHeader::default()
+        };
+        let entry = Entry::from_bytes(&encode(&mut header, &[], &records)).unwrap();
+        let mut expected = entry.records().unwrap();
+        expected[0].body = "masked".into();
+
+        assert_eq!(entry.clone().with_replaced_bodies(|_| None), None);
+        let bytes = entry.with_replaced_bodies(|it| (it.body == "ada").then(|| "masked".into()));
+        let replaced = Entry::from_bytes(&bytes.unwrap()).unwrap();
+        assert_eq!(replaced.records(), Some(expected));
+    }
 }

@@ -15,7 +15,9 @@ use takt_follower::{View, ViewHandle};
 use takt_lifecycle::{Erasure, Holder, HolderError, Retention, async_trait};
 use takt_model::{TenantId, UnixNano};
 
-use super::{Leftovers, is_damaged_file, is_damaged_part, list_dirs, unless_missing};
+use super::{
+    Leftovers, is_damaged_file, is_damaged_part, list_dirs, time_of_writing, unless_missing,
+};
 
 /// The damaged journal segments on this process's disk.
 #[derive(Debug)]
@@ -118,8 +120,7 @@ impl DamagedJournalObjects {
         }
 
         for object in damaged {
-            let seconds = u64::try_from(object.last_modified.timestamp()).unwrap_or(0);
-            if is_due(UnixNano::from_secs(seconds)) {
+            if is_due(time_of_writing(&object)) {
                 unless_missing(self.store.delete(&object.location).await)?;
                 tracing::warn!(object = %object.location, "deleted a damaged journal object, because it may contain expired or redacted spans");
             }
