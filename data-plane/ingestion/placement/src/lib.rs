@@ -38,7 +38,9 @@ use crate::bucket::BucketCluster;
 pub use crate::control::{ControlClient, GrpcControlClient};
 pub use crate::flush::parse_flush_request;
 use crate::kafka::KafkaCluster;
-pub use crate::leftovers::{DamagedJournalFiles, DamagedJournalObjects, LeftoverError, Leftovers};
+pub use crate::leftovers::{
+    DamagedJournalFiles, DamagedJournalObjects, LeftoverError, Leftovers, PartitionSeries,
+};
 pub use crate::lifecycle::LaneError;
 pub use crate::route::{
     LONG_REQUEST_BYTES, PartialSuccess, RequestRouter, RouteError, RouteMetrics, TraceOwner,
