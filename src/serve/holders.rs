@@ -86,7 +86,7 @@ pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Hold
         )
         .with_shared(&inventory::QUARANTINE, quarantined);
 
-    if let Some(damaged) = storage.leftovers.damaged_objects(storage.view.clone()) {
+    if let Some(damaged) = storage.leftovers.damaged_objects() {
         holders = holders.with_shared(&inventory::JOURNALS, damaged);
     }
     let stale_duration = storage.generators.stale_duration();

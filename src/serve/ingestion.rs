@@ -89,7 +89,7 @@ impl ServerBuilder<'_> {
             }
         };
         let leftovers = self.start_leftover_tracking()?;
-        holders.register(&inventory::JOURNALS, leftovers.damaged_files(view.clone()));
+        holders.register(&inventory::JOURNALS, leftovers.damaged_files());
         self.record_unreadable_spans(&placement, lane_metrics);
         let storage = SpanStorage {
             view,

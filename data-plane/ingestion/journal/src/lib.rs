@@ -41,6 +41,7 @@ pub use checkpoints::{
 };
 pub use local::{Fsync, LocalJournals, LocalLog, Settings};
 pub use metrics::Metrics;
+pub use segment::tenants::tenants_of_damaged_segment;
 
 /// A record that was read from a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! A segment: one file of a log on the local disk.
 
 mod erase;
+pub(crate) mod tenants;
 
 use std::fs::{File, OpenOptions};
 use std::io;

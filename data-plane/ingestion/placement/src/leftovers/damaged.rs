@@ -1,17 +1,19 @@
 //! Deletes the copies of damaged journal segments and entries (ADR 43).
 //!
-//! Takt cannot tell whose spans a damaged part has, and has already reported them as lost. So the copy counts as every
-//! tenant's: any redaction or purge deletes it, and so does the shortest retention.
+//! Takt has already reported their spans as lost. A redaction, a purge or the retention of a tenant deletes a copy that has
+//! that tenant's spans. If the damage hides whose spans a copy has, it counts as every tenant's. That is always so in
+//! the bucket, where all records of an entry are compressed together.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _};
-use takt_follower::{View, ViewHandle};
+use takt_journal::tenants_of_damaged_segment;
 use takt_lifecycle::{Erasure, Holder, HolderError, Retention, async_trait};
 use takt_model::{TenantId, UnixNano};
 
@@ -23,7 +25,6 @@ use super::{
 #[derive(Debug)]
 pub struct DamagedJournalFiles {
     dirs: Vec<PathBuf>,
-    view: ViewHandle,
 }
 
 /// The damaged journal entries in the cluster's bucket.
@@ -31,44 +32,55 @@ pub struct DamagedJournalFiles {
 pub struct DamagedJournalObjects {
     store: Arc<dyn ObjectStore>,
     root: Path,
-    view: ViewHandle,
 }
 
 impl Leftovers {
     #[must_use]
-    pub fn damaged_files(&self, view: ViewHandle) -> DamagedJournalFiles {
+    pub fn damaged_files(&self) -> DamagedJournalFiles {
         let dirs = self.journal_dirs.clone();
-        DamagedJournalFiles { dirs, view }
+        DamagedJournalFiles { dirs }
     }
 
     /// Returns `None` outside a cluster.
     #[must_use]
-    pub fn damaged_objects(&self, view: ViewHandle) -> Option<DamagedJournalObjects> {
+    pub fn damaged_objects(&self) -> Option<DamagedJournalObjects> {
         let (store, root) = self.bucket.clone()?;
-        Some(DamagedJournalObjects { store, root, view })
+        Some(DamagedJournalObjects { store, root })
     }
 }
 
-/// Returns a function that tells whether a copy from a given time has outlived the retention of any tenant.
-fn expiry_test(retention: &Retention, view: &View) -> impl Fn(UnixNano) -> bool + Send + use<> {
-    let periods = view.tenants.values().map(|it| it.limits.block_retention);
-    let periods = periods.chain([view.defaults.block_retention]);
-    let shortest = periods.filter(|it| !it.is_zero()).min();
+/// The reason to delete damaged copies.
+#[derive(derive_more::Display)]
+enum DeletionCause {
+    #[display("retention")]
+    Retention(Retention),
+    #[display("a redaction of tenant `{_0}`")]
+    Redaction(TenantId),
+    #[display("the deletion of tenant `{_0}`")]
+    Purge(TenantId),
+}
 
-    let retention = retention.clone();
-    move |written| shortest.is_some_and(|it: Duration| retention.is_older_than(it, written))
+impl DeletionCause {
+    /// Whether a copy must be deleted. `tenants` is `None` if it can have any tenant's spans.
+    fn applies_to(&self, written: UnixNano, tenants: Option<&BTreeSet<TenantId>>) -> bool {
+        match (self, tenants) {
+            (Self::Retention(retention), None) => retention.has_expired_for_any_tenant(written),
+            (Self::Retention(retention), Some(tenants)) => {
+                tenants.iter().any(|it| retention.has_expired(it, written))
+            }
+            (Self::Redaction(tenant) | Self::Purge(tenant), _) => {
+                tenants.is_none_or(|it| it.contains(tenant))
+            }
+        }
+    }
 }
 
 impl DamagedJournalFiles {
-    /// Deletes the files for whose time of writing `is_due` returns true.
-    async fn delete(
-        &self,
-        is_due: impl Fn(UnixNano) -> bool + Send + 'static,
-    ) -> Result<(), HolderError> {
+    async fn delete(&self, cause: DeletionCause) -> Result<(), HolderError> {
         let dirs = self.dirs.clone();
         takt_kit::blocking(move || -> Result<(), HolderError> {
             for path in list_dirs(dirs)?.iter().filter(|it| is_damaged_file(it)) {
-                match delete_file_if(path, &is_due) {
+                match delete_file_if_due(path, &cause) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                     deleted => deleted?,
                 }
@@ -79,12 +91,21 @@ impl DamagedJournalFiles {
     }
 }
 
-fn delete_file_if(path: &std::path::Path, is_due: &impl Fn(UnixNano) -> bool) -> io::Result<()> {
+fn delete_file_if_due(path: &std::path::Path, cause: &DeletionCause) -> io::Result<()> {
     let modified = fs::metadata(path)?.modified()?;
-    let since_epoch = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
-    if is_due(UnixNano::MIN.plus(since_epoch)) {
+    let written = UnixNano::MIN.plus(modified.duration_since(UNIX_EPOCH).unwrap_or_default());
+    if !cause.applies_to(written, None) {
+        return Ok(());
+    }
+
+    // A failing disk may not return the content.
+    let content = fs::read(path).ok();
+    let tenants = content.and_then(|it| tenants_of_damaged_segment(&it.into()));
+    if cause.applies_to(written, tenants.as_ref()) {
         fs::remove_file(path)?;
-        tracing::warn!(file = %path.display(), "deleted a damaged journal file, because it may contain expired or redacted spans");
+        let names = tenants.map(|it| Vec::from_iter(it.iter().map(TenantId::as_str)).join(", "));
+        let tenants = names.as_deref().unwrap_or("unknown");
+        tracing::warn!(file = %path.display(), %cause, tenants, "deleted a damaged journal file that may contain expired or redacted spans; the lost spans of all of its tenants can no longer be recovered");
     }
     Ok(())
 }
@@ -92,22 +113,21 @@ fn delete_file_if(path: &std::path::Path, is_due: &impl Fn(UnixNano) -> bool) ->
 #[async_trait]
 impl Holder for DamagedJournalFiles {
     async fn expire(&self, retention: &Retention) -> Result<(), HolderError> {
-        let has_expired = expiry_test(retention, &self.view.load());
-        self.delete(has_expired).await
+        self.delete(DeletionCause::Retention(retention.clone()))
+            .await
     }
 
-    async fn erase(&self, _: &TenantId, _: &Arc<Erasure>) -> Result<(), HolderError> {
-        self.delete(|_| true).await
+    async fn erase(&self, tenant: &TenantId, _: &Arc<Erasure>) -> Result<(), HolderError> {
+        self.delete(DeletionCause::Redaction(tenant.clone())).await
     }
 
-    async fn purge(&self, _: &TenantId) -> Result<(), HolderError> {
-        self.delete(|_| true).await
+    async fn purge(&self, tenant: &TenantId) -> Result<(), HolderError> {
+        self.delete(DeletionCause::Purge(tenant.clone())).await
     }
 }
 
 impl DamagedJournalObjects {
-    /// Deletes the objects for whose time of writing `is_due` returns true.
-    async fn delete(&self, is_due: impl Fn(UnixNano) -> bool + Send) -> Result<(), HolderError> {
+    async fn delete(&self, cause: DeletionCause) -> Result<(), HolderError> {
         let root = || self.root.clone();
         let mut damaged: Vec<ObjectMeta> = Vec::new();
         for dir in [root().join("logs"), root().join("kafka").join("logs")] {
@@ -120,9 +140,9 @@ impl DamagedJournalObjects {
         }
 
         for object in damaged {
-            if is_due(time_of_writing(&object)) {
+            if cause.applies_to(time_of_writing(&object), None) {
                 unless_missing(self.store.delete(&object.location).await)?;
-                tracing::warn!(object = %object.location, "deleted a damaged journal object, because it may contain expired or redacted spans");
+                tracing::warn!(object = %object.location, %cause, "deleted a damaged journal object that may contain expired or redacted spans; the lost spans of all of its tenants can no longer be recovered");
             }
         }
         Ok(())
@@ -132,15 +152,30 @@ impl DamagedJournalObjects {
 #[async_trait]
 impl Holder for DamagedJournalObjects {
     async fn expire(&self, retention: &Retention) -> Result<(), HolderError> {
-        let has_expired = expiry_test(retention, &self.view.load());
-        self.delete(has_expired).await
+        self.delete(DeletionCause::Retention(retention.clone()))
+            .await
     }
 
-    async fn erase(&self, _: &TenantId, _: &Arc<Erasure>) -> Result<(), HolderError> {
-        self.delete(|_| true).await
+    async fn erase(&self, tenant: &TenantId, _: &Arc<Erasure>) -> Result<(), HolderError> {
+        self.delete(DeletionCause::Redaction(tenant.clone())).await
     }
 
-    async fn purge(&self, _: &TenantId) -> Result<(), HolderError> {
-        self.delete(|_| true).await
+    async fn purge(&self, tenant: &TenantId) -> Result<(), HolderError> {
+        self.delete(DeletionCause::Purge(tenant.clone())).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redaction_keeps_a_copy_that_has_only_the_spans_of_other_tenants() {
+        let [shop, bank] = ["shop", "bank"].map(|it| TenantId::new(it).unwrap());
+        let cause = DeletionCause::Redaction(shop.clone());
+
+        assert!(!cause.applies_to(UnixNano::MIN, Some(&BTreeSet::from([bank.clone()]))));
+        assert!(cause.applies_to(UnixNano::MIN, Some(&BTreeSet::from([bank, shop]))));
+        assert!(cause.applies_to(UnixNano::MIN, None));
     }
 }
