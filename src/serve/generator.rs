@@ -49,7 +49,8 @@ impl ServerBuilder<'_> {
         {
             true => None,
             false => {
-                let gate = holders.send_gate();
+                let is_in_cluster = self.settings.cluster.is_some();
+                let gate = holders.send_gate().with_strictness(is_in_cluster);
                 Some(
                     self.start_remote_write_queue(view, &gate, metrics.clone())
                         .await?,

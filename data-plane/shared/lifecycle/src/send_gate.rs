@@ -1,6 +1,7 @@
 //! Keeps a process that has missed a redaction from sending the erased data to other systems.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
@@ -18,10 +19,13 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 /// state. The default gate is always open.
 ///
 /// The gate also opens if the check fails, because alerts must get out during an outage of the store.
+/// A sender that can retry without a loss then checks [`must_hold_back`](Self::must_hold_back).
 #[derive(Debug, Clone)]
 pub struct SendGate {
     status: watch::Sender<GateStatus>,
     is_wanted: Arc<Notify>,
+    has_check_failed: Arc<AtomicBool>,
+    is_strict: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -42,11 +46,27 @@ impl SendGate {
         Self {
             status: watch::Sender::new(status),
             is_wanted: Arc::default(),
+            has_check_failed: Arc::default(),
+            is_strict: false,
         }
     }
 
     pub(crate) fn closed() -> Self {
         Self::new(GateStatus::Closed)
+    }
+
+    /// Sets whether this handle holds back requests after a failed check. A single process does not
+    /// need that, because it cannot miss a redaction.
+    #[must_use]
+    pub fn with_strictness(self, is_strict: bool) -> Self {
+        Self { is_strict, ..self }
+    }
+
+    /// Whether the sender must retry later, because the last check has failed. Call it after
+    /// [`wait`](Self::wait).
+    #[must_use]
+    pub fn must_hold_back(&self) -> bool {
+        self.is_strict && self.has_check_failed.load(Ordering::Acquire)
     }
 
     fn is_open(&self) -> bool {
@@ -108,10 +128,12 @@ impl LocalHolders {
             Err(error) => Err(error.into()),
         };
 
+        let has_failed = self.send_gate().has_check_failed;
+        has_failed.store(caught_up.is_err(), Ordering::Release);
         match caught_up {
             Ok(()) => began,
             Err(error) => {
-                tracing::warn!(%error, "cannot check for missed redactions; sending alerts and metrics anyway");
+                tracing::warn!(%error, "cannot check for missed redactions; sending alerts and recorded series anyway");
                 Instant::now()
             }
         }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use parking_lot::Mutex;
 use takt_follower::{View, ViewHandle};
 use takt_model::{TenantId, UnixNano};
@@ -160,6 +161,34 @@ async fn a_resumed_process_erases_its_names_before_it_sends() {
     tokio::time::advance(Duration::from_secs(30)).await;
     let waited = tokio::time::timeout(DAY, gate.wait()).await;
     waited.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strict_gate_holds_back_requests_until_the_store_responds() {
+    let slow = ThrottleConfig {
+        wait_list_per_call: DAY,
+        ..ThrottleConfig::default()
+    };
+    let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow));
+    let throttle = Arc::clone(&objects);
+    let store = Store::from_client(objects, "".into(), 0, Metrics::default());
+    let process = Process::start(&store, None);
+    let gate = process.local.send_gate();
+    let strict = gate.clone().with_strictness(true);
+
+    let outage_and_recovery = async {
+        strict.wait().await;
+        assert!(strict.must_hold_back() && !gate.must_hold_back());
+
+        throttle.config_mut(|it| it.wait_list_per_call = Duration::ZERO);
+        tokio::time::advance(Duration::from_secs(30)).await;
+        strict.wait().await;
+        assert!(!strict.must_hold_back());
+    };
+    tokio::select! {
+        () = process.local.clone().operate_send_gate() => unreachable!(),
+        () = Box::pin(outage_and_recovery) => {}
+    }
 }
 
 #[tokio::test]

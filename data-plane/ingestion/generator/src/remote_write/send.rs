@@ -149,6 +149,10 @@ impl EndpointSender {
         admitted.map_err(|reject| DeliveryError::Permanent(reject.message))?;
         let _turn = self.permits.acquire().await;
         self.gate.wait().await;
+        if self.gate.must_hold_back() {
+            let why = "cannot check the object store for redactions that this process has missed";
+            return Err(DeliveryError::Retryable(why.to_owned(), Duration::ZERO));
+        }
         let body = self.build_body(offset).await;
         let body = body.map_err(|error| {
             DeliveryError::Permanent(format!(
