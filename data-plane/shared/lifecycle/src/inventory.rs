@@ -74,6 +74,7 @@ pub const JOURNALS: Owner = Owner {
     ],
 };
 
+/// Its holder expires and purges the spans. The redaction job rewrites them together with the blocks.
 pub const QUARANTINE: Owner = Owner {
     name: "quarantined spans",
     content: Content::Derived,
@@ -131,6 +132,8 @@ pub const GENERATOR: Owner = Owner {
     ],
 };
 
+/// Its paths have only counts, hashes and IDs. The span names in a sampler's memory have no holder:
+/// the flush that precedes a redaction or a purge makes the sampler forget them (ADR 153).
 pub const SAMPLER: Owner = Owner {
     name: "statistics of sampling policies",
     content: Content::Bookkeeping,

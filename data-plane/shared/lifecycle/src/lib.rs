@@ -1,7 +1,8 @@
 //! One life cycle for all data that Takt derives from a tenant's spans (ADR 153).
 //!
 //! A [`Holder`] keeps such data, and can expire, erase and purge it. Retention, redaction and tenant
-//! deletion call the registry [`Holders`], and know no holder by name.
+//! deletion call the registry [`Holders`], and know no holder by name. The jobs change the spans
+//! themselves, including quarantined ones, before they call it.
 //!
 //! - A *shared* holder keeps its data in the object store, so one process changes it for all.
 //! - A *local* holder keeps its data in the memory or on the disk of each process ([`LocalHolders`]).
