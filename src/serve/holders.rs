@@ -14,6 +14,7 @@ use takt_lifecycle::{
     async_trait, inventory,
 };
 use takt_model::TenantId;
+use takt_query::Executor;
 use takt_store::Catalogue;
 
 use super::peer_http::{OtherProcesses, Responses};
@@ -22,6 +23,7 @@ use super::{ServerBuilder, SpanStorage};
 
 const PATH: &str = "/takt/v1/holders";
 const TIMEOUT: Duration = Duration::from_secs(60);
+const EVICT_EVERY: Duration = Duration::from_secs(60);
 /// The roles whose processes a redaction waits for, because they derive data from spans.
 const ROLES: &[Role] = &[
     Role::Control,
@@ -37,6 +39,20 @@ impl ServerBuilder<'_> {
         let holders = LocalHolders::new(kept.store(), view.clone(), Some(file));
         holders.register(&inventory::BLOCKS, BlockList(kept.clone()));
         holders
+    }
+
+    /// Makes erased and expired data leave the caches in memory, even if no query arrives.
+    pub(super) fn start_cache_eviction(&self, executor: &Executor) {
+        let executor = executor.clone();
+        let evicting = async move {
+            loop {
+                tokio::time::sleep(EVICT_EVERY).await;
+                Box::pin(executor.evict_idle_cache_entries()).await;
+            }
+        };
+        self.stages
+            .api
+            .spawn_until_stopped("cache_eviction", evicting);
     }
 
     /// Starts to apply the redactions that this process misses, and returns the route through which
@@ -58,7 +74,7 @@ pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Hold
         kept: store.clone(),
         dropped: storage.dropped.store().clone(),
     };
-    let holders = Holders::new(storage.holders.clone())
+    let mut holders = Holders::new(storage.holders.clone())
         .with_peers(storage.other_processes())
         .with_shared(&inventory::VOLUME, records.volume)
         .with_shared(&inventory::INCIDENTS, records.incidents)
@@ -70,10 +86,14 @@ pub(super) fn all_holders(storage: &SpanStorage, records: TenantRecords) -> Hold
         )
         .with_shared(&inventory::QUARANTINE, quarantined);
 
-    match storage.leftovers.damaged_objects(storage.view.clone()) {
-        Some(damaged) => holders.with_shared(&inventory::JOURNALS, damaged),
-        None => holders,
+    if let Some(damaged) = storage.leftovers.damaged_objects() {
+        holders = holders.with_shared(&inventory::JOURNALS, damaged);
     }
+    let stale_duration = storage.generators.stale_duration();
+    if let Some(series) = storage.leftovers.partition_series(stale_duration) {
+        holders = holders.with_shared(&inventory::GENERATOR, series);
+    }
+    holders
 }
 
 /// This process's list of blocks. With an old list, cached results would give the other holders
