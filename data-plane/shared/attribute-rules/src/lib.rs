@@ -4,7 +4,7 @@
 //! key which rules apply to each value (`selection`). `text` then finds and replaces the matches in
 //! one value. Most values stop at the `prefilter`. The others are unescaped (`unescape`) and
 //! searched (`detect`, `pattern`) within their `budget`. [`Rewriter::rewrite_stored`] sends stored
-//! spans the same way.
+//! spans the same way, and masks the ends of the values that ingestion has `truncated`.
 
 mod base64;
 mod budget;
@@ -20,6 +20,7 @@ mod request;
 mod selection;
 mod stored;
 mod text;
+mod truncated;
 mod unescape;
 
 use takt_model::attribute_rules::AttributeRules;

@@ -66,6 +66,12 @@ impl Rewriter {
         rules.any(|rule| rule.action != AttributeAction::Truncate)
     }
 
+    /// Whether a rule searches `subject` with a pattern or a detector.
+    #[must_use]
+    pub fn searches(&self, subject: ValueSubject<'_>) -> bool {
+        self.select_subject(subject).active() & !self.rules.whole_value != 0
+    }
+
     fn select_subject(&self, subject: ValueSubject<'_>) -> Selection {
         let rules = &self.rules;
         match subject {

@@ -20,6 +20,7 @@ use self::layout::{FieldKind, Layout};
 use crate::budget::{ReserveMemory, STEPS_PER_BYTE};
 use crate::selection::{RuleSet, Selection};
 use crate::text::RewrittenText;
+use crate::truncated::TruncatedValues;
 use crate::{Change, ResultTooLarge, Rewriter, RewrittenRequest};
 
 /// Maximum length of a key in a preview, which repeats it for each element of an array.
@@ -55,6 +56,8 @@ pub(crate) struct RequestWriter<'a> {
     /// The memory for the keys of the messages that are being rewritten.
     key_bytes: usize,
     values_over_budget: u64,
+    /// Empty unless the request has stored spans.
+    truncated: TruncatedValues,
     /// Set for a preview.
     changes: Option<&'a mut Vec<Change>>,
 }
@@ -74,8 +77,18 @@ impl<'a> RequestWriter<'a> {
             request_bytes: 0,
             key_bytes: 0,
             values_over_budget: 0,
+            truncated: TruncatedValues::default(),
             changes,
         }
+    }
+
+    /// Like [`rewrite`](Self::rewrite), for spans that ingestion may have truncated.
+    pub(crate) fn rewrite_stored(
+        mut self,
+        request: &[u8],
+    ) -> Result<RewrittenRequest, ResultTooLarge> {
+        self.truncated = TruncatedValues::find(request);
+        self.rewrite(request)
     }
 
     pub(crate) fn rewrite(mut self, request: &[u8]) -> Result<RewrittenRequest, ResultTooLarge> {

@@ -9,6 +9,7 @@ use takt_trace::decode::{DecodeLimits, Decoder, ProtobufError};
 use takt_trace::encode::{encode_trace_proto, group_by_resource_and_scope};
 use takt_trace::{Dict, SpanColumns, SparseColumn, reorder};
 
+use crate::request::RequestWriter;
 use crate::{ResultTooLarge, Rewriter};
 
 /// Maximum size of the part of a trace that is rewritten at once.
@@ -120,7 +121,9 @@ impl Rewriter {
         rows: &[u32],
     ) -> Result<Option<Vec<u8>>, ResultTooLarge> {
         let request = encode_trace_proto(spans, rows);
-        let rewritten = self.rewrite_request(&request, MAX_TRACE_BYTES)?;
+        let rewritten = RequestWriter::new(self, MAX_TRACE_BYTES, &|_| true, None)
+            .rewrite_stored(&request)?
+            .request;
         // A value that is already masked or hashed is replaced with itself.
         Ok(rewritten.filter(|rewritten| *rewritten != request))
     }

@@ -5,6 +5,9 @@ use crate::walk::{AnyValue, parse_key_value, repeated_field};
 /// The attribute in which the decoder lists the truncated keys of a span, resource or scope.
 pub const TRUNCATED_ATTRIBUTES: &str = "takt.truncated_attributes";
 
+/// Maximum number of keys listed in the attribute `takt.truncated_attributes` of one span, resource or scope.
+pub const MAX_TRUNCATED_KEYS: usize = 32;
+
 /// The key under which a truncated span type is reported.
 pub(crate) const SPAN_TYPE_KEY: &str = "span:type";
 

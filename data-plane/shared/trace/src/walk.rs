@@ -178,8 +178,9 @@ pub fn pad_id<const N: usize>(bytes: &[u8]) -> [u8; N] {
     id
 }
 
+/// Iterates over the contents of the length-delimited field with this number.
 #[inline]
-pub(crate) fn repeated_field(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
+pub fn repeated_field(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
     let mut fields = ProtobufReader::new(message);
     std::iter::from_fn(move || {
         loop {

@@ -16,6 +16,7 @@ use super::{Enclosing, Outcome, RequestWriter};
 use crate::ResultTooLarge;
 use crate::detect::{bearer, card};
 use crate::selection::Selection;
+use crate::truncated::{MASKED_END, without_last_word};
 
 /// The field numbers of `KeyValue`.
 pub(super) const KEY: u32 = 1;
@@ -248,6 +249,9 @@ impl RequestWriter<'_> {
         enclosing: &Enclosing<'_>,
     ) -> Result<Outcome, ResultTooLarge> {
         let active = enclosing.selection.active();
+        if self.truncated.contains(text) && active & !self.rewriter.rules.whole_value != 0 {
+            return self.truncated_value(text, enclosing);
+        }
         let Some(rewritten) = self.rewrite_text(active, enclosing.key, text)? else {
             return Ok(Outcome::Unchanged);
         };
@@ -257,6 +261,30 @@ impl RequestWriter<'_> {
             return Ok(Outcome::Dropped);
         }
         put_bytes(&mut self.out, number, &rewritten.text);
+        Ok(Outcome::Rewritten)
+    }
+
+    /// Applies the rules to a string that ingestion has truncated, and masks its end once.
+    #[cold]
+    fn truncated_value(
+        &mut self,
+        text: &[u8],
+        enclosing: &Enclosing<'_>,
+    ) -> Result<Outcome, ResultTooLarge> {
+        let before_mask = text.strip_suffix(MASKED_END);
+        let text = before_mask.unwrap_or(text);
+        let rewritten = self.rewrite_text(enclosing.selection.active(), enclosing.key, text)?;
+        let text: &[u8] = match &rewritten {
+            Some(rewritten) if rewritten.is_dropped => return Ok(Outcome::Dropped),
+            Some(rewritten) => &rewritten.text,
+            None => text,
+        };
+
+        let kept = match before_mask {
+            Some(_) => text,
+            None => without_last_word(text),
+        };
+        put_bytes(&mut self.out, STRING_VALUE, &[kept, MASKED_END].concat());
         Ok(Outcome::Rewritten)
     }
 

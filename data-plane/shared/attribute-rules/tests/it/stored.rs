@@ -2,6 +2,7 @@
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
+use opentelemetry_proto::tonic::trace::v1::span::Event;
 use prost::Message as _;
 use serde_json::json;
 use takt_trace::SpanColumns;
@@ -148,4 +149,80 @@ fn text_next_to_a_hash_is_hashed_and_a_whole_hash_can_be_masked() {
         apply_to_text(&mask, "", &format!("to {first}")),
         "to [masked]"
     );
+}
+
+/// Stores a span whose attributes are limited to this length.
+fn truncated_columns(span: Span, max_attribute_bytes: usize) -> SpanColumns {
+    let mut columns = SpanColumns::default();
+    let request = request_with(span).encode_to_vec();
+    let limits = DecodeLimits {
+        max_attribute_bytes,
+    };
+    Decoder::default()
+        .append(&mut columns, &request, &limits)
+        .unwrap();
+    columns
+}
+
+#[test]
+fn a_search_masks_the_last_word_of_a_truncated_value_once() {
+    let rewriter = rules(json!([
+        { "action": "mask", "detect": "email" },
+        { "action": "mask", "pattern": "secret|end" },
+    ]));
+    let long_word = "é".repeat(200) + "a@e";
+    for (kept, lost, expected) in [
+        ("write to ada.byron@exam", "ple.com", "write to ".to_owned()),
+        (
+            "a secret of ada@exam",
+            "ple.com",
+            "a [masked] of ".to_owned(),
+        ),
+        ("card 4111 1111 1111 11", "11", "card ".to_owned()),
+        (long_word.as_str(), "x.com", "é".repeat(73)),
+    ] {
+        let span = span(1, 1, &format!("{kept}{lost}"), "");
+        let stored = truncated_columns(span, kept.len());
+
+        let once = rewriter.rewrite_stored(stored, |_, _| true).unwrap();
+        assert_eq!(once.changed_traces.len(), 1, "{kept}");
+        let user = attribute("user", text(&format!("{expected}[end masked]")));
+        assert!(
+            spans_by_id(&once.spans)[0].attributes.contains(&user),
+            "{kept}"
+        );
+        let twice = rewriter.rewrite_stored(once.spans, |_, _| true).unwrap();
+        assert!(twice.changed_traces.is_empty(), "{kept}");
+    }
+}
+
+#[test]
+fn only_the_truncated_values_that_a_rule_searches_lose_their_end() {
+    let event = |content: &str| Event {
+        attributes: vec![attribute("content", text(content))],
+        ..Event::default()
+    };
+    let long = "to ada.byron@example.com";
+    let original = Span {
+        events: vec![event(long), event("nearly as long")],
+        ..span(1, 1, long, "")
+    };
+    let stored = truncated_columns(original, 19);
+    let attributes = spans_by_id(&stored).remove(0).attributes;
+    let rewriter = rules(json!([{ "action": "mask", "detect": "email", "keys": ["content"] }]));
+
+    let once = rewriter.rewrite_stored(stored, |_, _| true).unwrap();
+
+    let rewritten = spans_by_id(&once.spans).remove(0);
+    assert!(
+        attributes
+            .iter()
+            .all(|it| rewritten.attributes.contains(it))
+    );
+    assert_eq!(
+        rewritten.events,
+        [event("to [end masked]"), event("nearly as long")]
+    );
+    let twice = rewriter.rewrite_stored(once.spans, |_, _| true).unwrap();
+    assert!(twice.changed_traces.is_empty());
 }

@@ -6,7 +6,9 @@ use crate::attrs::{AttrTable, KeyColumn, ValueRef};
 use crate::cost::{KEY, MemoryEstimate};
 use crate::decode::DecodeStats;
 use crate::dict::Dict;
-use crate::truncation::{MAX_REPORTED_KEY_BYTES, SPAN_TYPE_KEY, TRUNCATED_ATTRIBUTES};
+use crate::truncation::{
+    MAX_REPORTED_KEY_BYTES, MAX_TRUNCATED_KEYS, SPAN_TYPE_KEY, TRUNCATED_ATTRIBUTES,
+};
 use crate::validate::{self, VALUE};
 use crate::wire::{
     Field, ProtobufError, ProtobufReader, parse_int, parse_short_key_value, parse_short_string,
@@ -16,9 +18,6 @@ use crate::wire::{
 /// Maximum number of invalid UTF-8 sequences in a request that are replaced with U+FFFD. Further ones are dropped, to
 /// limit the growth from replacements that are longer than the original bytes.
 const MAX_REPAIRS: usize = 1 << 20;
-
-/// Maximum number of keys listed in the attribute `takt.truncated_attributes` of one span, resource or scope.
-const MAX_TRUNCATED_KEYS: usize = 32;
 
 /// The state for decoding the strings and attributes of a request: its limits, and counts of the changes made.
 #[derive(Debug, Default)]
