@@ -13,10 +13,11 @@ use takt_analysis::{
     SymptomKind, WatchedName,
 };
 use takt_lifecycle::Erasure;
-use takt_lifecycle::ValueSubject::{self, Attribute, Field, Text};
+use takt_lifecycle::ValueSubject::{self, AnyAttribute, Attribute, Field, Text};
 use takt_model::{TenantId, TraceId, semconv};
 use takt_trace::services::{
-    DATABASE_NAME_KEYS, EXTERNAL_NAME_KEYS, IP_ADDRESS_KEYS, QUEUE_NAME_KEYS, host_without_port,
+    DATABASE_NAME_KEYS, EXTERNAL_NAME_KEYS, ErrorDescription, IP_ADDRESS_KEYS, QUEUE_NAME_KEYS,
+    host_without_port, may_be_truncated_name,
 };
 
 use crate::Incidents;
@@ -115,13 +116,13 @@ impl Removal {
             let first = incident.symptoms.first();
             let is_first_symptom = first.is_some_and(|it| is_in_symptom(it, affects));
             let is_cause = incident.causes.iter().any(|it| is_in_cause(it, affects));
-            // The details of a cause are those of its examples, whichever values the query names.
-            let has_lost_all_examples = incident.causes.iter().any(|cause| {
-                !cause.examples.is_empty() && cause.examples.iter().all(|id| is_erased(&id))
-            });
-            if is_watched || is_first_symptom || is_cause {
+            let is_truncated = may_be_in_truncated_name(incident, &watched, erasure);
+            // The details of a cause can come from any of its examples, whichever values the query names.
+            let mut examples = incident.causes.iter().flat_map(|it| &it.examples);
+            let has_lost_example = examples.any(|id| is_erased(&id));
+            if is_watched || is_first_symptom || is_cause || is_truncated {
                 removal.incidents.extend(incident.id.clone());
-            } else if has_lost_all_examples || is_in_description(incident, affects) {
+            } else if has_lost_example || is_in_description(incident, affects) {
                 removal.shortened.extend(incident.id.clone());
             }
         }
@@ -154,6 +155,32 @@ fn shorten(incident: &mut Incident) {
 
     let first = incident.symptoms.first();
     incident.summary = first.map_or_else(String::new, |it| format!("{}.", it.summary));
+}
+
+/// Whether a record has a truncated name or message that may end with the start of an erased value.
+/// These identify what the record watches, so they cannot lose their last word.
+fn may_be_in_truncated_name(
+    incident: &Incident,
+    watched: &[WatchedName<'_>],
+    erasure: &Erasure,
+) -> bool {
+    let is_suspect = |name: &str| may_be_truncated_name(name) && erasure.searches(AnyAttribute);
+    let is_watched = watched.iter().any(|name| match *name {
+        WatchedName::Dependency(_, name) => is_suspect(name),
+        WatchedName::Error(description) => {
+            ErrorDescription::parse(description).may_have_truncated_message()
+                && EXCEPTION.iter().any(|it| erasure.searches(*it))
+        }
+        WatchedName::Service(_) | WatchedName::Namespace(_) | WatchedName::Endpoint(_) => false,
+    });
+    let mut dependencies = incident
+        .symptoms
+        .iter()
+        .filter_map(|it| it.dependency.as_deref());
+
+    is_watched
+        || incident.causes.iter().any(|it| is_suspect(&it.name))
+        || dependencies.any(is_suspect)
 }
 
 fn is_in_watched_name(
@@ -317,13 +344,19 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_loses_its_details_with_its_last_example() {
+    fn a_cause_loses_its_details_with_any_of_its_examples() {
         let deletion = Erasure::new("", [TraceId::parse("1e79").unwrap()].into(), None);
 
         let with_another = erase(&deletion, |record| {
             record["incident"]["causes"][0]["examples"] = json!(["1e79", "2f8a"]);
         });
-        assert!(with_another.contains("IOException"));
+        assert!(with_another.contains("2f8a"));
+        assert!(!with_another.contains("IOException"));
+
+        let unrelated = erase(&deletion, |record| {
+            record["incident"]["causes"][0]["examples"] = json!(["2f8a"]);
+        });
+        assert!(unrelated.contains("IOException"));
 
         let without_examples = erase(&deletion, |_| {});
         assert!(without_examples.contains("20270105-0630-3fa9c1"));
@@ -366,6 +399,20 @@ mod tests {
             });
             assert_eq!(in_baseline, "[]", "{key}");
         }
+    }
+
+    #[test]
+    fn a_truncated_message_or_name_is_removed_if_its_attribute_is_searched() {
+        let watch_error = |record: &mut Value| {
+            record["baselines"][1]["signal"] = json!("errorGroup");
+            record["baselines"][1]["part"] = json!(format!("Error\n{}ada.b", "no ".repeat(65)));
+        };
+        let by_message = r#"{ event.exception.message =~ ".*ada.byron.*" }"#;
+        assert_eq!(redact(by_message, watch_error), "[]");
+        assert!(redact_host(watch_error).contains("ada.b"));
+
+        let host = format!("{}.ban", "x".repeat(252));
+        assert_eq!(redact_host(|it| watch(it, "external", &host)), "[]");
     }
 
     #[test]

@@ -29,7 +29,9 @@ pub(crate) use self::calls::CallFailureEffect;
 pub use self::calls::{CallOutcome, ServiceCall};
 pub use self::error_description::ErrorDescription;
 pub use self::failures::FailureOrigin;
-pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids, uuid_length};
+pub use self::names::{
+    ID_PATTERN, ID_PLACEHOLDER, may_be_truncated_name, replace_ids, uuid_length,
+};
 pub use self::node::{Node, NodeKind, NodeTable, ServiceName, UNKNOWN_SERVICE};
 pub use self::own_time::HandledRequest;
 pub use self::requests::SpanWorkKind;

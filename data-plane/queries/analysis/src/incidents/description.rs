@@ -8,7 +8,7 @@ use super::anomalies::{Anomaly, AnomalyKind, Cell, Sides};
 use super::episodes::Episode;
 use super::report::{Cause, CauseDetails, CauseKind};
 use super::suspects::{Facet, Finding, Level, Scope, suffering_services};
-use super::text::{code, duration, error_details, error_name, number, percent};
+use super::text::{code, duration, error_details, error_message, error_name, number, percent};
 use crate::measurements::{Component, Instance, WorkKind, weighted_quantile};
 
 pub(super) const MAX_EXAMPLES: usize = 3;
@@ -190,10 +190,9 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             statement: operation.filter(|it| it.1).map(|it| it.0.to_owned()),
             exception: self.main_error().and_then(|description| {
                 let error = ErrorDescription::parse(description);
-                [error.kind, error.message]
+                [error.kind.to_owned(), error_message(error)]
                     .into_iter()
                     .find(|it| !it.is_empty())
-                    .map(str::to_owned)
             }),
             conditions: Vec::new(),
         }

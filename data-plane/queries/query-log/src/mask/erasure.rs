@@ -143,6 +143,13 @@ impl Erasure {
             || (may_have_bytes && texts_in_base64(name).iter().any(|it| is_selected(it)))
     }
 
+    /// Whether the redaction looks for a value in `subject`. It cannot recognize that value in a
+    /// truncated text.
+    #[must_use]
+    pub fn searches(&self, subject: ValueSubject<'_>) -> bool {
+        self.covers(subject) || self.rules.as_deref().is_some_and(|it| it.searches(subject))
+    }
+
     /// Whether a value of the TraceQL field `field`, such as `span.user`, contains the selected data.
     #[must_use]
     pub fn affects_field(&self, field: &str, value: &str) -> bool {

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use super::messages::MAX_PATTERN_BYTES;
+use super::names::reaches_limit;
+
 const FRAME_SEPARATOR: &str = "\t";
 /// Number of lines of a description that identify its group.
 const IDENTIFYING_LINES: usize = 3;
@@ -40,6 +43,12 @@ impl<'a> ErrorDescription<'a> {
             Some((end, _)) => text[..end].strip_suffix('\n').unwrap_or(&text[..end]),
             None => text,
         }
+    }
+
+    /// Whether the message is so long that it may end inside a word.
+    #[must_use]
+    pub fn may_have_truncated_message(self) -> bool {
+        reaches_limit(self.message, MAX_PATTERN_BYTES)
     }
 
     pub(super) fn join_frames(frames: &[String]) -> String {

@@ -5,7 +5,7 @@
 
 mod codes;
 
-const MAX_PATTERN_BYTES: usize = 200;
+pub(super) const MAX_PATTERN_BYTES: usize = 200;
 /// Maximum length of the part of a message that is read.
 const MAX_LINE_BYTES: usize = 2048;
 /// Marks a value until it is replaced with `?`. A word that starts with a value is replaced as a

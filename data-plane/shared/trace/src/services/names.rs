@@ -36,6 +36,17 @@ pub(super) fn truncate_name(text: &str) -> &str {
     &text[..text.floor_char_boundary(MAX_NAME_BYTES)]
 }
 
+/// Whether the name of a node is so long that it may be the start of an attribute's value.
+#[must_use]
+pub fn may_be_truncated_name(name: &str) -> bool {
+    reaches_limit(name, MAX_NAME_BYTES)
+}
+
+/// Whether `text` can be the result of a truncation to `max_bytes` at a character boundary.
+pub(super) fn reaches_limit(text: &str, max_bytes: usize) -> bool {
+    text.len() + char::MAX.len_utf8() > max_bytes
+}
+
 /// Whether a name contains a UUID or a long hexadecimal number.
 pub(super) fn has_random_id(name: &str) -> bool {
     words(name).any(|(_, word)| word.len() >= MIN_RANDOM_BYTES && is_hexadecimal(word))

@@ -535,21 +535,12 @@ async fn a_redaction_removes_its_traces_and_values_but_no_acceptance() {
     let world = World::new().await;
     let (frontend, id) = world.open_incident().await;
     let tenant = TenantId::for_single_tenant_mode();
-    let examples = async || frontend.record(&id).await["causes"][0]["examples"].take();
-    let before = examples().await;
-
-    let trace = TraceId::parse(before[0].as_str().unwrap()).unwrap();
-    let unrelated = Erasure::new(r#"{ .user = "somebody-else" }"#, [trace].into(), None);
+    let unrelated = Erasure::new(r#"{ .user = "somebody-else" }"#, [].into(), None);
     frontend
         .incidents
         .erase_records(&tenant, &unrelated)
         .await
         .unwrap();
-    let after = examples().await;
-    assert_eq!(
-        after.as_array().unwrap()[..],
-        before.as_array().unwrap()[1..]
-    );
 
     assert!(frontend.record(&id).await.to_string().contains("wendolyn"));
     assert_eq!(frontend.accept(&id).await, 200);
@@ -559,6 +550,23 @@ async fn a_redaction_removes_its_traces_and_values_but_no_acceptance() {
         .erase_records(&tenant, &quoted)
         .await
         .unwrap();
+    assert!(!frontend.record(&id).await.to_string().contains("wendolyn"));
+
+    let examples = async || frontend.record(&id).await["causes"][0]["examples"].take();
+    let before = examples().await;
+    let trace = TraceId::parse(before[0].as_str().unwrap()).unwrap();
+    let deletion = Erasure::new("", [trace].into(), None);
+    frontend
+        .incidents
+        .erase_records(&tenant, &deletion)
+        .await
+        .unwrap();
+    let after = examples().await;
+    assert_eq!(
+        after.as_array().unwrap()[..],
+        before.as_array().unwrap()[1..]
+    );
+
     let incidents = world.step(&frontend, 3, Health::Failing).await;
     assert_eq!(periods(&incidents), [(ONSET, Some(ONSET + 5))]);
     assert!(!frontend.record(&id).await.to_string().contains("wendolyn"));
