@@ -142,6 +142,21 @@ fn check_config_warns_about_a_retention_in_minutes() {
 }
 
 #[test]
+fn check_config_says_that_invoices_keep_the_values_of_cost_attribution() {
+    let dir = directory();
+    let file = dir.path().join("takt.yaml");
+    for (dimensions, is_said) in [(r#"{"resource.team": "team"}"#, true), ("{}", false)] {
+        let defaults = format!("cost_attribution: {{ dimensions: '{dimensions}' }}");
+        let yaml = format!("overrides: {{ defaults: {{ {defaults} }} }}");
+        fs::write(&file, yaml).expect("a file in a temporary directory");
+        let output = takt(&["check-config", "--config", &file.display().to_string()]);
+        assert!(output.status.success(), "{output:?}");
+        let printed = text(&output.stdout);
+        assert_eq!(printed.contains("invoices keep"), is_said, "{printed}");
+    }
+}
+
+#[test]
 fn print_config_prints_a_file_that_check_config_accepts() {
     let printed = takt(&["print-config"]);
     assert!(printed.status.success(), "{printed:?}");

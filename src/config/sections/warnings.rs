@@ -1,6 +1,6 @@
-//! Warnings about settings that are valid, but probably mistakes.
+//! Warnings about settings that are valid, but are probably mistakes or have a lasting effect.
 
-use takt_domain::overrides::retention_unit_warning;
+use takt_domain::overrides::override_warning;
 use takt_kit::Problem;
 
 use super::Settings;
@@ -10,8 +10,8 @@ impl Settings {
     pub(crate) fn warnings(&self) -> Vec<Problem> {
         let mut warnings = Vec::from_iter(self.storage.unused_section.clone());
         for (name, value) in self.overrides.entries() {
-            if let Some(detail) = retention_unit_warning(name, &value) {
-                let summary = "a retention in `overrides.defaults` is very short";
+            if let Some(detail) = override_warning(name, &value) {
+                let summary = format!("check `overrides.defaults.{name}`");
                 warnings.push(Problem::warning(summary, detail));
             }
         }
