@@ -66,11 +66,21 @@ fn read_token_hash(path: &Path) -> Result<TokenHash> {
     Ok(secret.hash())
 }
 
-/// Says where a new admin token is saved. Only a terminal also gets the token, because standard error is otherwise a
-/// log. A container's terminal is logged too, but the image writes its log as JSON.
+/// Whether a person reads standard error, and no log records it. A container's terminal is logged. There, Takt is the
+/// first process, or writes JSON as the image does by default.
+fn is_private_terminal(is_terminal: bool, process_id: u32, log_format: LogFormat) -> bool {
+    is_terminal && process_id != 1 && log_format == LogFormat::Text
+}
+
+/// Says where a new admin token is saved. Only a private terminal also gets the token.
 fn announce_admin_token(settings: &config::Settings, secret: &TokenSecret) {
     let file = settings.control.auth.admin_token_file.display();
-    if !std::io::stderr().is_terminal() || settings.telemetry.log_format != LogFormat::Text {
+    let is_terminal = std::io::stderr().is_terminal();
+    if !is_private_terminal(
+        is_terminal,
+        std::process::id(),
+        settings.telemetry.log_format,
+    ) {
         tracing::info!(%file, "created the admin token; pass its file to `takt ctl --token-file`");
         return;
     }
@@ -80,4 +90,18 @@ fn announce_admin_token(settings: &config::Settings, secret: &TokenSecret) {
         "Created the admin token for this control plane. It is shown only once, and is saved in `{file}`:\n\n  {}\n\nUse it with `takt ctl --token-file {file} …`. It gives access to the control plane, but not to traces or metrics.\n",
         secret.reveal()
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{LogFormat, is_private_terminal};
+
+    #[test]
+    fn the_admin_token_is_not_shown_in_a_log_or_in_a_container() {
+        assert!(is_private_terminal(true, 4711, LogFormat::Text));
+
+        assert!(!is_private_terminal(false, 4711, LogFormat::Text));
+        assert!(!is_private_terminal(true, 1, LogFormat::Text));
+        assert!(!is_private_terminal(true, 4711, LogFormat::Json));
+    }
 }
