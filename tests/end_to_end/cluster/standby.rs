@@ -1,7 +1,7 @@
 //! Tests that one failed or slow process does not affect the rest of its cluster.
 
 use anyhow::ensure;
-use takt_testkit::{Bucket, Cluster, Server, TIMEOUT, eventually, settle};
+use takt_testkit::{Bucket, Cluster, Server, TIMEOUT, eventually, plain_http_client, settle};
 
 use super::{
     Fixture, LONG_JOURNAL_WAIT, NO_COMPACTION, SHORT_INTERVAL, complete_count, count,
@@ -61,6 +61,11 @@ async fn a_standby_samples_the_undecided_traces_of_a_killed_process() {
     let restore = try_takt_sampling(&b, &["restore", &TestTrace::DROPPED.id()]);
     let error = String::from_utf8_lossy(&restore.stderr);
     assert!(error.contains("journal `a."), "{restore:?}");
+
+    let path = format!("/api/sampling/restore/{}", TestTrace::DROPPED.id());
+    let request = plain_http_client().post(format!("{}{path}", b.client().base_url()));
+    let response = request.send().await.unwrap();
+    assert_eq!(response.status(), 503, "{response:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
