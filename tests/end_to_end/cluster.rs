@@ -21,6 +21,7 @@ use takt_testkit::{
 };
 use tempfile::TempDir;
 
+use super::erasure::assert_in_inventory;
 use super::golden::{agree, recorded_sample};
 use super::maintenance::{TENANT, jobs};
 use super::sampling::traffic::is_in_sampled_half;
@@ -452,6 +453,8 @@ async fn spans_acknowledged_from_the_disk_survive_a_bucket_outage_and_a_crash() 
     // A query waits for the upload of acknowledged spans.
     let after = send(&[&a], &corpus, 2..3).await;
     assert_eq!(complete_count(&a, "").await, before + during + after);
+
+    assert_in_inventory(&fixture.bucket, &a).await;
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@
 //! and add its objects, files and routes to the lists below.
 
 mod installation;
+mod posts;
 mod snapshot;
 mod traffic;
 
@@ -16,6 +17,7 @@ use takt_testkit::spans::prelude::*;
 use takt_testkit::{TIMEOUT, Work, eventually, v1};
 
 use self::installation::{BUFFERING, EXPIRING, Installation, NEIGHBOUR, NODES, TENANT};
+pub(crate) use self::snapshot::assert_in_inventory;
 use self::snapshot::{Snapshot, owner_by_name};
 use self::traffic::{LASTING_MARKER, MARKERS, VALUE_MARKER, marked_traces, outage};
 use super::maintenance::jobs;
@@ -63,6 +65,18 @@ const RETURNED: &[&str] = &[
     "c: GET /metrics/tenants/shop",
     "c: GET /prometheus/api/v1/alerts",
     "c: GET /prometheus/api/v1/rules",
+    "c: MCP analyze-trace",
+    "c: MCP find-incidents",
+    "c: MCP find-value",
+    "c: MCP get-attribute-values",
+    "c: MCP get-services",
+    "c: MCP get-trace",
+    "c: MCP trace-diff",
+    "c: MCP traceql-metrics-instant",
+    "c: MCP traceql-metrics-range",
+    "c: MCP traceql-search",
+    "c: POST /api/sampling/simulate",
+    "c: POST /api/v2/traces/diff",
     "c: QueryService/ListQueries",
     "c: VolumeService/GetVolume",
 ];
@@ -173,6 +187,7 @@ async fn the_deletion_of_a_tenant_erases_the_marker() {
 async fn marked_installation(timers: &'static str) -> Installation {
     let mut installation = Installation::start().await;
     let first = &installation.servers[0];
+    posts::assert_all_tools_are_called(first, &installation.token).await;
     let neighbours = encode([service("bank", [span(1, 1).named(NEIGHBOURS_TEXT)])]);
     installation.send(first, NEIGHBOUR, neighbours).await;
     installation.send(first, TENANT, outage()).await;

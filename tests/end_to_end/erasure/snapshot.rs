@@ -6,10 +6,11 @@ use anyhow::{Result, ensure};
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, Value};
 use takt_lifecycle::inventory::{Content, Owner, Root, owner_of};
-use takt_testkit::{Server, TIMEOUT, eventually, plain_http_client};
+use takt_testkit::{Bucket, Server, TIMEOUT, eventually, plain_http_client};
 use tonic::Code;
 
 use super::installation::{ANALYST, Installation, NODES, TENANT};
+use super::posts::posts;
 use super::traffic::{DROPPED_TRACE, KEPT_TRACE, MARKERS, hex_id};
 use crate::search::{Decoded, read_files};
 
@@ -60,10 +61,10 @@ impl Snapshot {
         snapshot
     }
 
-    /// Sends `nodes` a request for every route and admin method that reads. Repeats a request until
-    /// its result is complete.
+    /// Sends `nodes` a request for every route, MCP tool and admin method that reads. Repeats a
+    /// request until its result is complete.
     pub(super) async fn of_responses(installation: &Installation, nodes: &[&str]) -> Self {
-        let (urls, methods) = (urls(), reading_methods());
+        let (urls, posts, methods) = (urls(), posts(), reading_methods());
         let mut snapshot = Self::default();
         for (node, server) in select(installation, nodes) {
             let client = installation.client(server, TENANT);
@@ -76,6 +77,11 @@ impl Snapshot {
                     Ok(Decoded::new(response.body))
                 });
                 snapshot.add(format!("{node}: GET {url}"), response.await.unwrap());
+            }
+
+            for post in &posts {
+                let response = eventually(TIMEOUT, || post.send(server, &installation.token));
+                snapshot.add(format!("{node}: {}", post.name), response.await.unwrap());
             }
 
             for method in &methods {
@@ -92,9 +98,7 @@ impl Snapshot {
     }
 
     fn add_stored(&mut self, name: String, content: Decoded) {
-        let Some(owner) = owner_by_name(&name) else {
-            panic!("`{name}` is new; register it in `takt_lifecycle::inventory`");
-        };
+        let owner = registered_owner(&name);
         let has_marker = || MARKERS.iter().any(|marker| content.contains(marker));
         assert!(
             owner.content != Content::Bookkeeping || !has_marker(),
@@ -131,6 +135,24 @@ impl Snapshot {
         }
         Ok(())
     }
+}
+
+/// Asserts that each object in `bucket`, and each file of `server`, is in the inventory.
+pub(crate) async fn assert_in_inventory(bucket: &Bucket, server: &Server) {
+    for key in bucket.object_names().await {
+        registered_owner(&format!("bucket: {key}"));
+    }
+    for (path, _) in read_files(&server.data_dir) {
+        let path = path.strip_prefix(&server.data_dir).unwrap();
+        registered_owner(&format!("data_dir: {}", path.display()));
+    }
+}
+
+fn registered_owner(name: &str) -> &'static Owner {
+    let Some(owner) = owner_by_name(name) else {
+        panic!("`{name}` is new; register it in `takt_lifecycle::inventory`");
+    };
+    owner
 }
 
 /// Returns the registered owner of an object or file in a [`Snapshot`].

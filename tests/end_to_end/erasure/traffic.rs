@@ -27,6 +27,8 @@ pub(super) const MAX_ATTRIBUTE_BYTES: usize = 1000;
 /// Sampling drops the [`marked_traces`] with odd numbers.
 pub(super) const KEPT_TRACE: u64 = 0;
 pub(super) const DROPPED_TRACE: u64 = 1;
+/// The first trace of the [`outage`].
+pub(super) const OUTAGE_TRACE: u64 = 10_000;
 
 fn numeric_id(trace: u64) -> u128 {
     let high = mix_bits(trace + 1);
@@ -191,7 +193,8 @@ pub(super) fn outage() -> Vec<u8> {
     let began = SystemClock.now().minus(Duration::from_mins(30));
     let requests = (0..30 * PER_MINUTE).map(|index| {
         let start = began.plus(Duration::from_secs(60 / PER_MINUTE * index)).0;
-        let request = request_span(10_000 + index, start).with_attribute("user.id", VALUE_MARKER);
+        let request =
+            request_span(OUTAGE_TRACE + index, start).with_attribute("user.id", VALUE_MARKER);
         if index < 24 * PER_MINUTE {
             request
         } else {
