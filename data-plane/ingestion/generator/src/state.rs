@@ -102,9 +102,8 @@ impl GeneratorState {
         if !self.tenants.contains_key(&record.tenant) {
             self.add_tenant(&record.tenant, TenantCheckpoint::default(), view);
         }
+        let left = self.free_bytes();
         if let Some(entry) = self.tenants.get_mut(&record.tenant) {
-            let used = usize::try_from(self.metrics.bytes.get()).unwrap_or_default();
-            let left = self.settings.max_bytes.saturating_sub(used);
             let longest = view.limits(&record.tenant).max_attribute_bytes;
             entry
                 .tenant
@@ -112,6 +111,12 @@ impl GeneratorState {
             entry.update_gauges();
             self.has_changed = true;
         }
+    }
+
+    /// Returns the unused part of the memory limit that all tenants share.
+    fn free_bytes(&self) -> usize {
+        let used = usize::try_from(self.metrics.bytes.get()).unwrap_or_default();
+        self.settings.max_bytes.saturating_sub(used)
     }
 
     fn add_tenant(&mut self, id: &TenantId, saved: TenantCheckpoint, view: &View) {
@@ -150,6 +155,8 @@ impl GeneratorState {
                     metrics: self.metrics.clone(),
                 };
                 entry.update_gauges();
+                // A restored span can start a new series before the tenant's next record arrives.
+                entry.tenant.divide_memory_budget(self.free_bytes());
                 self.tenants.insert(id.clone(), entry);
             }
             Err(why) => report_invalid_overrides(id, &why, &self.metrics),

@@ -259,7 +259,7 @@ impl TenantGenerator {
     ///
     /// The budget is the tenant's usage plus the free memory `left`, divided by two. A tenant can therefore grow until
     /// it uses as much memory as remains free.
-    fn divide_memory_budget(&mut self, left: usize) {
+    pub(crate) fn divide_memory_budget(&mut self, left: usize) {
         let part = self.memory_bytes().midpoint(left) / 16;
         (self.table.max_bytes, self.pending_halves.max_bytes) = (10 * part, 4 * part);
         self.names.max_bytes = part;

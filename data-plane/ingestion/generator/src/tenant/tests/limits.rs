@@ -127,15 +127,18 @@ fn series_and_halves_have_their_own_room_within_half_of_all() {
 }
 
 #[test]
-fn one_slow_match_is_interrupted() {
+fn a_short_value_is_matched_although_long_ones_have_spent_the_budget() {
     let slow = json!([{ "exclude": { "match_type": "regex", "attributes": [{ "key": "span.x", "value": "[01]*1[01]{900}[^01]" }] } }]);
     let mut world = World::new(&[
         "processors=span-metrics-count",
         &format!("spans.filter_policies={slow}"),
     ]);
-    let spans = [100_000, 10].map(|length| recent_span("", json!({ "x": "1".repeat(length) })));
-    world.send(json!({}), spans);
-    assert_eq!(world.sum("calls_total"), 1.0);
+    let long = (0..100).map(|_| recent_span("long", json!({ "x": "1".repeat(2000) })));
+    let short = recent_span("short", json!({ "x": "1".repeat(10) }));
+    world.send(json!({}), long.chain([short]));
+
+    assert!(world.sum("span_name=\"long\"") < 100.0);
+    assert_eq!(world.sum("span_name=\"short\""), 1.0);
 }
 
 #[test]
