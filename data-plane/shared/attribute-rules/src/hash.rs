@@ -46,7 +46,8 @@ pub(crate) fn leading_hash_len(text: &[u8]) -> Option<usize> {
 
 /// Whether `text` is the start of a hash whose end was truncated.
 pub(crate) fn is_truncated_hash(text: &[u8]) -> bool {
-    text.strip_prefix(PREFIX).is_some_and(|digits| {
-        digits.len() <= 2 * HASH_BYTES && digits.iter().all(u8::is_ascii_hexdigit)
-    })
+    match text.strip_prefix(PREFIX) {
+        Some(digits) => digits.len() <= 2 * HASH_BYTES && digits.iter().all(u8::is_ascii_hexdigit),
+        None => !text.is_empty() && PREFIX.starts_with(text),
+    }
 }

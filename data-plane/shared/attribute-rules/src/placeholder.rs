@@ -52,12 +52,16 @@ fn overlapping(text: &[u8], range: Range<usize>) -> impl Iterator<Item = Range<u
         .filter(move |placeholder| placeholder.end > range.start)
 }
 
-/// Returns the length of the placeholder with which `text` starts, if it starts with one.
+/// Returns the length of the placeholder with which `text` starts, if it starts with one. Truncation
+/// can leave only the start of a placeholder at the end of the text.
 fn leading_len(text: &[u8]) -> Option<usize> {
     if is_truncated_hash(text) {
         return Some(text.len());
     }
     let kinds = SensitiveValue::ALL.map(Some).into_iter().chain([None]);
-    let found = kinds.map(mask).find(|mask| text.starts_with(mask));
-    found.map(<[u8]>::len).or_else(|| leading_hash_len(text))
+    let found = kinds
+        .map(mask)
+        .find(|mask| text.starts_with(mask) || mask.starts_with(text));
+    let length = found.map(|mask| mask.len().min(text.len()));
+    length.or_else(|| leading_hash_len(text))
 }

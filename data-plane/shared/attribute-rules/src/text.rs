@@ -1,7 +1,8 @@
 //! Applies rules to one text.
 //!
 //! Every rule searches the original text, so the order of the rules does not matter. Overlapping
-//! matches are replaced together, and leave nothing between them.
+//! matches are replaced together, and leave nothing between them. The limit of a truncation applies to
+//! the original text and to the result, so a short replacement cannot move later bytes below it.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -52,13 +53,15 @@ struct Match<'a> {
 
 impl Match<'_> {
     /// Returns the rule's action, but a mask for a team lead's hash that would cover a part of an
-    /// operator's match. The `later` matches are sorted by their start.
-    fn action(&self, later: &[Self]) -> AttributeAction {
+    /// operator's match, or more than the `kept_by_operators` first bytes. The `later` matches are
+    /// sorted by their start.
+    fn action(&self, later: &[Self], kept_by_operators: usize) -> AttributeAction {
         let is_lead_hash = self.rule.action == AttributeAction::Hash && self.rule.is_set_by_lead();
         let mut overlapping = later
             .iter()
             .take_while(|it| it.range.start < self.range.end);
-        match is_lead_hash && overlapping.any(|it| !it.rule.is_set_by_lead()) {
+        let is_truncated = self.range.end > kept_by_operators;
+        match is_lead_hash && (is_truncated || overlapping.any(|it| !it.rule.is_set_by_lead())) {
             true => AttributeAction::Mask,
             false => self.rule.action,
         }
@@ -87,7 +90,7 @@ impl Rewriter {
             || (searching != 0 && can_have_sensitive_value(key, text));
         let replaced = can_match.then(|| {
             let budget = Budget::new(text, steps_per_byte, reserve);
-            self.replace_matches(searching, key, text, &budget)
+            self.replace_matches(active, key, text, &budget)
         });
         let replaced = match replaced {
             None => None,
@@ -134,16 +137,24 @@ impl Rewriter {
         }
     }
 
+    /// Returns how many bytes of `text` the `active` rules keep when they truncate the whole value.
+    fn kept_len(&self, active: RuleSet, text: &[u8]) -> usize {
+        let max_bytes = self.rules.max_value_bytes(active);
+        max_bytes.map_or(text.len(), |max_bytes| truncated_len(text, max_bytes))
+    }
+
+    /// Searches all of `text`, but returns only the part that truncation keeps.
     #[inline(never)]
     fn replace_matches(
         &self,
-        searching: RuleSet,
+        active: RuleSet,
         key: &[u8],
         text: &[u8],
         budget: &Budget<'_>,
     ) -> Result<Option<RewrittenText<'static>>, Stop> {
         let source = Unescaped::new(text, |bytes| budget.allocate(bytes));
         let json_tokens = JsonTokens::new();
+        let searching = active & !self.rules.whole_value;
         let matches = self.find_matches(searching, key, &source, &json_tokens, budget)?;
         if matches.is_empty() {
             return Ok(None);
@@ -153,6 +164,8 @@ impl Rewriter {
         budget.check()?;
         let mut out = Vec::with_capacity(text.len());
         let mut json = JsonCursor::new(&source);
+        let kept = self.kept_len(active, text);
+        let kept_by_operators = self.kept_len(active & !self.rules.set_by_lead, text);
         let mut copied = 0;
         for (position, found) in matches.iter().enumerate() {
             let Match {
@@ -160,6 +173,9 @@ impl Rewriter {
                 rule,
                 literal,
             } = found;
+            if range.start >= kept {
+                break;
+            }
             if range.start < copied {
                 copied = copied.max(range.end);
                 continue;
@@ -185,7 +201,7 @@ impl Rewriter {
             out.extend_from_slice(&text[copied..replaced.start]);
             let replacement_start = out.len();
             out.extend_from_slice(quote);
-            let action = found.action(&matches[position + 1..]);
+            let action = found.action(&matches[position + 1..], kept_by_operators);
             self.write_replacement(action, rule.detect, value, &mut out);
             out.extend_from_slice(quote);
             copied = replaced.end;
@@ -193,7 +209,7 @@ impl Rewriter {
             budget.allocate(out.len() - replacement_start);
             budget.check()?;
         }
-        out.extend_from_slice(&text[copied..]);
+        out.extend_from_slice(&text[copied.min(kept)..kept]);
 
         let mut actions = matches.iter().map(|found| found.rule.action);
         Ok(Some(RewrittenText {

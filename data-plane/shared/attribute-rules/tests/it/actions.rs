@@ -112,6 +112,43 @@ fn truncation_keeps_whole_characters_and_follows_masking() {
 }
 
 #[test]
+fn no_other_rule_moves_bytes_into_the_part_that_truncation_keeps() {
+    for (other, expected) in [
+        (
+            json!({ "action": "truncate", "pattern": "^.*WHERE ", "max_bytes": 1 }),
+            "S",
+        ),
+        (
+            json!({ "action": "mask", "pattern": "^.*pin='" }),
+            "[masked]",
+        ),
+        (
+            json!({ "action": "truncate", "pattern": "SELECT ", "max_bytes": 1 }),
+            "S* F",
+        ),
+        (
+            json!({ "action": "mask", "pattern": "F[A-Z]+|[a-z]+" }),
+            "SELECT * [",
+        ),
+        (
+            json!({ "action": "mask", "pattern": r"\* F|[a-z]+" }),
+            "SELECT [ma",
+        ),
+        (
+            json!({ "action": "hash", "pattern": r"\* F|[a-z]+" }),
+            "SELECT [ha",
+        ),
+    ] {
+        let truncate = json!({ "action": "truncate", "keys": ["sql"], "max_bytes": 10 });
+        let rewriter = rules(json!([truncate, other]));
+
+        let once = apply_to_text(&rewriter, "sql", "SELECT * FROM t WHERE pin='4711'");
+        assert_eq!(once, expected, "{other}");
+        assert_eq!(apply_to_text(&rewriter, "sql", &once), once, "{other}");
+    }
+}
+
+#[test]
 fn a_pattern_finds_plain_and_escaped_text_and_integers() {
     let rewriter = rules(json!([
         { "action": "mask", "pattern": r"CUST/\d+" },
