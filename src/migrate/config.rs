@@ -126,12 +126,16 @@ impl<'a> ConfigDraft<'a> {
     /// and adds a remark.
     fn set(&mut self, path: &str, value: impl Into<Json>, node: &'a TempoConfigNode) {
         let value = value.into();
+        // An override takes precedence over a component's retention, but not over another override.
+        let must_agree = path.ends_with("client_ca_file")
+            || path == "multitenancy.enabled"
+            || (path.ends_with(overrides::RETENTION) && node.path.starts_with("overrides."));
         match self.fields.get(path) {
             None => {
                 self.fields.insert(path.to_owned(), (value, Some(node)));
             }
             Some((first, _)) if *first == value => {}
-            Some(_) if path.ends_with("client_ca_file") || path == "multitenancy.enabled" => {
+            Some(_) if must_agree => {
                 let text = format!(
                     "Takt has a single `{path}` setting, and the file has different values for it; use one value"
                 );

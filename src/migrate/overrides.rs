@@ -253,6 +253,7 @@ pub(super) fn find_overrides<'a>(
     remarks: &mut MigrationRemarks,
 ) -> Vec<SupportedOverride<'a>> {
     let mut found = collect_overrides(section, prefix, remarks);
+    report_conflicts(&found, remarks);
     let is_disabled =
         |it: &&SupportedOverride<'_>| it.name == COMPACTION_DISABLED && it.value != "false";
     let Some(disabled) = found.iter().find(is_disabled) else {
@@ -275,6 +276,34 @@ pub(super) fn find_overrides<'a>(
         remarks.add_for_key(node, RemarkKind::Unsafe, text);
     }
     found
+}
+
+/// Reports each protected override that has one value in the flat format, and another in the nested one.
+fn report_conflicts(found: &[SupportedOverride<'_>], remarks: &mut MigrationRemarks) {
+    for (position, later) in found.iter().enumerate() {
+        let mut earlier = found[..position].iter();
+        let other = earlier.find(|it| it.name == later.name && it.value != later.value);
+        if let Some(other) = other.filter(|it| is_protected(it.name)) {
+            let (path, line) = (&other.node.path, other.node.line);
+            let text = format!(
+                "`{path}` on line {line} sets this override to another value; remove one of them"
+            );
+            remarks.add_for_key(later.node, RemarkKind::Unsafe, text);
+        }
+    }
+}
+
+fn is_protected(name: &str) -> bool {
+    PROTECTED.contains(&name) || name == COMPACTION_DISABLED
+}
+
+/// Reports a retention without a unit. It would count as nanoseconds, and delete every block.
+pub(super) fn check_retention_unit(node: &TempoConfigNode, remarks: &mut MigrationRemarks) {
+    if takt_model::parse_whole_number(&node.text).is_some_and(|number| number != 0) {
+        let text =
+            "this retention has no unit, so it would mean nanoseconds; add a unit, as in `720h`";
+        remarks.add_for_key(node, RemarkKind::Unsafe, text);
+    }
 }
 
 fn collect_overrides<'a>(
@@ -337,6 +366,9 @@ fn translate_value(
         remarks.add_for_subtree(node, RemarkKind::ToDo, text);
         return None;
     }
+    if name == RETENTION {
+        check_retention_unit(node, remarks);
+    }
     let value = match known.field.unit {
         "bytes" | "count" | "true or false" => normalize_override(name, &node.text),
         "duration" => node.normalized_duration(),
@@ -355,7 +387,7 @@ fn translate_value(
     if let Err(error) = OverridesPatch::default().set(name, &value)
         && !value.contains("${")
     {
-        match PROTECTED.contains(&name) || name == COMPACTION_DISABLED {
+        match is_protected(name) {
             true => remarks.add_for_subtree(node, RemarkKind::Unsafe, error.to_string()),
             false => remarks.add_for_subtree(node, RemarkKind::ToDo, format!("omitted: {error}")),
         }

@@ -4,7 +4,7 @@
 //! field, a component's own setting applies instead: the *fallback*.
 
 use super::{ConfigDraft, NUMBER, TIME};
-use crate::migrate::overrides::{FORWARDERS, MAX_ATTRIBUTE_BYTES, RETENTION};
+use crate::migrate::overrides::{FORWARDERS, MAX_ATTRIBUTE_BYTES, RETENTION, check_retention_unit};
 use crate::migrate::remarks::RemarkKind;
 use crate::migrate::source::TempoConfigNode;
 
@@ -25,6 +25,9 @@ const ATTRIBUTE_LIMITS: [&str; 2] = [
 pub(super) fn check(tempo: &TempoConfigNode, draft: &mut ConfigDraft<'_>) {
     let given = |path: &&str| tempo.get(path).filter(|it| !it.is_blank());
     let applied = APPLIED_RETENTIONS.iter().find_map(given);
+    if let Some(node) = applied {
+        check_retention_unit(node, &mut draft.remarks);
+    }
     let retention = applied.map_or_else(|| "336h".to_owned(), TIME);
     if let Some(node) = given(&SCHEDULER_RETENTION)
         && applied.is_none()

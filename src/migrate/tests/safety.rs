@@ -68,6 +68,11 @@ fn overrides_that_could_change_retention_or_access_are_not_converted() {
             "shop: { compaction_disabled: '${PAUSED}' }",
             "also disables retention",
         ),
+        ("shop: { block_retention: 720 }", "has no unit"),
+        (
+            "shop: { block_retention: 720h, compaction: { block_retention: 24h } }",
+            "sets this override to another value",
+        ),
         ("shop: { template: archive }", "template: unsafe"),
         (
             "shop: { profile: missing }",
@@ -87,6 +92,9 @@ fn a_configuration_that_could_change_retention_or_access_is_not_converted() {
         "overrides: { per_tenant_override_config: o.yaml, defaults: { compaction: { block_retention: 24h } } }",
         "overrides: { per_tenant_override_config: o.yaml, defaults: { forwarders: [vendor] } }",
         "backend_scheduler: { provider: { compaction: { compaction: { block_retention: 24h } } } }",
+        "compactor: { compaction: { block_retention: 720 } }",
+        "overrides: { defaults: { compaction: { block_retention: 720 } } }",
+        "overrides: { block_retention: 720h, defaults: { compaction: { block_retention: 24h } } }",
         "query_frontend: { url_deny_list: [search] }",
         "storage: { trace: { backend: s3, s3: { bucket: b, sse: { type: SSE-C } } } }",
         "server: { http_listen_address: internal }",
