@@ -16,9 +16,6 @@ use crate::ctl::call::{AdminClient, reason_code};
 use crate::ctl::change_report::ChangeReport;
 use crate::ctl::rule_definitions::{ATTRIBUTE_RULE, RuleExport, parse_attribute_rule, source_name};
 
-/// How often an edit starts again because another caller has changed the scope's rules meanwhile.
-const MAX_RETRIES: usize = 4;
-
 /// A change to some of a scope's own rules.
 pub(super) enum RuleEdit {
     /// Sets the ready-made rules in `only`, or all of them if it is empty.
@@ -143,24 +140,30 @@ impl<'a> RuleScope<'a> {
         Ok(export.finish())
     }
 
-    /// Makes an edit in one revision. It keeps the changes that others make to other rules meanwhile.
+    /// Makes an edit in one revision. It keeps the changes that others make to other rules meanwhile,
+    /// by starting again after each of them.
     pub(super) async fn edit(&self, edit: &RuleEdit, dry_run: bool) -> Result<EditedRules> {
-        let mut retries = MAX_RETRIES;
+        let mut listed = self.list().await?;
         loop {
-            match self.try_edit(edit, dry_run).await {
-                Err(error)
-                    if retries > 0
-                        && reason_code(&error).as_deref() == Some("VERSION_MISMATCH") =>
-                {
-                    retries -= 1;
+            let version = listed.version;
+            match self.try_edit(edit, listed, dry_run).await {
+                Err(error) if reason_code(&error).as_deref() == Some("VERSION_MISMATCH") => {
+                    listed = self.list().await?;
+                    if listed.version == version {
+                        return Err(error);
+                    }
                 }
                 result => return result,
             }
         }
     }
 
-    async fn try_edit(&self, edit: &RuleEdit, dry_run: bool) -> Result<EditedRules> {
-        let mut listed = self.list().await?;
+    async fn try_edit(
+        &self,
+        edit: &RuleEdit,
+        mut listed: wire::ListAttributeRulesResponse,
+        dry_run: bool,
+    ) -> Result<EditedRules> {
         let changes = self.plan(edit, &listed).map_err(CtlError::Arguments)?;
 
         let mut rules_after = Vec::new();

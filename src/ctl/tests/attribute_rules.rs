@@ -67,10 +67,11 @@ async fn a_default_rule_applies_until_the_tenant_is_exempt_from_it() {
 async fn concurrent_edits_of_different_rules_are_all_kept() {
     let server = Server::start().await;
     server.ctl("tenant create shop").await;
-    let names = ["first", "second", "third"];
+    let names: [String; 16] = std::array::from_fn(|number| format!("rule-{number:02}"));
 
-    let commands =
-        names.map(|name| format!("attribute-rules set shop --name {name} --action drop --keys a"));
+    let commands = names
+        .each_ref()
+        .map(|name| format!("attribute-rules set shop --name {name} --action drop --keys a"));
     futures::future::join_all(commands.iter().map(|command| server.ctl(command))).await;
 
     let rules = server.ctl("attribute-rules list shop").await;
