@@ -185,6 +185,16 @@ fn state_to_wire(job: &Job) -> wire::JobState {
     }
 }
 
+/// Returns the error of the last failed attempt, unless a later attempt has succeeded.
+pub(crate) fn shown_error(job: &Job) -> String {
+    match job.status {
+        JobStatus::Done(_) => String::new(),
+        JobStatus::Waiting | JobStatus::Leased(_) | JobStatus::Poisoned | JobStatus::Cancelled => {
+            job.error.clone()
+        }
+    }
+}
+
 fn to_wire(id: JobId, job: &Job) -> wire::Job {
     let row = wire::Job {
         job: id.to_string(),
@@ -199,7 +209,7 @@ fn to_wire(id: JobId, job: &Job) -> wire::Job {
         max_attempts: job.max_attempts,
         planned_at: job.planned_at.0,
         since: job.since.0,
-        error: job.error.clone(),
+        error: shown_error(job),
         version: job.version.0,
         ..wire::Job::default()
     };

@@ -124,7 +124,7 @@ fn job_operation(id: JobId, job: &Job) -> wire::Operation {
         ended_at: if job.is_finished() { job.since.0 } else { 0 },
         done,
         total,
-        error: job.error.clone(),
+        error: crate::jobs::shown_error(job),
     }
 }
 

@@ -385,12 +385,18 @@ async fn a_redaction_that_keeps_failing_needs_a_person_until_it_is_done() {
             voter.clock.advance(Duration::from_secs(25));
         } else {
             assert_eq!(needs, failing);
+            let get = wire::GetJobRequest { job: job.clone() };
+            let running = jobs.get_job(get.clone()).await.unwrap().into_inner();
+            assert_eq!(running.job.unwrap().error, "a process is not responding");
+
             let complete = control::CompleteJobRequest {
                 job,
                 fence,
                 ..control::CompleteJobRequest::default()
             };
             worker.complete_job(complete).await.unwrap();
+            let done = jobs.get_job(get).await.unwrap().into_inner();
+            assert_eq!(done.job.unwrap().error, "");
         }
     }
 
