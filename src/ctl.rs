@@ -18,6 +18,7 @@ mod focus;
 mod from_yaml;
 mod invoices;
 mod licence;
+mod misplaced_token;
 mod money;
 mod policies;
 mod queries;
@@ -175,6 +176,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
 
 /// Runs a command and passes each part of its output to `emit` as soon as it is ready.
 async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -> Result<()> {
+    misplaced_token::check_arguments(&args.0).map_err(CtlError::Arguments)?;
     Box::pin(run_command(&AdminSchema::built_in()?, &args.0, emit)).await
 }
 

@@ -4,7 +4,7 @@ use std::future::ready;
 
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, AuditError};
-use takt_model::{Revision, UnixNano};
+use takt_model::{Revision, UnixNano, mask_credentials};
 use takt_views::ResourceFilter;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -117,9 +117,10 @@ fn rejected_request_to_wire(rejected_request: RejectedRequest) -> wire::Refusal 
         method: rejected_request.method.to_owned(),
         code: u32::try_from(i32::from(rejected_request.code)).unwrap_or_default(),
         reason: rejected_request.reason,
+        // A token is a valid tenant ID, so a caller may have sent one by mistake.
         tenant: rejected_request
             .tenant
-            .map(|tenant| tenant.to_string())
+            .map(|tenant| mask_credentials(tenant.as_str()).into_owned())
             .unwrap_or_default(),
     }
 }

@@ -8,7 +8,7 @@ use takt_testkit::Server;
 use super::marker_token;
 use crate::access::CLOSED;
 use crate::terminal::output_of;
-use crate::{binary, directory, start};
+use crate::{binary, ctl, directory, start};
 
 #[tokio::test]
 async fn the_log_names_the_file_of_a_new_admin_token_but_not_the_token() {
@@ -35,6 +35,8 @@ fn a_mistyped_command_does_not_print_a_credential() {
         "ctl {token}",
         "ctl --output {token} tenant list",
         "ctl --token-file {token} tenant list",
+        "ctl --endpoint http://127.0.0.1:1 tenant create {token} --dry-run",
+        "ctl --endpoint http://127.0.0.1:1 attribute-rules set b --name {token} --action drop --keys a",
         "ready --token-file {token}",
         "serve --config {token}",
         "check-config --config takt.yaml",
@@ -78,5 +80,21 @@ async fn a_token_in_the_place_of_a_tenant_is_in_no_response_and_no_log() {
     assert_eq!(response.status, 403);
     for printed in [response.text(), server.log()] {
         assert!(!printed.contains(&token), "{printed}");
+    }
+}
+
+#[tokio::test]
+async fn the_list_of_refusals_masks_a_token_in_the_place_of_a_tenant() {
+    let (dir, token) = (directory(), marker_token());
+    let server = start(&dir, "").await;
+
+    let mut delete = server.ctl();
+    delete.args(["tenant", "delete", token.reveal(), "--dry-run"]);
+    let error = output_of(&mut delete).unwrap_err();
+
+    let refusals = ctl(&server, &["audit", "list-refusals", "-o", "json"]);
+    assert!(refusals.contains("<secret>"), "{refusals}");
+    for printed in [error, refusals, server.log()] {
+        assert!(!printed.contains(token.reveal()), "{printed}");
     }
 }
