@@ -1,3 +1,5 @@
+use std::os::unix::fs::PermissionsExt as _;
+
 use takt_wire::takt::admin::v1::TenantState;
 
 use super::*;
@@ -65,4 +67,18 @@ fn a_layout_of_the_future_is_not_guessed_at() {
         }
     );
     assert!(expected, "{loaded_view:?}");
+}
+
+#[test]
+fn only_the_owner_can_read_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    for name in [FILE, UNFINISHED] {
+        let path = dir.path().join(name);
+        fs::write(&path, "old").unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
+    }
+
+    save(dir.path(), &filled(1), UnixNano(7)).unwrap();
+    let permissions = fs::metadata(dir.path().join(FILE)).unwrap().permissions();
+    assert_eq!(permissions.mode() & 0o777, 0o600);
 }
