@@ -7,8 +7,8 @@ use clap::ArgMatches;
 use takt_model::MASK;
 use takt_policy::secret::TokenSecret;
 
-/// The arguments that can search for a leaked token, and one that has its own error.
-const UNCHECKED_ARGUMENTS: [&str; 3] = ["pattern", "contains", "token_file"];
+/// A pattern can search for a leaked token, and a missing token file has its own error.
+const UNCHECKED_ARGUMENTS: [&str; 2] = ["pattern", "token_file"];
 /// The commands that remove a resource which already has such a name.
 const UNCHECKED_COMMANDS: [&str; 2] = ["delete", "remove"];
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::call::HandlerRegistry;
-use crate::jobs::parse_job_id;
+use crate::jobs::{parse_job_id, shown_error};
 use crate::nodes::parse_node_name;
 use crate::page::PageRequest;
 use crate::request::parse_tenant;
@@ -124,7 +124,7 @@ fn job_operation(id: JobId, job: &Job) -> wire::Operation {
         ended_at: if job.is_finished() { job.since.0 } else { 0 },
         done,
         total,
-        error: crate::jobs::shown_error(job),
+        error: shown_error(job),
     }
 }
 

@@ -35,8 +35,6 @@ fn a_mistyped_command_does_not_print_a_credential() {
         "ctl {token}",
         "ctl --output {token} tenant list",
         "ctl --token-file {token} tenant list",
-        "ctl --endpoint http://127.0.0.1:1 tenant create {token} --dry-run",
-        "ctl --endpoint http://127.0.0.1:1 attribute-rules set b --name {token} --action drop --keys a",
         "ready --token-file {token}",
         "serve --config {token}",
         "check-config --config takt.yaml",
@@ -84,17 +82,26 @@ async fn a_token_in_the_place_of_a_tenant_is_in_no_response_and_no_log() {
 }
 
 #[tokio::test]
-async fn the_list_of_refusals_masks_a_token_in_the_place_of_a_tenant() {
+async fn a_token_in_the_place_of_a_name_is_in_no_output_and_no_refusal() {
     let (dir, token) = (directory(), marker_token());
     let server = start(&dir, "").await;
+    ctl(&server, &["tenant", "create", "shop"]);
 
-    let mut delete = server.ctl();
-    delete.args(["tenant", "delete", token.reveal(), "--dry-run"]);
-    let error = output_of(&mut delete).unwrap_err();
+    for command in [
+        "tenant create {token} --dry-run",
+        "attribute-rules set shop --name {token} --action drop --keys a --dry-run",
+        // Only this command reaches the server.
+        "tenant delete {token}",
+    ] {
+        let command = command.replace("{token}", token.reveal());
+        let printed = output_of(server.ctl().args(command.split(' '))).unwrap_err();
+        assert!(printed.contains("<secret>"), "{printed}");
+        assert!(!printed.contains(token.reveal()), "{printed}");
+    }
 
     let refusals = ctl(&server, &["audit", "list-refusals", "-o", "json"]);
     assert!(refusals.contains("<secret>"), "{refusals}");
-    for printed in [error, refusals, server.log()] {
+    for printed in [refusals, server.log()] {
         assert!(!printed.contains(token.reveal()), "{printed}");
     }
 }

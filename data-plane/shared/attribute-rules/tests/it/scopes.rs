@@ -35,6 +35,17 @@ fn a_tenant_can_have_a_full_list_beside_full_defaults() {
 }
 
 #[test]
+fn a_lead_gets_no_hash_of_what_an_operator_truncates() {
+    let truncation = r#"{"name":"sql","action":"truncate","keys":["sql"],"max_bytes":10}"#;
+    for (pattern, expected) in [("pin.*", "a [masked]"), ("4711", "a pin is n")] {
+        let hashing = format!(r#"{{"name":"a","action":"hash","pattern":"{pattern}"}}"#);
+        let rewriter = combined(vec![compiled(truncation, false), compiled(&hashing, true)]);
+        let stored = apply_to_text(&rewriter, "sql", "a pin is now 4711");
+        assert_eq!(stored, expected);
+    }
+}
+
+#[test]
 fn a_lead_gets_no_hash_of_what_an_operator_masks() {
     for hashing in [
         r#"{"name":"user","action":"hash","keys":["user"]}"#,
