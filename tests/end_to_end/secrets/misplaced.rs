@@ -8,7 +8,7 @@ use takt_testkit::Server;
 use super::marker_token;
 use crate::access::CLOSED;
 use crate::terminal::output_of;
-use crate::{binary, directory, start};
+use crate::{binary, ctl, directory, start};
 
 #[tokio::test]
 async fn the_log_names_the_file_of_a_new_admin_token_but_not_the_token() {
@@ -78,5 +78,30 @@ async fn a_token_in_the_place_of_a_tenant_is_in_no_response_and_no_log() {
     assert_eq!(response.status, 403);
     for printed in [response.text(), server.log()] {
         assert!(!printed.contains(&token), "{printed}");
+    }
+}
+
+#[tokio::test]
+async fn a_token_in_the_place_of_a_name_is_in_no_output_and_no_refusal() {
+    let (dir, token) = (directory(), marker_token());
+    let server = start(&dir, "").await;
+    ctl(&server, &["tenant", "create", "shop"]);
+
+    for command in [
+        "tenant create {token} --dry-run",
+        "attribute-rules set shop --name {token} --action drop --keys a --dry-run",
+        // Only this command reaches the server.
+        "tenant delete {token}",
+    ] {
+        let command = command.replace("{token}", token.reveal());
+        let printed = output_of(server.ctl().args(command.split(' '))).unwrap_err();
+        assert!(printed.contains("<secret>"), "{printed}");
+        assert!(!printed.contains(token.reveal()), "{printed}");
+    }
+
+    let refusals = ctl(&server, &["audit", "list-refusals", "-o", "json"]);
+    assert!(refusals.contains("<secret>"), "{refusals}");
+    for printed in [refusals, server.log()] {
+        assert!(!printed.contains(token.reveal()), "{printed}");
     }
 }
