@@ -8,6 +8,7 @@
 mod installation;
 mod posts;
 mod snapshot;
+mod streams;
 mod traffic;
 
 use anyhow::ensure;
@@ -78,9 +79,18 @@ const RETURNED: &[&str] = &[
     "c: POST /api/sampling/simulate",
     "c: POST /api/v2/traces/diff",
     "c: QueryService/ListQueries",
+    "c: StreamingQuerier/MetricsQueryInstant",
+    "c: StreamingQuerier/MetricsQueryRange",
+    "c: StreamingQuerier/Search",
+    "c: StreamingQuerier/SearchTagValues",
+    "c: StreamingQuerier/SearchTagValuesV2",
     "c: VolumeService/GetVolume",
 ];
-const RETURNED_WITH_LASTING_MARKER: &[&str] = &["c: GET /metrics"];
+const RETURNED_WITH_LASTING_MARKER: &[&str] = &[
+    "c: GET /metrics",
+    "c: StreamingQuerier/SearchTags",
+    "c: StreamingQuerier/SearchTagsV2",
+];
 
 /// The owners in the inventory in whose objects the tests cannot find a marker beforehand.
 const OWNERS_WITHOUT_MARKER: &[Owner] = &[

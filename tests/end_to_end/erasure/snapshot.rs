@@ -11,6 +11,7 @@ use tonic::Code;
 
 use super::installation::{ANALYST, Installation, NODES, TENANT};
 use super::posts::posts;
+use super::streams::{call_streaming, streaming_methods};
 use super::traffic::{DROPPED_TRACE, KEPT_TRACE, MARKERS, hex_id};
 use crate::search::{Decoded, read_files};
 
@@ -61,7 +62,7 @@ impl Snapshot {
         snapshot
     }
 
-    /// Sends `nodes` a request for every route, MCP tool and admin method that reads. Repeats a
+    /// Sends `nodes` a request for every route, MCP tool and gRPC method that reads. Repeats a
     /// request until its result is complete.
     pub(super) async fn of_responses(installation: &Installation, nodes: &[&str]) -> Self {
         let (urls, posts, methods) = (urls(), posts(), reading_methods());
@@ -82,6 +83,12 @@ impl Snapshot {
             for post in &posts {
                 let response = eventually(TIMEOUT, || post.send(server, &installation.token));
                 snapshot.add(format!("{node}: {}", post.name), response.await.unwrap());
+            }
+
+            for method in streaming_methods() {
+                let stream = || Box::pin(call_streaming(server, &installation.token, method));
+                let response = eventually(TIMEOUT, stream).await.unwrap();
+                snapshot.add(format!("{node}: StreamingQuerier/{method}"), response);
             }
 
             for method in &methods {
