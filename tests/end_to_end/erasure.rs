@@ -17,7 +17,7 @@ use takt_lifecycle::inventory::{self, Content, Owner};
 use takt_testkit::spans::prelude::*;
 use takt_testkit::{TIMEOUT, Work, eventually, v1};
 
-use self::installation::{BUFFERING, EXPIRING, Installation, NEIGHBOUR, NODES, TENANT};
+use self::installation::{BUFFERING, EXPIRING, Installation, NEIGHBOUR, NODES, TENANT, Variant};
 pub(crate) use self::snapshot::assert_in_inventory;
 use self::snapshot::{Snapshot, owner_by_name};
 use self::traffic::{LASTING_MARKER, MARKERS, VALUE_MARKER, marked_traces, outage};
@@ -118,7 +118,7 @@ fn the_marker_reaches_every_owner_that_stores_text_from_spans() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redaction_erases_the_marker_although_a_process_is_paused() {
-    let mut installation = Box::pin(marked_installation(BUFFERING)).await;
+    let mut installation = Box::pin(marked_installation(Variant::default(), BUFFERING)).await;
     wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
     let spans = count_spans(&installation).await;
 
@@ -141,7 +141,7 @@ async fn a_redaction_erases_the_marker_although_a_process_is_paused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redaction_that_deletes_traces_erases_the_marker() {
-    let mut installation = Box::pin(marked_installation(BUFFERING)).await;
+    let mut installation = Box::pin(marked_installation(Variant::with_spools(), BUFFERING)).await;
     wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
 
     let request = v1::RedactTracesRequest {
@@ -158,7 +158,7 @@ async fn a_redaction_that_deletes_traces_erases_the_marker() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_erases_the_marker() {
-    let mut installation = Box::pin(marked_installation(EXPIRING)).await;
+    let mut installation = Box::pin(marked_installation(Variant::with_spools(), EXPIRING)).await;
 
     let admin = installation.servers[0].admin();
     let retention = [("compaction.block_retention", "1s")];
@@ -171,7 +171,7 @@ async fn retention_erases_the_marker() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_deletion_of_a_tenant_erases_the_marker() {
-    let mut installation = Box::pin(marked_installation(BUFFERING)).await;
+    let mut installation = Box::pin(marked_installation(Variant::with_spools(), BUFFERING)).await;
     wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
 
     let (admin, tenant) = (installation.servers[0].admin(), TENANT.to_owned());
@@ -194,8 +194,8 @@ async fn the_deletion_of_a_tenant_erases_the_marker() {
 }
 
 /// Returns a cluster with these timers, whose holders have both saved and new data with the markers.
-async fn marked_installation(timers: &'static str) -> Installation {
-    let mut installation = Installation::start().await;
+async fn marked_installation(variant: Variant, timers: &'static str) -> Installation {
+    let mut installation = Installation::start(variant).await;
     let first = &installation.servers[0];
     posts::assert_all_tools_are_called(first, &installation.token).await;
     let neighbours = encode([service("bank", [span(1, 1).named(NEIGHBOURS_TEXT)])]);

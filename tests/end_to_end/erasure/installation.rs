@@ -80,6 +80,21 @@ metrics_generator:
     )
 }
 
+/// The features that only some tests can turn on.
+#[derive(Default)]
+pub(super) struct Variant {
+    /// Sets `cluster.ack: disk`, with which an erasure cannot finish while a process is paused.
+    pub(super) acks_from_disk: bool,
+}
+
+impl Variant {
+    pub(super) fn with_spools() -> Self {
+        Self {
+            acks_from_disk: true,
+        }
+    }
+}
+
 pub(super) struct Installation {
     pub(super) bucket: Bucket,
     /// The processes, in the order of [`NODES`].
@@ -92,20 +107,26 @@ pub(super) struct Installation {
 
 impl Installation {
     /// Starts the cluster with the timers [`SAVING`], and creates both tenants.
-    pub(super) async fn start() -> Self {
+    pub(super) async fn start(variant: Variant) -> Self {
         let (dir, bucket) = (directory(), Bucket::start(0).await.unwrap());
         let receiver = MockReceiver::start().await;
         let config = features(&receiver.url) + SAVING;
+        let fields = match variant.acks_from_disk {
+            true => ", interval: 20ms, ack: disk",
+            false => ", interval: 20ms",
+        };
         let cluster = Cluster {
             binary: binary(),
             dir: dir.path(),
             bucket: &bucket,
-            fields: ", interval: 20ms",
+            fields,
             storage: ", blocklist_poll: 1s, disk_cache_bytes: 64MiB",
             more: &config,
         };
         let servers = cluster.start(NODES).await.unwrap();
         wait_for_three_voters(&servers[0]).await;
+        let has_spool = servers[0].data_path("journal/spool").exists();
+        assert_eq!(has_spool, variant.acks_from_disk);
 
         let admin = servers[0].admin();
         for tenant in [TENANT, NEIGHBOUR] {
