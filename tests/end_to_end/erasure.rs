@@ -26,6 +26,12 @@ use super::maintenance::jobs;
 /// The name of the neighbour's only span.
 const NEIGHBOURS_TEXT: &str = "babbage";
 
+/// A dropped trace that is restored before the erasure.
+const RESTORED_BEFORE: &[u64] = &[3];
+/// Dropped traces that are in the journals and in memory when a redaction begins. Their IDs decide
+/// which process has them, so there are several.
+const RESTORED_AFTER: &[u64] = &[101, 103, 105, 107, 109, 111, 113, 115];
+
 /// The objects and files that have [`VALUE_MARKER`] once the processes have saved their data.
 const SAVED: &[&str] = &[
     "bucket: blocks/shop/*/data.parquet",
@@ -133,7 +139,12 @@ async fn a_redaction_erases_the_marker_although_a_process_is_paused() {
     wait_until_done(&installation, &response.unwrap().job.unwrap().job).await;
     assert_erased(&installation, &NODES[..2], MARKERS).await;
 
-    installation.resume_last().await;
+    // The resumed process may still have these traces with their markers, and must not store those.
+    installation.resume_last();
+    let restored = installation.restore(RESTORED_AFTER).await;
+    assert_eq!(restored, RESTORED_AFTER.len());
+
+    installation.settle_for(Work::Decisions).await;
     wait_until_erased(&installation, MARKERS).await;
     Box::pin(assert_erased_after_restart(&mut installation, MARKERS)).await;
     assert_eq!(count_spans(&installation).await, spans);
@@ -153,6 +164,7 @@ async fn a_redaction_that_deletes_traces_erases_the_marker() {
     wait_until_done(&installation, &response.unwrap().job.unwrap().job).await;
 
     assert_erased(&installation, &NODES, MARKERS).await;
+    assert_eq!(installation.restore(RESTORED_AFTER).await, 0);
     Box::pin(assert_erased_after_restart(&mut installation, MARKERS)).await;
 }
 
@@ -204,6 +216,7 @@ async fn marked_installation(variant: Variant, timers: &'static str) -> Installa
 
     plant_markers(&installation, 0).await;
     installation.settle_for(Work::Blocks).await;
+    assert_eq!(installation.restore(RESTORED_BEFORE).await, 1);
     wait_until_stored(&installation, VALUE_MARKER, SAVED).await;
 
     installation.restart(timers).await;

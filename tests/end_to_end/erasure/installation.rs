@@ -3,13 +3,14 @@
 use anyhow::ensure;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use serde_json::json;
+use serde_json::{Value, json};
 use takt_testkit::{
-    Bucket, Client, Cluster, Server, Signal, TIMEOUT, Work, eventually, settle_for, v1,
+    Bucket, Client, Cluster, Server, Signal, TIMEOUT, Work, eventually, plain_http_client,
+    settle_for, v1,
 };
 use tempfile::TempDir;
 
-use super::traffic::MAX_ATTRIBUTE_BYTES;
+use super::traffic::{MAX_ATTRIBUTE_BYTES, hex_id};
 use crate::cluster::{edit_config, wait_for_three_voters};
 use crate::rules::MockReceiver;
 use crate::{binary, directory};
@@ -179,6 +180,22 @@ impl Installation {
         }
     }
 
+    /// Restores dropped traces through the last process, and returns how many it has found.
+    pub(super) async fn restore(&self, traces: &[u64]) -> usize {
+        let ids = Vec::from_iter(traces.iter().copied().map(hex_id)).join(",");
+        let client = self.servers[2].client();
+        let url = format!("{}/api/sampling/restore?ids={ids}", client.base_url());
+        let restored = eventually(TIMEOUT, || async {
+            let request = plain_http_client().post(&url).bearer_auth(&self.token);
+            let response = request.header("x-scope-orgid", TENANT).send().await?;
+            let (status, text) = (response.status(), response.text().await?);
+            ensure!(status == 200, "status {status}: {text}");
+            Ok(serde_json::from_str::<Value>(&text)?)
+        });
+        let count = restored.await.unwrap()["traces"].as_u64().unwrap();
+        usize::try_from(count).unwrap()
+    }
+
     /// Stops all processes, and starts them again with these timers.
     pub(super) async fn restart(&mut self, timers: &'static str) {
         let stops = self.servers.iter_mut().map(Server::stop);
@@ -210,9 +227,8 @@ impl Installation {
         lost.await.unwrap();
     }
 
-    pub(super) async fn resume_last(&self) {
+    pub(super) fn resume_last(&self) {
         self.servers[2].signal(Signal::Continue).unwrap();
-        self.settle_for(Work::Decisions).await;
     }
 }
 
