@@ -15,7 +15,7 @@ use anyhow::ensure;
 use serde_json::json;
 use takt_lifecycle::inventory::{self, Content, Owner};
 use takt_testkit::spans::prelude::*;
-use takt_testkit::{TIMEOUT, Work, eventually, v1};
+use takt_testkit::{CacheServer, TIMEOUT, Work, eventually, v1};
 
 use self::installation::{BUFFERING, EXPIRING, Installation, NEIGHBOUR, NODES, TENANT, Variant};
 pub(crate) use self::snapshot::assert_in_inventory;
@@ -152,7 +152,21 @@ async fn a_redaction_erases_the_marker_although_a_process_is_paused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redaction_that_deletes_traces_erases_the_marker() {
-    let mut installation = Box::pin(marked_installation(Variant::with_spools(), BUFFERING)).await;
+    Box::pin(assert_deleting_traces_erases(Variant::with_spools())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs memcached; run by `make test-all`"]
+async fn a_redaction_erases_the_marker_with_a_shared_cache() {
+    let variant = Variant {
+        cache: Some(CacheServer::memcached().await.unwrap()),
+        ..Variant::default()
+    };
+    Box::pin(assert_deleting_traces_erases(variant)).await;
+}
+
+async fn assert_deleting_traces_erases(variant: Variant) {
+    let mut installation = Box::pin(marked_installation(variant, BUFFERING)).await;
     wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
 
     let request = v1::RedactTracesRequest {
@@ -218,6 +232,9 @@ async fn marked_installation(variant: Variant, timers: &'static str) -> Installa
     installation.settle_for(Work::Blocks).await;
     assert_eq!(installation.restore(RESTORED_BEFORE).await, 1);
     wait_until_stored(&installation, VALUE_MARKER, SAVED).await;
+    if installation.variant.cache.is_some() {
+        wait_until_cached(&installation).await;
+    }
 
     installation.restart(timers).await;
     plant_markers(&installation, 1).await;
@@ -269,6 +286,23 @@ async fn wait_until_stored(installation: &Installation, marker: &str, patterns: 
         storage.ensure_found(marker, patterns)
     });
     stored.await.unwrap();
+}
+
+/// Waits until a process has written to the shared cache, whose encrypted items cannot be searched.
+async fn wait_until_cached(installation: &Installation) {
+    let is_stored = |line: &str| {
+        line.starts_with("takt_cache_writes_total{") && line.contains(r#"outcome="stored""#)
+    };
+    let cached = eventually(TIMEOUT, || async {
+        let mut metrics = String::new();
+        for server in &installation.servers {
+            let client = installation.client(server, TENANT);
+            metrics.push_str(&client.get("/metrics").await?.text());
+        }
+        ensure!(metrics.lines().any(is_stored), "the shared cache is empty");
+        Ok(())
+    });
+    cached.await.unwrap();
 }
 
 /// Fails if the bucket, or a file or response of one of `nodes`, has one of `markers`.

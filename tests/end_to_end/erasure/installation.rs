@@ -5,8 +5,8 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 use takt_testkit::{
-    Bucket, Client, Cluster, Server, Signal, TIMEOUT, Work, eventually, plain_http_client,
-    settle_for, v1,
+    Bucket, CacheServer, Client, Cluster, Server, Signal, TIMEOUT, Work, eventually,
+    plain_http_client, settle_for, v1,
 };
 use tempfile::TempDir;
 
@@ -86,13 +86,27 @@ metrics_generator:
 pub(super) struct Variant {
     /// Sets `cluster.ack: disk`, with which an erasure cannot finish while a process is paused.
     pub(super) acks_from_disk: bool,
+    /// A memcached that serves as the shared cache for all roles.
+    pub(super) cache: Option<CacheServer>,
 }
 
 impl Variant {
     pub(super) fn with_spools() -> Self {
         Self {
             acks_from_disk: true,
+            ..Self::default()
         }
+    }
+
+    fn cache_config(&self) -> String {
+        let Some(cache) = &self.cache else {
+            return String::new();
+        };
+        let fields = format!(
+            "timeout: 1s, memcached: {{ addresses: ['{}'] }}",
+            cache.address()
+        );
+        format!("cache: {{ caches: {{ all: {{ {fields} }} }} }}\n")
     }
 }
 
@@ -103,6 +117,7 @@ pub(super) struct Installation {
     pub(super) token: String,
     analyst_token: String,
     pub(super) timers: &'static str,
+    pub(super) variant: Variant,
     _dir: TempDir,
 }
 
@@ -111,7 +126,7 @@ impl Installation {
     pub(super) async fn start(variant: Variant) -> Self {
         let (dir, bucket) = (directory(), Bucket::start(0).await.unwrap());
         let receiver = MockReceiver::start().await;
-        let config = features(&receiver.url) + SAVING;
+        let config = features(&receiver.url) + &variant.cache_config() + SAVING;
         let fields = match variant.acks_from_disk {
             true => ", interval: 20ms, ack: disk",
             false => ", interval: 20ms",
@@ -144,6 +159,7 @@ impl Installation {
             token,
             analyst_token,
             timers: SAVING,
+            variant,
             _dir: dir,
         };
         installation.settle_for(Work::Decisions).await;
