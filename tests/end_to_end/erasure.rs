@@ -15,7 +15,7 @@ use anyhow::ensure;
 use serde_json::json;
 use takt_lifecycle::inventory::{self, Content, Owner};
 use takt_testkit::spans::prelude::*;
-use takt_testkit::{CacheServer, TIMEOUT, Work, eventually, v1};
+use takt_testkit::{CacheServer, SharedBroker, TIMEOUT, Work, eventually, v1};
 
 use self::installation::{BUFFERING, EXPIRING, Installation, NEIGHBOUR, NODES, TENANT, Variant};
 pub(crate) use self::snapshot::assert_in_inventory;
@@ -41,16 +41,20 @@ const SAVED: &[&str] = &[
     "bucket: blocks/@incidents/shop/*",
     "bucket: blocks/@query-log/batches/*",
     "bucket: blocks/@volume/shop/*",
-    "bucket: takt-cluster/logs/c.*/series/*",
     "c: journal/ruler.json",
     "c: journal/samples/*",
 ];
+
+/// The checkpoints of generated series, which are saved in the same way.
+const SERIES: &str = "bucket: takt-cluster/logs/c.*/series/*";
+const SERIES_WITH_KAFKA: &str = "bucket: takt-cluster/kafka/logs/generate.*/series/*";
 
 /// The journals that have [`VALUE_MARKER`] while spans wait for a block.
 const BUFFERED: &[&str] = &[
     "bucket: takt-cluster/logs/c.*/spans/*",
     "bucket: takt-cluster/logs/c.*/dropped/*",
 ];
+const BUFFERED_WITH_KAFKA: &[&str] = &["bucket: takt-cluster/kafka/logs/sample.*/dropped/*"];
 
 /// The responses that have [`VALUE_MARKER`].
 const RETURNED: &[&str] = &[
@@ -110,7 +114,7 @@ const OWNERS_WITHOUT_MARKER: &[Owner] = &[
 
 #[test]
 fn the_marker_reaches_every_owner_that_stores_text_from_spans() {
-    let patterns = [SAVED, BUFFERED].concat();
+    let patterns = [SAVED, &[SERIES], BUFFERED].concat();
     let marked = Vec::from_iter(patterns.into_iter().filter_map(owner_by_name));
     for owner in inventory::OWNERS {
         let stores_text = owner.content != Content::Bookkeeping && !owner.paths.is_empty();
@@ -156,18 +160,23 @@ async fn a_redaction_that_deletes_traces_erases_the_marker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs memcached; run by `make test-all`"]
-async fn a_redaction_erases_the_marker_with_a_shared_cache() {
+#[ignore = "needs Kafka and memcached; run by `make test-all`"]
+async fn a_redaction_erases_the_marker_with_kafka_and_a_shared_cache() {
     let variant = Variant {
         cache: Some(CacheServer::memcached().await.unwrap()),
+        kafka: Some(SharedBroker::for_test()),
         ..Variant::default()
     };
     Box::pin(assert_deleting_traces_erases(variant)).await;
 }
 
 async fn assert_deleting_traces_erases(variant: Variant) {
+    let buffered = match variant.kafka {
+        Some(_) => BUFFERED_WITH_KAFKA,
+        None => BUFFERED,
+    };
     let mut installation = Box::pin(marked_installation(variant, BUFFERING)).await;
-    wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
+    wait_until_stored(&installation, VALUE_MARKER, buffered).await;
 
     let request = v1::RedactTracesRequest {
         tenant: TENANT.to_owned(),
@@ -231,7 +240,12 @@ async fn marked_installation(variant: Variant, timers: &'static str) -> Installa
     plant_markers(&installation, 0).await;
     installation.settle_for(Work::Blocks).await;
     assert_eq!(installation.restore(RESTORED_BEFORE).await, 1);
-    wait_until_stored(&installation, VALUE_MARKER, SAVED).await;
+    let series = match installation.variant.kafka {
+        Some(_) => SERIES_WITH_KAFKA,
+        None => SERIES,
+    };
+    let saved = [SAVED, &[series]].concat();
+    wait_until_stored(&installation, VALUE_MARKER, &saved).await;
     if installation.variant.cache.is_some() {
         wait_until_cached(&installation).await;
     }

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 use takt_testkit::{
-    Bucket, CacheServer, Client, Cluster, Server, Signal, TIMEOUT, Work, eventually,
-    plain_http_client, settle_for, v1,
+    Bucket, CacheServer, Client, Cluster, Deployment, Server, SharedBroker, Signal, TIMEOUT, Work,
+    eventually, plain_http_client, settle_for, v1,
 };
 use tempfile::TempDir;
 
@@ -88,6 +88,8 @@ pub(super) struct Variant {
     pub(super) acks_from_disk: bool,
     /// A memcached that serves as the shared cache for all roles.
     pub(super) cache: Option<CacheServer>,
+    /// The broker whose topics replace the journals. They keep the marker, and are not searched.
+    pub(super) kafka: Option<SharedBroker>,
 }
 
 impl Variant {
@@ -96,6 +98,15 @@ impl Variant {
             acks_from_disk: true,
             ..Self::default()
         }
+    }
+
+    /// Returns `timers` with the settings for Kafka, which belong to one of their sections.
+    fn timers_config(&self, timers: &str) -> String {
+        let Some(broker) = &self.kafka else {
+            return timers.to_owned();
+        };
+        let ingest = format!("ingest: {{ kafka: {{ {} }},", broker.ingest_fields());
+        timers.replace("ingest: {", &ingest)
     }
 
     fn cache_config(&self) -> String {
@@ -126,7 +137,8 @@ impl Installation {
     pub(super) async fn start(variant: Variant) -> Self {
         let (dir, bucket) = (directory(), Bucket::start(0).await.unwrap());
         let receiver = MockReceiver::start().await;
-        let config = features(&receiver.url) + &variant.cache_config() + SAVING;
+        let config =
+            features(&receiver.url) + &variant.cache_config() + &variant.timers_config(SAVING);
         let fields = match variant.acks_from_disk {
             true => ", interval: 20ms, ack: disk",
             false => ", interval: 20ms",
@@ -163,6 +175,12 @@ impl Installation {
             _dir: dir,
         };
         installation.settle_for(Work::Decisions).await;
+        if installation.variant.kafka.is_some() {
+            // With one partition for each process, each of them samples and generates metrics.
+            let ring = Deployment::wait_for_ring(&installation.servers[0], NODES.len(), 1);
+            ring.await.unwrap();
+            installation.settle_for(Work::Decisions).await;
+        }
         installation
     }
 
@@ -217,8 +235,9 @@ impl Installation {
         let stops = self.servers.iter_mut().map(Server::stop);
         try_join_all(stops).await.unwrap();
 
+        let [old, new] = [self.timers, timers].map(|it| self.variant.timers_config(it));
         for server in &mut self.servers {
-            edit_config(server, self.timers, timers);
+            edit_config(server, &old, &new);
             server.spawn().unwrap();
         }
         self.timers = timers;

@@ -43,6 +43,17 @@ impl SharedBroker {
     pub fn unique_name(&self, prefix: &str) -> String {
         format!("{prefix}-{}", self.suffix)
     }
+
+    /// Returns the fields of `ingest.kafka` for a topic and a consumer group that no other test uses.
+    #[must_use]
+    pub fn ingest_fields(&self) -> String {
+        format!(
+            "address: \"{}\", topic: {}, consumer_group: {}",
+            self.address(),
+            self.unique_name("ingest"),
+            self.unique_name("takt"),
+        )
+    }
 }
 
 /// A Kafka broker process, which is killed on drop.
@@ -211,13 +222,7 @@ impl Deployment {
         broker: &SharedBroker,
         more: &str,
     ) -> anyhow::Result<Self> {
-        let connection = format!(
-            "address: \"{}\", topic: {}, consumer_group: {}",
-            broker.address(),
-            broker.unique_name("ingest"),
-            broker.unique_name("takt"),
-        );
-        Self::with_connection(binary, dir, connection, more)
+        Self::with_connection(binary, dir, broker.ingest_fields(), more)
     }
 
     fn with_connection(
@@ -344,13 +349,16 @@ impl Deployment {
         .await
     }
 
-    /// Returns the ring's partitions as `server` reports them.
+    /// Returns the ring's partitions as `server` reports them. If it requires a token, settle it first, which creates one.
     ///
     /// # Errors
     /// Fails if the request fails or the response is malformed.
     pub async fn fetch_ring(server: &Server) -> anyhow::Result<Vec<serde_json::Value>> {
-        let request = crate::client::plain_http_client()
+        let mut request = crate::client::plain_http_client()
             .get(format!("{}/partition/ring", server.client().base_url()));
+        if let Ok(token) = fs::read_to_string(server.status_token_file()) {
+            request = request.bearer_auth(token);
+        }
         let mut ring: serde_json::Value = request
             .header("accept", "application/json")
             .send()
