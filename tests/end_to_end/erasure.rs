@@ -8,15 +8,16 @@
 mod installation;
 mod posts;
 mod snapshot;
+mod streams;
 mod traffic;
 
 use anyhow::ensure;
 use serde_json::json;
 use takt_lifecycle::inventory::{self, Content, Owner};
 use takt_testkit::spans::prelude::*;
-use takt_testkit::{TIMEOUT, Work, eventually, v1};
+use takt_testkit::{CacheServer, SharedBroker, TIMEOUT, Work, eventually, v1};
 
-use self::installation::{BUFFERING, EXPIRING, Installation, NEIGHBOUR, NODES, TENANT};
+use self::installation::{BUFFERING, EXPIRING, Installation, NEIGHBOUR, NODES, TENANT, Variant};
 pub(crate) use self::snapshot::assert_in_inventory;
 use self::snapshot::{Snapshot, owner_by_name};
 use self::traffic::{LASTING_MARKER, MARKERS, VALUE_MARKER, marked_traces, outage};
@@ -24,6 +25,12 @@ use super::maintenance::jobs;
 
 /// The name of the neighbour's only span.
 const NEIGHBOURS_TEXT: &str = "babbage";
+
+/// A dropped trace that is restored before the erasure.
+const RESTORED_BEFORE: &[u64] = &[3];
+/// Dropped traces that are in the journals and in memory when a redaction begins. Their IDs decide
+/// which process has them, so there are several.
+const RESTORED_AFTER: &[u64] = &[101, 103, 105, 107, 109, 111, 113, 115];
 
 /// The objects and files that have [`VALUE_MARKER`] once the processes have saved their data.
 const SAVED: &[&str] = &[
@@ -34,16 +41,20 @@ const SAVED: &[&str] = &[
     "bucket: blocks/@incidents/shop/*",
     "bucket: blocks/@query-log/batches/*",
     "bucket: blocks/@volume/shop/*",
-    "bucket: takt-cluster/logs/c.*/series/*",
     "c: journal/ruler.json",
     "c: journal/samples/*",
 ];
+
+/// The checkpoints of generated series, which are saved in the same way.
+const SERIES: &str = "bucket: takt-cluster/logs/c.*/series/*";
+const SERIES_WITH_KAFKA: &str = "bucket: takt-cluster/kafka/logs/generate.*/series/*";
 
 /// The journals that have [`VALUE_MARKER`] while spans wait for a block.
 const BUFFERED: &[&str] = &[
     "bucket: takt-cluster/logs/c.*/spans/*",
     "bucket: takt-cluster/logs/c.*/dropped/*",
 ];
+const BUFFERED_WITH_KAFKA: &[&str] = &["bucket: takt-cluster/kafka/logs/sample.*/dropped/*"];
 
 /// The responses that have [`VALUE_MARKER`].
 const RETURNED: &[&str] = &[
@@ -78,9 +89,18 @@ const RETURNED: &[&str] = &[
     "c: POST /api/sampling/simulate",
     "c: POST /api/v2/traces/diff",
     "c: QueryService/ListQueries",
+    "c: StreamingQuerier/MetricsQueryInstant",
+    "c: StreamingQuerier/MetricsQueryRange",
+    "c: StreamingQuerier/Search",
+    "c: StreamingQuerier/SearchTagValues",
+    "c: StreamingQuerier/SearchTagValuesV2",
     "c: VolumeService/GetVolume",
 ];
-const RETURNED_WITH_LASTING_MARKER: &[&str] = &["c: GET /metrics"];
+const RETURNED_WITH_LASTING_MARKER: &[&str] = &[
+    "c: GET /metrics",
+    "c: StreamingQuerier/SearchTags",
+    "c: StreamingQuerier/SearchTagsV2",
+];
 
 /// The owners in the inventory in whose objects the tests cannot find a marker beforehand.
 const OWNERS_WITHOUT_MARKER: &[Owner] = &[
@@ -94,7 +114,7 @@ const OWNERS_WITHOUT_MARKER: &[Owner] = &[
 
 #[test]
 fn the_marker_reaches_every_owner_that_stores_text_from_spans() {
-    let patterns = [SAVED, BUFFERED].concat();
+    let patterns = [SAVED, &[SERIES], BUFFERED].concat();
     let marked = Vec::from_iter(patterns.into_iter().filter_map(owner_by_name));
     for owner in inventory::OWNERS {
         let stores_text = owner.content != Content::Bookkeeping && !owner.paths.is_empty();
@@ -108,7 +128,7 @@ fn the_marker_reaches_every_owner_that_stores_text_from_spans() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redaction_erases_the_marker_although_a_process_is_paused() {
-    let mut installation = Box::pin(marked_installation(BUFFERING)).await;
+    let mut installation = Box::pin(marked_installation(Variant::default(), BUFFERING)).await;
     wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
     let spans = count_spans(&installation).await;
 
@@ -123,7 +143,12 @@ async fn a_redaction_erases_the_marker_although_a_process_is_paused() {
     wait_until_done(&installation, &response.unwrap().job.unwrap().job).await;
     assert_erased(&installation, &NODES[..2], MARKERS).await;
 
-    installation.resume_last().await;
+    // The resumed process may still have these traces with their markers, and must not store those.
+    installation.resume_last();
+    let restored = installation.restore(RESTORED_AFTER).await;
+    assert_eq!(restored, RESTORED_AFTER.len());
+
+    installation.settle_for(Work::Decisions).await;
     wait_until_erased(&installation, MARKERS).await;
     Box::pin(assert_erased_after_restart(&mut installation, MARKERS)).await;
     assert_eq!(count_spans(&installation).await, spans);
@@ -131,8 +156,27 @@ async fn a_redaction_erases_the_marker_although_a_process_is_paused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redaction_that_deletes_traces_erases_the_marker() {
-    let mut installation = Box::pin(marked_installation(BUFFERING)).await;
-    wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
+    Box::pin(assert_deleting_traces_erases(Variant::with_spools())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka and memcached; run by `make test-all`"]
+async fn a_redaction_erases_the_marker_with_kafka_and_a_shared_cache() {
+    let variant = Variant {
+        cache: Some(CacheServer::memcached().await.unwrap()),
+        kafka: Some(SharedBroker::for_test()),
+        ..Variant::default()
+    };
+    Box::pin(assert_deleting_traces_erases(variant)).await;
+}
+
+async fn assert_deleting_traces_erases(variant: Variant) {
+    let buffered = match variant.kafka {
+        Some(_) => BUFFERED_WITH_KAFKA,
+        None => BUFFERED,
+    };
+    let mut installation = Box::pin(marked_installation(variant, BUFFERING)).await;
+    wait_until_stored(&installation, VALUE_MARKER, buffered).await;
 
     let request = v1::RedactTracesRequest {
         tenant: TENANT.to_owned(),
@@ -143,12 +187,13 @@ async fn a_redaction_that_deletes_traces_erases_the_marker() {
     wait_until_done(&installation, &response.unwrap().job.unwrap().job).await;
 
     assert_erased(&installation, &NODES, MARKERS).await;
+    assert_eq!(installation.restore(RESTORED_AFTER).await, 0);
     Box::pin(assert_erased_after_restart(&mut installation, MARKERS)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_erases_the_marker() {
-    let mut installation = Box::pin(marked_installation(EXPIRING)).await;
+    let mut installation = Box::pin(marked_installation(Variant::with_spools(), EXPIRING)).await;
 
     let admin = installation.servers[0].admin();
     let retention = [("compaction.block_retention", "1s")];
@@ -161,7 +206,7 @@ async fn retention_erases_the_marker() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_deletion_of_a_tenant_erases_the_marker() {
-    let mut installation = Box::pin(marked_installation(BUFFERING)).await;
+    let mut installation = Box::pin(marked_installation(Variant::with_spools(), BUFFERING)).await;
     wait_until_stored(&installation, VALUE_MARKER, BUFFERED).await;
 
     let (admin, tenant) = (installation.servers[0].admin(), TENANT.to_owned());
@@ -184,8 +229,8 @@ async fn the_deletion_of_a_tenant_erases_the_marker() {
 }
 
 /// Returns a cluster with these timers, whose holders have both saved and new data with the markers.
-async fn marked_installation(timers: &'static str) -> Installation {
-    let mut installation = Installation::start().await;
+async fn marked_installation(variant: Variant, timers: &'static str) -> Installation {
+    let mut installation = Installation::start(variant).await;
     let first = &installation.servers[0];
     posts::assert_all_tools_are_called(first, &installation.token).await;
     let neighbours = encode([service("bank", [span(1, 1).named(NEIGHBOURS_TEXT)])]);
@@ -194,7 +239,16 @@ async fn marked_installation(timers: &'static str) -> Installation {
 
     plant_markers(&installation, 0).await;
     installation.settle_for(Work::Blocks).await;
-    wait_until_stored(&installation, VALUE_MARKER, SAVED).await;
+    assert_eq!(installation.restore(RESTORED_BEFORE).await, 1);
+    let series = match installation.variant.kafka {
+        Some(_) => SERIES_WITH_KAFKA,
+        None => SERIES,
+    };
+    let saved = [SAVED, &[series]].concat();
+    wait_until_stored(&installation, VALUE_MARKER, &saved).await;
+    if installation.variant.cache.is_some() {
+        wait_until_cached(&installation).await;
+    }
 
     installation.restart(timers).await;
     plant_markers(&installation, 1).await;
@@ -246,6 +300,23 @@ async fn wait_until_stored(installation: &Installation, marker: &str, patterns: 
         storage.ensure_found(marker, patterns)
     });
     stored.await.unwrap();
+}
+
+/// Waits until a process has written to the shared cache, whose encrypted items cannot be searched.
+async fn wait_until_cached(installation: &Installation) {
+    let is_stored = |line: &str| {
+        line.starts_with("takt_cache_writes_total{") && line.contains(r#"outcome="stored""#)
+    };
+    let cached = eventually(TIMEOUT, || async {
+        let mut metrics = String::new();
+        for server in &installation.servers {
+            let client = installation.client(server, TENANT);
+            metrics.push_str(&client.get("/metrics").await?.text());
+        }
+        ensure!(metrics.lines().any(is_stored), "the shared cache is empty");
+        Ok(())
+    });
+    cached.await.unwrap();
 }
 
 /// Fails if the bucket, or a file or response of one of `nodes`, has one of `markers`.

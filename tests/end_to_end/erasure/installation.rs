@@ -3,13 +3,14 @@
 use anyhow::ensure;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use serde_json::json;
+use serde_json::{Value, json};
 use takt_testkit::{
-    Bucket, Client, Cluster, Server, Signal, TIMEOUT, Work, eventually, settle_for, v1,
+    Bucket, CacheServer, Client, Cluster, Deployment, Server, SharedBroker, Signal, TIMEOUT, Work,
+    eventually, plain_http_client, settle_for, v1,
 };
 use tempfile::TempDir;
 
-use super::traffic::MAX_ATTRIBUTE_BYTES;
+use super::traffic::{MAX_ATTRIBUTE_BYTES, hex_id};
 use crate::cluster::{edit_config, wait_for_three_voters};
 use crate::rules::MockReceiver;
 use crate::{binary, directory};
@@ -80,6 +81,46 @@ metrics_generator:
     )
 }
 
+/// The features that only some tests can turn on.
+#[derive(Default)]
+pub(super) struct Variant {
+    /// Sets `cluster.ack: disk`, with which an erasure cannot finish while a process is paused.
+    pub(super) acks_from_disk: bool,
+    /// A memcached that serves as the shared cache for all roles.
+    pub(super) cache: Option<CacheServer>,
+    /// The broker whose topics replace the journals. They keep the marker, and are not searched.
+    pub(super) kafka: Option<SharedBroker>,
+}
+
+impl Variant {
+    pub(super) fn with_spools() -> Self {
+        Self {
+            acks_from_disk: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns `timers` with the settings for Kafka, which belong to one of their sections.
+    fn timers_config(&self, timers: &str) -> String {
+        let Some(broker) = &self.kafka else {
+            return timers.to_owned();
+        };
+        let ingest = format!("ingest: {{ kafka: {{ {} }},", broker.ingest_fields());
+        timers.replace("ingest: {", &ingest)
+    }
+
+    fn cache_config(&self) -> String {
+        let Some(cache) = &self.cache else {
+            return String::new();
+        };
+        let fields = format!(
+            "timeout: 1s, memcached: {{ addresses: ['{}'] }}",
+            cache.address()
+        );
+        format!("cache: {{ caches: {{ all: {{ {fields} }} }} }}\n")
+    }
+}
+
 pub(super) struct Installation {
     pub(super) bucket: Bucket,
     /// The processes, in the order of [`NODES`].
@@ -87,25 +128,33 @@ pub(super) struct Installation {
     pub(super) token: String,
     analyst_token: String,
     pub(super) timers: &'static str,
+    pub(super) variant: Variant,
     _dir: TempDir,
 }
 
 impl Installation {
     /// Starts the cluster with the timers [`SAVING`], and creates both tenants.
-    pub(super) async fn start() -> Self {
+    pub(super) async fn start(variant: Variant) -> Self {
         let (dir, bucket) = (directory(), Bucket::start(0).await.unwrap());
         let receiver = MockReceiver::start().await;
-        let config = features(&receiver.url) + SAVING;
+        let config =
+            features(&receiver.url) + &variant.cache_config() + &variant.timers_config(SAVING);
+        let fields = match variant.acks_from_disk {
+            true => ", interval: 20ms, ack: disk",
+            false => ", interval: 20ms",
+        };
         let cluster = Cluster {
             binary: binary(),
             dir: dir.path(),
             bucket: &bucket,
-            fields: ", interval: 20ms",
+            fields,
             storage: ", blocklist_poll: 1s, disk_cache_bytes: 64MiB",
             more: &config,
         };
         let servers = cluster.start(NODES).await.unwrap();
         wait_for_three_voters(&servers[0]).await;
+        let has_spool = servers[0].data_path("journal/spool").exists();
+        assert_eq!(has_spool, variant.acks_from_disk);
 
         let admin = servers[0].admin();
         for tenant in [TENANT, NEIGHBOUR] {
@@ -122,9 +171,16 @@ impl Installation {
             token,
             analyst_token,
             timers: SAVING,
+            variant,
             _dir: dir,
         };
         installation.settle_for(Work::Decisions).await;
+        if installation.variant.kafka.is_some() {
+            // With one partition for each process, each of them samples and generates metrics.
+            let ring = Deployment::wait_for_ring(&installation.servers[0], NODES.len(), 1);
+            ring.await.unwrap();
+            installation.settle_for(Work::Decisions).await;
+        }
         installation
     }
 
@@ -158,13 +214,30 @@ impl Installation {
         }
     }
 
+    /// Restores dropped traces through the last process, and returns how many it has found.
+    pub(super) async fn restore(&self, traces: &[u64]) -> usize {
+        let ids = Vec::from_iter(traces.iter().copied().map(hex_id)).join(",");
+        let client = self.servers[2].client();
+        let url = format!("{}/api/sampling/restore?ids={ids}", client.base_url());
+        let restored = eventually(TIMEOUT, || async {
+            let request = plain_http_client().post(&url).bearer_auth(&self.token);
+            let response = request.header("x-scope-orgid", TENANT).send().await?;
+            let (status, text) = (response.status(), response.text().await?);
+            ensure!(status == 200, "status {status}: {text}");
+            Ok(serde_json::from_str::<Value>(&text)?)
+        });
+        let count = restored.await.unwrap()["traces"].as_u64().unwrap();
+        usize::try_from(count).unwrap()
+    }
+
     /// Stops all processes, and starts them again with these timers.
     pub(super) async fn restart(&mut self, timers: &'static str) {
         let stops = self.servers.iter_mut().map(Server::stop);
         try_join_all(stops).await.unwrap();
 
+        let [old, new] = [self.timers, timers].map(|it| self.variant.timers_config(it));
         for server in &mut self.servers {
-            edit_config(server, self.timers, timers);
+            edit_config(server, &old, &new);
             server.spawn().unwrap();
         }
         self.timers = timers;
@@ -189,9 +262,8 @@ impl Installation {
         lost.await.unwrap();
     }
 
-    pub(super) async fn resume_last(&self) {
+    pub(super) fn resume_last(&self) {
         self.servers[2].signal(Signal::Continue).unwrap();
-        self.settle_for(Work::Decisions).await;
     }
 }
 
