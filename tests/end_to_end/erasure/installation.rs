@@ -137,8 +137,8 @@ impl Installation {
     pub(super) async fn start(variant: Variant) -> Self {
         let (dir, bucket) = (directory(), Bucket::start(0).await.unwrap());
         let receiver = MockReceiver::start().await;
-        let config =
-            features(&receiver.url) + &variant.cache_config() + &variant.timers_config(SAVING);
+        let (cache, timers) = (variant.cache_config(), variant.timers_config(SAVING));
+        let config = format!("{}{cache}{timers}", features(&receiver.url));
         let fields = match variant.acks_from_disk {
             true => ", interval: 20ms, ack: disk",
             false => ", interval: 20ms",
