@@ -170,7 +170,12 @@ def measure(takt: Takt, name: str, requests: list[Request]) -> float:
 
 
 def run(binary: Binary, directory: Path) -> float:
-    settings = {"multitenancy.enabled": True, "query.api_timeout": "0s", **binary.settings_without_detection}
+    settings = {
+        "multitenancy.enabled": True,
+        "query.api_timeout": "0s",
+        "query.mcp_server.enabled": True,
+        **binary.settings_without_detection,
+    }
     with running(binary, directory, settings) as takt:
         large_trace = RANDOM.randbytes(16)
         takt.ctl("tenant", "create", BUSY)

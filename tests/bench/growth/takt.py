@@ -220,9 +220,13 @@ class Takt:
     def set_attribute_rule(self, tenant: str, rule: Json) -> None:
         values = {name: ",".join(it) if isinstance(it, list) else it for name, it in rule.items()}
         flags = [f"--{name.replace('_', '-')}={value}" for name, value in values.items()]
-        self.ctl("attribute-rules", "set", tenant, *flags)
+        self.ctl_text("attribute-rules", "set", tenant, *flags)
 
     def ctl(self, *arguments: str) -> Json:
+        """Runs a command of `takt ctl` that prints a JSON object, and returns that."""
+        return dict(json.loads(self.ctl_text(*arguments)))
+
+    def ctl_text(self, *arguments: str) -> str:
         """Runs `takt ctl` with the admin token, and returns its output."""
         command = [str(self.binary.path), "ctl", "--output", "json"]
         command += ["--endpoint", f"http://{HOST}:{self.http_port}"]
@@ -231,7 +235,7 @@ class Takt:
         result = subprocess.run(command, capture_output=True, text=True, env=self.environment, timeout=TIMEOUT_SECONDS)
         if result.returncode != 0:
             raise self.failure(f"did not run `ctl {' '.join(arguments)}`: {result.stderr.strip()}")
-        return dict(json.loads(result.stdout))
+        return result.stdout
 
     def jobs(self, *states: str) -> list[Json]:
         return list(self.ctl("job", "list", *(f"--states={state}" for state in states)).get("jobs", []))
