@@ -479,4 +479,13 @@ const (
 	ErrQueryNotRunning             Reason = "QUERY_NOT_RUNNING"
 	ErrRemedyInvalid               Reason = "REMEDY_INVALID"
 	ErrTimeRangeInvalid            Reason = "TIME_RANGE_INVALID"
+	ErrChangeUnknown               Reason = "CHANGE_UNKNOWN"
+	ErrOverrideMoved               Reason = "OVERRIDE_MOVED"
+	ErrRateCardExists              Reason = "RATE_CARD_EXISTS"
+	ErrRuleExists                  Reason = "RULE_EXISTS"
+	ErrRuleInvalid                 Reason = "RULE_INVALID"
+	ErrRuleProtected               Reason = "RULE_PROTECTED"
+	ErrRuleUnknown                 Reason = "RULE_UNKNOWN"
+	ErrUndoConflict                Reason = "UNDO_CONFLICT"
+	ErrUndoImpossible              Reason = "UNDO_IMPOSSIBLE"
 )
