@@ -41,5 +41,5 @@ test("a slowdown is attributed to its services, and a quiet period is unchanged"
 
   await page.getByRole("textbox", { name: "TraceQL query" }).fill("{ span.a = ");
   await page.getByRole("button", { name: "Search" }).click();
-  await expect(page.getByRole("alert")).toContainText("invalid q: parse error at line 1");
+  await expect(page.getByRole("alert")).toContainText("parse error at line 1, col 11");
 });
