@@ -13,11 +13,11 @@ test("changes are relative, and small ones are left out", () => {
   expect([0.12, 0, 0.0204].map((now) => formatPointChange(now, 0.02))).toEqual(["+10 pt", "−2 pt", undefined]);
 });
 
-test("a link keeps the filter of its page", () => {
+test("a link keeps the filter of its page, without the hints that the report ignores", () => {
   const service = equalsCondition("resource.service.name", 'a"b');
   expect(searchWithConditions({ q: "{ }" }, service).q).toBe('{ resource.service.name = "a\\"b" }');
   expect(searchWithConditions({ q: "{ .a || .b } with (dropped=true)", since: "900" }, "kind = server")).toMatchObject({
-    q: "{ (.a || .b) && kind = server } with (dropped=true)",
+    q: "{ (.a || .b) && kind = server }",
     since: "900",
   });
 });
