@@ -1,4 +1,4 @@
-import { fieldName, toTraceQlLiteral } from "../traceql/values";
+import { escapeRegex, fieldName, toTraceQlLiteral } from "../traceql/values";
 import type { OtlpValue } from "./span";
 
 export type AttributeScope = "span" | "resource" | "event" | "link";
@@ -13,8 +13,6 @@ export function equalsFilter(scope: AttributeScope, key: string, value: OtlpValu
   if (!key || literal === undefined || literal.length > MAX_VALUE_LENGTH) return undefined;
   return `{ ${field} = ${literal} }`;
 }
-
-export const escapeRegex = (text: string) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
 
 /** Returns the filter for spans whose name or any attribute contains `text`, ignoring case. */
 export function containsFilter(text: string): string {

@@ -21,3 +21,5 @@ export function toTraceQlLiteral(field: string, value: AttributeValue): string |
 
 /** In the labels of a series, the string `nil` stands for a missing attribute. */
 export const isNil = (value: AttributeValue) => value.stringValue === "nil";
+
+export const escapeRegex = (text: string) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
