@@ -20,6 +20,7 @@ use std::io::{BufRead, BufReader, Cursor, Read as _};
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
+use encoding_rs::UTF_8;
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
 use takt_model::UnixNano;
 use takt_trace::encode::repair_json;
@@ -99,7 +100,8 @@ fn open_chunks(
     let mut file = compression::decompress(BufReader::new(File::open(path)?))?;
     let mut start = Vec::new();
     (&mut file).take(START_BYTES).read_to_end(&mut start)?;
-    let (text, is_utf16) = (encoding::decode_lossy(&start), encoding::is_utf16(&start));
+    let (text, text_encoding, _) = UTF_8.decode(&start);
+    let text = text.into_owned();
     if text.trim().is_empty() && file.fill_buf()?.is_empty() {
         return Err(EmptyFile.into());
     }
@@ -113,7 +115,7 @@ fn open_chunks(
     let resources = match format {
         TraceFileFormat::OtlpProto => return frames::read_chunks(file),
         TraceFileFormat::OtlpJson if has_frames => return frames::read_chunks(file),
-        TraceFileFormat::Nezha if is_utf16 => {
+        TraceFileFormat::Nezha if text_encoding != UTF_8 => {
             return nezha::read_chunks(Cursor::new(read_text(file)?), &text);
         }
         TraceFileFormat::Nezha => return nezha::read_chunks(file, &text),
@@ -145,7 +147,7 @@ fn read_json_text(file: FileReader) -> std::io::Result<String> {
 fn read_text(mut file: FileReader) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
-    encoding::decode(bytes)
+    encoding::decode(&bytes)
 }
 
 type FileReader = Box<dyn BufRead + Send>;
