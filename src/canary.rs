@@ -21,7 +21,7 @@ use takt_model::{Secret, SecretUrl};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
-use crate::config;
+use crate::config::CanaryConfig;
 use crate::query::{self, ServerArgs};
 
 /// Options of the canary.
@@ -39,7 +39,7 @@ pub(crate) struct Args {
     #[arg(long, requires = "tenant")]
     metered: bool,
     /// Maximum time to wait for a check to pass.
-    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
+    #[arg(long, default_value_t = CanaryConfig::DEFAULT_PATIENCE_SECONDS, value_name = "SECONDS")]
     patience: u32,
     /// Run continuously and serve `/metrics` on this address. By default, the canary runs one round and exits 1 if a check fails.
     #[arg(long, value_name = "ADDRESS")]
@@ -47,7 +47,7 @@ pub(crate) struct Args {
     /// Pause between rounds of checks.
     #[arg(
         long,
-        default_value_t = 30,
+        default_value_t = CanaryConfig::DEFAULT_PAUSE_SECONDS,
         value_name = "SECONDS",
         requires = "listen"
     )]
@@ -123,7 +123,7 @@ async fn run_continuously(canary: &Canary, address: SocketAddr, pause: Duration)
 /// # Errors
 /// Fails if the canary's token or CA file is unusable.
 pub(crate) fn build_embedded_canary(
-    settings: &config::CanaryConfig,
+    settings: &CanaryConfig,
     registry: &mut Registry,
 ) -> Result<AsyncAction<Infallible>> {
     let bearer = |token: &Secret| {

@@ -72,7 +72,7 @@ fn check_paths(settings: &Settings) -> Vec<Problem> {
             &settings.control.log.dir,
             Expected::Directory,
         );
-        let token_file = &settings.control.auth.admin_token_file;
+        let token_file = &settings.control.admin_token_file;
         check("control.auth.admin_token_file", token_file, Expected::File);
     }
     if let Backend::Local { path } = &settings.storage.backend {

@@ -163,7 +163,7 @@ async fn check_local_machine(
         }
     };
     connection.endpoint.get_or_insert(own);
-    let admin_token = &settings.control.auth.admin_token_file;
+    let admin_token = &settings.control.admin_token_file;
     // Send the admin token only to this machine's own server.
     if !is_named && connection.token_file.is_none() && std::fs::File::open(admin_token).is_ok() {
         connection.token_file = Some(admin_token.display().to_string());

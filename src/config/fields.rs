@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_model::MASK;
+use takt_model::{ByteSize, MASK};
 
 use super::ConfigEnvironment;
 use super::expand::expand_variables;
 use super::problem::ConfigProblem;
-use super::value::{JsonText, PossiblyEmptyText, Value};
+use super::value::{DefaultValue, JsonText, PossiblyEmptyText, Value};
 use crate::input::yaml::{YamlEntry, YamlNode, YamlPosition, YamlValue};
 
 /// Name that the generated documentation shows for a section whose real name the user chooses.
@@ -138,21 +138,27 @@ impl<'a> SectionReader<'a> {
         })
     }
 
-    /// Reads the field `name`, or parses `default` if the field is omitted.
+    /// Reads the field `name`, or returns `default` if the field is omitted.
     pub(super) fn value<T: Value>(
         &mut self,
         name: &'static str,
-        default: &'static str,
+        default: impl DefaultValue<T>,
         doc: &'static str,
     ) -> T {
         self.value_with_override(name, default, doc, None)
+    }
+
+    /// Reads a size that a component keeps as a number of bytes.
+    pub(super) fn size(&mut self, name: &'static str, default: usize, doc: &'static str) -> usize {
+        let size: ByteSize = self.value(name, ByteSize(default as u64), doc);
+        size.as_usize()
     }
 
     /// Reads a count, size or duration that must not be zero.
     pub(super) fn positive_value<T: Value + Default + PartialEq>(
         &mut self,
         name: &'static str,
-        default: &'static str,
+        default: impl DefaultValue<T>,
         doc: &'static str,
     ) -> T {
         let value: T = self.value(name, default, doc);
@@ -166,15 +172,15 @@ impl<'a> SectionReader<'a> {
     pub(super) fn value_with_override<T: Value>(
         &mut self,
         name: &'static str,
-        default: &'static str,
+        default: impl DefaultValue<T>,
         doc: &'static str,
         given: Option<T>,
     ) -> T {
-        let fallback = T::parse(default).expect("a default is a legal value of its field");
+        let default = default.to_text();
+        let fallback = T::parse(&default).expect("a default is a legal value of its field");
         let written = self.parse_field(name);
         let value = given.or(written).unwrap_or(fallback);
-        let default = FieldDefault::Value(default.to_owned());
-        self.record_field(name, doc, default, Some(&value));
+        self.record_field(name, doc, FieldDefault::Value(default), Some(&value));
         value
     }
 

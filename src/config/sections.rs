@@ -1,6 +1,7 @@
 //! Defines the configuration, with one module per section and one definition per field.
 //!
-//! Each section must read its own fields before its subsections.
+//! A field takes its default from its component's settings, if they have one (ADR 6). Each section
+//! must read its own fields before its subsections.
 
 mod auth;
 mod cache;
@@ -38,12 +39,12 @@ use cluster::DeploymentMode;
 pub(crate) use cluster::{AckMode, ClusterConfig};
 pub(crate) use control::{ControlConfig, NodePortConfig};
 pub(crate) use cors::CorsConfig;
-pub(crate) use ingest::IngestConfig;
+pub(crate) use journal::dropped_journal_settings;
 pub(crate) use receivers::ReceiversConfig;
 pub(crate) use server::{
     ClientAuth, ListenerTlsConfig, MultitenancyConfig, ServerConfig, connectable_address,
 };
-pub(crate) use storage::{StorageConfig, storage_path};
+pub(crate) use storage::storage_path;
 pub(crate) use takt_store::Backend;
 pub(crate) use target::{ProcessRole, TargetRoles};
 pub(crate) use telemetry::{LogFormat, SelfTracingConfig, TelemetryConfig};
@@ -65,8 +66,11 @@ pub(crate) struct Settings {
     pub(crate) journal: takt_journal::Settings,
     /// Cluster settings, or `None` for a standalone process.
     pub(crate) cluster: Option<ClusterConfig>,
-    pub(crate) ingest: IngestConfig,
-    pub(crate) storage: StorageConfig,
+    pub(crate) lanes: takt_lane::Settings,
+    /// Settings for Kafka as the journal, or `None` if the journal is on disk or in a bucket.
+    pub(crate) kafka: Option<takt_kafka::Settings>,
+    pub(crate) storage: takt_store::Settings,
+    pub(crate) catalogue: takt_store::catalogue::Settings,
     pub(crate) caches: Vec<takt_store::shared::Settings>,
     pub(crate) compaction: Option<takt_compact::Settings>,
     /// Interval between usage reports to the control plane.
@@ -83,6 +87,8 @@ pub(crate) struct Settings {
     pub(crate) overrides: takt_model::Limits,
     pub(crate) default_block_format: takt_model::BlockFormat,
     pub(crate) telemetry: TelemetryConfig,
+    /// A warning, if the file names a bucket although the backend is `local`.
+    unused_bucket: Option<takt_kit::Problem>,
     /// Paths of the fields whose addresses are used without their credentials.
     pub(super) ignored_credentials: Vec<String>,
 }
@@ -101,18 +107,18 @@ impl Settings {
         let routing = routing::read_section(fields);
         let requirements = extra_receivers::SenderAuthRequirements {
             tenant: multitenancy.enabled,
-            credentials: callers.auth == takt_gateway::AuthMode::Required,
+            credentials: callers.gateway.auth == takt_gateway::AuthMode::Required,
         };
         let receivers = ReceiversConfig::read(fields, requirements);
         let forwarders = extra_receivers::read_forwarders(fields);
-        let journal = journal::read_section(fields, &data, receivers.max_decompressed_bytes);
+        let journal = journal::read_section(fields, &data, &receivers.settings);
         let cluster = ClusterConfig::read(fields);
-        let ingest = IngestConfig::read(fields, &server, cluster.is_some());
-        let storage = StorageConfig::read(fields, &server, &data);
+        let (lanes, kafka) = ingest::read_section(fields, &server, &journal, cluster.is_some());
+        let (storage, catalogue) = storage::read_section(fields, &server, &data);
         if let Some(cluster) = &cluster {
             cluster.check(fields, &storage, &data);
         }
-        let deployment = DeploymentMode::from_config(fields, &target, cluster.as_ref(), &ingest);
+        let deployment = DeploymentMode::new(fields, &target, cluster.as_ref(), kafka.as_ref());
         let caches = cache::read_section(fields);
         let compaction = compaction::read_section(fields, &server).filter(|_| !storage.read_only);
         let report_every = metering::read_section(fields);
@@ -121,8 +127,7 @@ impl Settings {
         let incidents = incidents::read_section(fields, &storage);
         let ruler = ruler::read_section(fields, &server, &multitenancy)
             .filter(|_| target.has(ProcessRole::QueryFrontend));
-        let of_builders = ingest.kafka.as_ref().map(|it| it.consumer_group.as_str());
-        let generator = generator::read_section(fields, &server, &multitenancy, of_builders);
+        let generator = generator::read_section(fields, &server, &multitenancy, kafka.as_ref());
         let tenant_label = generator.settings.tenant_label.clone();
         let ruler = ruler.map(|ruler| takt_rules::Settings {
             series_tenant_label: tenant_label.filter(|_| multitenancy.enabled),
@@ -130,17 +135,18 @@ impl Settings {
         });
         let canary = canary::read_section(fields, &server, &receivers, &target);
         if let Some(canary) = &canary {
-            canary.check(fields, callers.auth, &multitenancy);
+            canary.check(fields, callers.gateway.auth, &multitenancy);
         }
         let control = ControlConfig::read(fields, &data, deployment);
-        query::check_querier_token(fields, &query, callers.auth);
+        query::check_querier_token(fields, &query, callers.gateway.auth);
         callers.check(fields, &server, &receivers, &control);
         let (overrides, default_block_format) = overrides::read_section(fields);
-        storage.check(fields);
+        storage::check_adoption(fields, &storage);
         routing::check_cell_references(fields, &routing, &overrides);
         extra_receivers::check_forwarders(fields, &forwarders, &overrides);
         Self {
             gateway: gateway_settings(callers, &multitenancy, &query.http_api_prefix),
+            unused_bucket: storage::unused_bucket_warning(fields, &storage),
             target,
             server,
             multitenancy,
@@ -149,8 +155,10 @@ impl Settings {
             forwarders,
             journal,
             cluster,
-            ingest,
+            lanes,
+            kafka,
             storage,
+            catalogue,
             caches,
             compaction,
             report_every,
@@ -176,12 +184,8 @@ fn gateway_settings(
     api_prefix: &str,
 ) -> takt_gateway::Settings {
     takt_gateway::Settings {
-        auth: callers.auth,
         multitenancy: multitenancy.enabled,
         prefix: api_prefix.trim_end_matches('/').to_owned(),
-        certificates: callers.certificates,
-        forward: callers.forward,
-        requests_per_second: callers.requests_per_second,
-        ..takt_gateway::Settings::default()
+        ..callers.gateway
     }
 }

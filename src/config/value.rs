@@ -34,6 +34,34 @@ pub(super) trait Value: Sized {
     }
 }
 
+/// The default of a field of type `T`: the value in a component's settings, or else text in the
+/// syntax of the file.
+pub(super) trait DefaultValue<T> {
+    /// Returns the default as the reference page shows it.
+    fn to_text(&self) -> String;
+}
+
+impl<T: Value> DefaultValue<T> for T {
+    fn to_text(&self) -> String {
+        self.print()
+    }
+}
+
+impl<T: Value> DefaultValue<T> for &str {
+    fn to_text(&self) -> String {
+        (*self).to_owned()
+    }
+}
+
+/// A default that the reference page shows in days instead of hours.
+pub(super) struct InDays(pub(super) Duration);
+
+impl DefaultValue<Duration> for InDays {
+    fn to_text(&self) -> String {
+        format!("{}d", self.0.div_duration_f64(Duration::from_hours(24)))
+    }
+}
+
 impl Value for String {
     const UNIT: &'static str = "text";
     fn parse(text: &str) -> Result<Self, String> {

@@ -76,7 +76,7 @@ fn check_credential_files(config: &Config) -> Vec<CheckResult> {
     let problems = report.unreadable.into_iter().chain(report.problems);
     let mut findings: Vec<_> = problems.map(CheckResult::from).collect();
 
-    let file = &config.settings.control.auth.admin_token_file;
+    let file = &config.settings.control.admin_token_file;
     if fs::read_to_string(file).is_ok_and(|text| TokenSecret::parse(text.trim()).is_none()) {
         findings.push(CheckResult::problem(
             format!("`{}` contains no token", file.display()),
@@ -176,7 +176,7 @@ pub(super) fn check_disks(settings: &Settings) -> Vec<CheckResult> {
 /// Reports a lock without a running server, and a running standalone server without a lock. Otherwise returns `None`.
 pub(super) fn check_journal_lock(settings: &Settings, is_running: bool) -> Option<CheckResult> {
     let (dir, address) = (&settings.journal.dir, settings.server.http_listen_address);
-    let is_alone = settings.cluster.is_none() && settings.ingest.kafka.is_none();
+    let is_alone = settings.cluster.is_none() && settings.kafka.is_none();
     // Ignore errors here, because `check_disks` has already reported an inaccessible directory.
     match (LocalJournals::is_in_use(dir).ok()?, is_running) {
         (true, false) => Some(CheckResult::problem(
@@ -261,7 +261,7 @@ fn is_in_memory(_: &File) -> io::Result<Option<bool>> {
 
 /// Checks that the Kafka brokers accept TCP connections. It does not test credentials or topics.
 pub(super) async fn check_brokers(settings: &Settings) -> Vec<CheckResult> {
-    let brokers = settings.ingest.kafka.iter();
+    let brokers = settings.kafka.iter();
     let brokers = brokers.flat_map(|kafka| &kafka.connection.brokers);
     let tried = brokers.map(async |broker| {
         let connected = timeout(BROKER_TIMEOUT, TcpStream::connect(broker)).await;

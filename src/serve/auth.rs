@@ -20,14 +20,15 @@ pub(super) fn build_auth_settings(
     freshness: SettingsFreshness,
 ) -> Result<Settings> {
     let auth = &settings.control.auth;
+    let file = settings.control.admin_token_file.clone();
     let tls = settings.server.tls.as_ref();
     let requests_client_certs = tls.is_some_and(|tls| tls.client_authority.is_some());
 
-    let (admin, fresh) = AdminToken::open(&auth.admin_token_file)?;
+    let (admin, fresh) = AdminToken::open(&file)?;
     if let Some(secret) = fresh {
         announce_admin_token(settings, &secret);
     }
-    let (file, token) = (auth.admin_token_file.clone(), admin.clone());
+    let token = admin.clone();
     reloader.watch(
         "control.auth.admin_token_file",
         admin.current_hash(),
@@ -50,11 +51,9 @@ pub(super) fn build_auth_settings(
     }
     Ok(Settings {
         admin: Some(admin),
-        anonymous: auth.anonymous,
         are_traces_public: settings.gateway.auth == AuthMode::Off,
-        certificates: auth.certificates.clone(),
-        sign_in: auth.sign_in.clone(),
         freshness,
+        ..auth.clone()
     })
 }
 
@@ -74,7 +73,7 @@ fn is_private_terminal(is_terminal: bool, process_id: u32, log_format: LogFormat
 
 /// Says where a new admin token is saved. Only a private terminal also gets the token.
 fn announce_admin_token(settings: &config::Settings, secret: &TokenSecret) {
-    let file = settings.control.auth.admin_token_file.display();
+    let file = settings.control.admin_token_file.display();
     let is_terminal = std::io::stderr().is_terminal();
     if !is_private_terminal(
         is_terminal,

@@ -75,7 +75,7 @@ impl ServerBuilder<'_> {
         let settings = wiring::bucket_journal_settings(self.settings, cluster);
         // Keep Kafka's checkpoints in their own directory. Otherwise a process would take them over and end them, as it
         // does with the journal of a failed process.
-        let logs = match self.settings.ingest.kafka {
+        let logs = match self.settings.kafka {
             Some(_) => root.clone().join("kafka"),
             None => root.clone(),
         };
@@ -88,7 +88,7 @@ impl ServerBuilder<'_> {
         ]) {
             let checked = bucket.check_conditional_writes().await;
             checked.context("cannot join the cluster: the check of the cluster's bucket failed")?;
-            let uses_kafka = self.settings.ingest.kafka.is_some();
+            let uses_kafka = self.settings.kafka.is_some();
             let location = storage_path(&cluster.journal_backend(&self.settings.storage.backend));
             let checked =
                 deployment::check_bucket(&*store, &root, &location, uses_kafka, &self.problems);
@@ -116,7 +116,7 @@ impl ServerBuilder<'_> {
         self.stores
             .record_control_log_restore(generation.restored)
             .await;
-        let token = &self.settings.control.auth.admin_token_file;
+        let token = &self.settings.control.admin_token_file;
         if log.start != takt_log::StartMode::Alone && !token.exists() {
             tracing::warn!(file = %token.display(), "creating an admin token that other processes of the cluster will not accept; copy the first process's token file to this path");
         }
@@ -194,7 +194,7 @@ impl ServerBuilder<'_> {
             max_adopted: cluster.max_lanes,
             recent_spans_path: Some(journal_dir.join(takt_meter::RECENT_SPANS_FILE)),
             max_request_bytes: self.settings.journal.max_record_bytes,
-            lane: wiring::ingestion_lane_settings(self.settings),
+            lane: self.settings.lanes.clone(),
         };
         let peers = self.build_peers(JournalTracker::Bucket(journal_registry.clone()), &view);
         let lane = takt_lane::LaneDeps {

@@ -16,6 +16,7 @@ use super::{
     ControlPlaneHandles, ControlPlaneTransport, IngestionDeps, ServerBuilder, SpanStorage, cluster,
     edge, ring, wiring,
 };
+use crate::config::dropped_journal_settings;
 
 impl ServerBuilder<'_> {
     /// For a cluster member, finds the cluster in its bucket. A standalone process instead restores its control log
@@ -78,7 +79,7 @@ impl ServerBuilder<'_> {
             generators: generators.clone(),
         };
         let cluster = settings.cluster.as_ref().zip(discovered);
-        let placement = match (cluster, settings.ingest.kafka.clone()) {
+        let placement = match (cluster, settings.kafka.clone()) {
             (None, _) => self.start_local_placement(start).await?,
             (Some((cluster, it)), None) => {
                 self.start_bucket_placement(cluster, it.bucket, start)
@@ -108,7 +109,7 @@ impl ServerBuilder<'_> {
         let (settings, stages) = (self.settings, &self.stages.pipeline);
         let logs = LocalJournals::new(settings.journal.clone(), self.journal.clone());
         let dropped = LocalJournals::new(
-            wiring::dropped_journal_settings(settings),
+            dropped_journal_settings(&settings.journal),
             self.journal.clone(),
         );
         let mut topics = JournalTopics::open(&logs, &dropped).await?;
@@ -126,10 +127,7 @@ impl ServerBuilder<'_> {
             *log.watch_end().borrow(),
             &mut self.registry,
         );
-        let (lane, control) = (
-            wiring::ingestion_lane_settings(settings),
-            self.control_client(parts.control),
-        );
+        let (lane, control) = (settings.lanes.clone(), self.control_client(parts.control));
         let placement = Placement::start_local(topics, meter, lane, &parts.lane, stages, &*control);
         Ok(placement)
     }

@@ -48,7 +48,7 @@ pub(super) fn open_disk_losses(
     problems: &Problems,
     tasks: &Tasks,
 ) -> Result<Option<DataLossReports>> {
-    if settings.ingest.kafka.is_some() {
+    if settings.kafka.is_some() {
         return Ok(None);
     }
     let (store, prefix) = takt_store::client(&wiring::store_settings(settings))?;

@@ -89,7 +89,7 @@ impl ServerBuilder<'_> {
                 "reviver",
                 restorer.clone().run_pending_restores(tasks.clone()),
             );
-            let every = self.settings.storage.blocklist_poll;
+            let every = self.settings.catalogue.poll;
             let repair = takt_sampling_ops::repair_partly_kept_traces(
                 restorer.clone(),
                 every,

@@ -37,7 +37,7 @@ impl ConnectionLimits {
         let per_receiver = open_files / 2 / tcp_receivers(settings);
         Self {
             per_api_port: (open_files / 8).min(MAX_API_CONNECTIONS),
-            per_receiver: per_receiver.min(settings.receivers.max_connections),
+            per_receiver: per_receiver.min(settings.receivers.settings.max_connections),
             open_files,
         }
     }
@@ -54,7 +54,7 @@ impl ConnectionLimits {
 
     /// Returns a warning if the limit on open files is too low for `receivers.otlp.max_connections`.
     pub(crate) fn warning(&self, settings: &Settings) -> Option<Problem> {
-        let (configured, limit) = (settings.receivers.max_connections, self.open_files);
+        let (configured, limit) = (settings.receivers.settings.max_connections, self.open_files);
         let is_reduced =
             settings.target.has(ProcessRole::Distributor) && self.per_receiver < configured;
         let needed = configured.saturating_mul(2 * tcp_receivers(settings));

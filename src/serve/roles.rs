@@ -90,7 +90,7 @@ impl ServerBuilder<'_> {
         let settings = placement::Settings {
             roles: wiring::node_roles(settings),
             max_request_bytes: settings.journal.max_record_bytes,
-            lane: wiring::ingestion_lane_settings(settings),
+            lane: settings.lanes.clone(),
         };
         let stages = &self.stages;
         if let ControlPlaneTransport::Local(router) = control.replicas.clone() {

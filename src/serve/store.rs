@@ -51,15 +51,10 @@ impl ObjectStoreHandles {
         let metrics = takt_store::Metrics::register(registry);
         let of_caches = shared::Metrics::register(registry);
         let caches = SharedCaches::start(settings.caches.clone(), &of_caches, tasks);
-        // Only the server uses the disk cache, because commands can run at the same time with the same configuration.
-        let with_cache = takt_store::Settings {
-            disk_cache: settings.storage.disk_cache.clone(),
-            ..wiring::store_settings(settings)
-        };
         for warning in settings.warnings() {
             tracing::warn!("{}; {}", warning.summary, warning.detail);
         }
-        let store = Store::open(&with_cache, metrics.clone())?;
+        let store = Store::open(&settings.storage, metrics.clone())?;
         let mut store = store
             .with_shared_caches(caches)
             .with_problems(problems.clone());
@@ -71,9 +66,8 @@ impl ObjectStoreHandles {
             freshness = own.settings_freshness();
             installation = Some(own);
         }
-        let of_catalogues = wiring::catalogue_settings(settings);
         let catalogue =
-            |store, metrics| Catalogue::new(store, of_catalogues, Arc::clone(clock), metrics);
+            |store, metrics| Catalogue::new(store, settings.catalogue, Arc::clone(clock), metrics);
         Ok(Self {
             dropped: catalogue(
                 store.with_sub_prefix("dropped"),

@@ -1,28 +1,16 @@
-//! Converts the settings of the configuration file to the settings of each crate.
+//! Derives the settings that depend on several sections of the configuration, or on the process.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use takt_journal::bucket;
-use takt_lane::{LiveAndBuilderSettings, builder};
 use takt_log::Dialer;
 use takt_model::UnixNano;
-use takt_store::catalogue;
 use takt_wire::takt::control::v1::{Heartbeat, NodeRole};
 use tonic::transport::Channel;
 
 use super::cors;
 use crate::config::{ClusterConfig, ProcessRole, Settings};
-
-/// Bytes that the live store decodes in one batch: enough to amortize the cost of a batch, but few enough that spans
-/// become searchable within milliseconds.
-const LIVE_BATCH_BYTES: usize = 8 << 20;
-/// Interval at which the block builder checks whether a block is due.
-const BUILDER_CHECK: Duration = Duration::from_millis(250);
-/// The cache of block metadata in the catalogue (the list of blocks) gets `server.max_memory` divided by this number.
-const CATALOGUE_MEMORY_DIVISOR: u64 = 16;
-/// The blocks that are being written get `server.max_memory` divided by this number.
-const WRITERS_MEMORY_DIVISOR: usize = 16;
 
 /// The read cache of the journals in a bucket gets `server.max_memory` divided by this number.
 const ENTRIES_MEMORY_DIVISOR: usize = 128;
@@ -30,17 +18,6 @@ const ENTRIES_MEMORY_DIVISOR: usize = 128;
 const CHECKPOINTS_KEPT: u64 = 256;
 /// How long the object store client keeps retrying one request for a journal.
 const JOURNAL_DEADLINE: Duration = Duration::from_secs(2);
-
-/// The traces that wait for a sampling decision get `server.max_memory` divided by this number. The sampler's record of
-/// past decisions uses the same amount again.
-const SAMPLER_MEMORY_DIVISOR: usize = 64;
-/// Size limit of the journal for dropped traces, unless `journal.max_bytes` is set. Traces that do not fit cannot be
-/// restored.
-const DROPPED_JOURNAL_BYTES: u64 = 4 << 30;
-/// Traces that sampling has dropped may stay in memory this many times longer than kept traces before they are flushed.
-const DROPPED_BLOCK_AGES: u32 = 5;
-/// How long the sampler remembers a decision. Spans that arrive later are treated as a new trace.
-const DECISIONS_REMEMBERED: Duration = Duration::from_secs(3600);
 
 /// Returns the follower's settings. `now` distinguishes this run from earlier runs on the same disk.
 pub(super) fn follower_settings(settings: &Settings, now: UnixNano) -> takt_follower::Settings {
@@ -65,7 +42,7 @@ pub(super) fn follower_settings(settings: &Settings, now: UnixNano) -> takt_foll
 
 /// Returns the roles that this process reports to the control plane and to other nodes.
 pub(super) fn node_roles(settings: &Settings) -> Vec<NodeRole> {
-    if settings.ingest.kafka.is_none() {
+    if settings.kafka.is_none() {
         let mut roles = vec![
             NodeRole::Distributor,
             NodeRole::Ingester,
@@ -125,18 +102,12 @@ pub(super) fn control_channels(addresses: &[String], dial: &dyn Dialer) -> Resul
         .context("cannot set up connections to the addresses in `control.addresses`")
 }
 
+/// Returns the object store settings without the disk cache. Only the server's store of blocks uses
+/// that cache, because commands can run at the same time with the same configuration.
 pub(crate) fn store_settings(settings: &Settings) -> takt_store::Settings {
-    let storage = &settings.storage;
     takt_store::Settings {
-        backend: storage.backend.clone(),
-        environment: storage.environment.clone(),
-        ca_file: storage.tls_ca_path.clone(),
-        cache_bytes: storage.cache_bytes.0,
-        merged_class: storage.merged_class.clone(),
-        adopt: storage.adopt_tempo_blocks,
-        read_only: storage.read_only,
-        hedge_requests_at: storage.hedge_requests_at,
-        ..takt_store::Settings::local("".into())
+        disk_cache: None,
+        ..settings.storage.clone()
     }
 }
 
@@ -158,138 +129,23 @@ pub(crate) fn bucket_journal_settings(
     cluster: &ClusterConfig,
 ) -> bucket::Settings {
     bucket::Settings {
-        interval: cluster.interval,
         queue_bytes: settings.journal.queue_bytes,
         cache_bytes: settings.server.max_memory.as_usize() / ENTRIES_MEMORY_DIVISOR,
         max_record_bytes: settings.journal.max_record_bytes,
-        checkpoints_kept: settings
-            .ingest
-            .kafka
-            .as_ref()
-            .map_or(0, |_| CHECKPOINTS_KEPT),
-        ..bucket::Settings::default()
-    }
-}
-
-pub(super) fn catalogue_settings(settings: &Settings) -> catalogue::Settings {
-    catalogue::Settings {
-        poll: settings.storage.blocklist_poll,
-        cache_bytes: settings.server.max_memory.0 / CATALOGUE_MEMORY_DIVISOR,
-    }
-}
-
-pub(super) fn ingestion_lane_settings(settings: &Settings) -> takt_lane::Settings {
-    takt_lane::Settings {
-        kept: LiveAndBuilderSettings {
-            live: live_store_settings(settings),
-            builder: block_builder_settings(settings),
-        },
-        dropped: dropped_lane_settings(settings),
-        sampler: sampler_settings(settings),
-        learned_state_path: Some(settings.journal.dir.join("sampling.json")),
-    }
-}
-
-fn live_store_settings(settings: &Settings) -> takt_live::Settings {
-    let ingest = &settings.ingest;
-    takt_live::Settings {
-        max_bytes: ingest.max_live_bytes.as_usize(),
-        max_journal_bytes: open_segments_journal_share(settings, &settings.journal),
-        batch_bytes: LIVE_BATCH_BYTES,
-        max_record_bytes: settings.journal.max_record_bytes,
-        max_segment_spans: ingest.max_block_spans,
-        max_segment_bytes: ingest.max_block_bytes.as_usize(),
-        trace_idle: ingest.trace_idle,
-        // A trace that is held back from one flush goes into the next, so a span is in a block within two block ages.
-        max_trace_age: ingest
-            .max_block_age
-            .saturating_mul(2)
-            .saturating_sub(Duration::from_secs(1))
-            .max(ingest.trace_idle),
-    }
-}
-
-/// Returns how much of a local journal's size limit may wait for segments that are still open. The
-/// rest is for the blocks that are being written. The journals of a cluster have no size limit.
-fn open_segments_journal_share(
-    settings: &Settings,
-    journal: &takt_journal::Settings,
-) -> Option<u64> {
-    let max_bytes = journal.max_bytes.filter(|_| settings.cluster.is_none())?;
-    Some(max_bytes / 2)
-}
-
-fn block_builder_settings(settings: &Settings) -> builder::Settings {
-    builder::Settings {
-        max_block_age: settings.ingest.max_block_age,
-        check_period: BUILDER_CHECK,
-        write_bytes: settings.server.max_memory.as_usize() / WRITERS_MEMORY_DIVISOR,
-    }
-}
-
-/// Returns the settings of the journal for traces that sampling has dropped. Compared with the main journal, it has a
-/// lower size limit and leaves twice as much disk space free, so that it fills up first.
-pub(super) fn dropped_journal_settings(settings: &Settings) -> takt_journal::Settings {
-    let journal = &settings.journal;
-    let max = journal
-        .max_bytes
-        .map_or(DROPPED_JOURNAL_BYTES, |max| max / 4);
-    takt_journal::Settings {
-        reserve_bytes: 2 * journal.reserve_bytes,
-        segment_bytes: journal.segment_bytes.min(max / 4),
-        max_bytes: Some(max),
-        ..journal.clone()
-    }
-}
-
-/// Returns the ingestion settings for traces that sampling has dropped. These traces are not urgent, so they are
-/// flushed later, in larger blocks, and get less memory.
-fn dropped_lane_settings(settings: &Settings) -> LiveAndBuilderSettings {
-    let (live, builder) = (
-        live_store_settings(settings),
-        block_builder_settings(settings),
-    );
-    let live = takt_live::Settings {
-        max_bytes: live.max_bytes / 4,
-        max_journal_bytes: open_segments_journal_share(
-            settings,
-            &dropped_journal_settings(settings),
-        ),
-        max_segment_bytes: live.max_segment_bytes / 4,
-        max_trace_age: live.max_trace_age * DROPPED_BLOCK_AGES,
-        ..live
-    };
-    let builder = builder::Settings {
-        max_block_age: builder.max_block_age * DROPPED_BLOCK_AGES,
-        write_bytes: builder.write_bytes / 4,
-        ..builder
-    };
-    LiveAndBuilderSettings { live, builder }
-}
-
-fn sampler_settings(settings: &Settings) -> takt_sampling::Settings {
-    takt_sampling::Settings {
-        wait: settings.ingest.decision_wait,
-        max_wait: settings.ingest.max_decision_wait,
-        max_bytes: settings.server.max_memory.as_usize() / SAMPLER_MEMORY_DIVISOR,
-        decision_ttl: DECISIONS_REMEMBERED,
+        checkpoints_kept: settings.kafka.as_ref().map_or(0, |_| CHECKPOINTS_KEPT),
+        ..cluster.journal
     }
 }
 
 pub(crate) fn receiver_settings(settings: &Settings) -> takt_receive::Settings {
     let receivers = &settings.receivers;
-    // A single process has no other process to which a sender could move.
-    let limits_age = settings.cluster.is_some() && !receivers.max_connection_age.is_zero();
+    let max_age = receivers.settings.max_connection_age;
     takt_receive::Settings {
         multitenancy: settings.multitenancy.enabled,
-        max_request_bytes: receivers.max_request_bytes.as_usize(),
         conversion_threads: crate::config::cpu_count(),
-        read_timeout: receivers.read_timeout,
-        max_connection_age: limits_age.then_some(receivers.max_connection_age),
+        // A single process has no other process to which a sender could move.
+        max_connection_age: max_age.filter(|_| settings.cluster.is_some()),
         cors: receivers.cors.as_ref().map(cors::otlp_layer),
-        traces_path: receivers.traces_path.clone(),
-        sender_keys: receivers.sender_keys.clone(),
-        parse_string_tags: receivers.extra.parse_string_tags,
-        ..takt_receive::Settings::for_request_size(receivers.max_decompressed_bytes.as_usize())
+        ..receivers.settings.clone()
     }
 }

@@ -9,6 +9,10 @@ use uuid::Uuid;
 
 use crate::named;
 
+/// Default size limit of a request, and so of the record that stores it. The OTLP specification
+/// recommends accepting this size.
+pub const DEFAULT_REQUEST_BYTES: usize = 64 << 20;
+
 /// The position of a record in one log of a journal. The first record has offset 0, and offsets are never reused.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use http::HeaderName;
 use takt_gateway::{AuthMode, forward_auth};
-use takt_http::CertificateNameRule;
 
 use super::{ControlConfig, ReceiversConfig, ServerConfig};
 use crate::config::fields::SectionReader;
@@ -37,19 +36,17 @@ fn read_forward_auth(fields: &mut SectionReader<'_>) -> Option<forward_auth::Set
 /// Settings for the authentication and rate limiting of callers.
 #[derive(Debug, Clone)]
 pub(super) struct CallerAuthSettings {
-    pub(super) auth: AuthMode,
-    pub(super) certificates: Vec<CertificateNameRule<String>>,
-    pub(super) forward: Option<forward_auth::Settings>,
-    pub(super) requests_per_second: u64,
+    pub(super) gateway: takt_gateway::Settings,
     /// Value of `open_to_everybody`, with which the operator allows other machines to reach unauthenticated ports.
     is_open: bool,
 }
 
 impl CallerAuthSettings {
     pub(super) fn read(fields: &mut SectionReader<'_>) -> Self {
+        let defaults = takt_gateway::Settings::default();
         let auth = fields.value(
             "auth",
-            "off",
+            defaults.auth,
             "Whether clients must authenticate. With `required`, sending and querying spans needs a token; see docs/access.md. This setting does not affect the control plane, which has its own authentication.",
         );
         if fields.is_null_field("auth") {
@@ -62,7 +59,7 @@ impl CallerAuthSettings {
         );
         let requests_per_second = fields.value(
             "requests_per_second",
-            "0",
+            defaults.requests_per_second,
             "Rate limit for each credential, independent of tenant limits. A short burst can be ten times this value. Requests above the limit are rejected with a retry hint. The limit is shared among the processes that receive spans. 0 means no limit.",
         );
         let is_open = fields.value(
@@ -70,13 +67,14 @@ impl CallerAuthSettings {
             "false",
             "Allows Takt to listen on an unprotected port that other machines can reach. A port is unprotected in three cases: `auth` is `off`, `control.auth.anonymous` is set, or `control.listen_address` is set without `control.tls`. Use this setting only on a fully trusted network.",
         );
-        Self {
+        let gateway = takt_gateway::Settings {
             auth,
             certificates: certificates.0,
-            is_open,
             requests_per_second,
             forward: read_forward_auth(fields),
-        }
+            ..defaults
+        };
+        Self { gateway, is_open }
     }
 
     /// Rejects authentication settings that have no effect. Also rejects unprotected ports that other machines can
@@ -96,18 +94,18 @@ impl CallerAuthSettings {
         ]
         .into_iter()
         .flatten();
-        if !self.certificates.is_empty() && tls.all(|tls| tls.client_authority.is_none()) {
+        if !self.gateway.certificates.is_empty() && tls.all(|tls| tls.client_authority.is_none()) {
             fields.reject_field(
                 "certificates",
                 "has no effect because no port requests client certificates; set `client_ca_file` in `server.tls`, `receivers.otlp.tls` or both",
             );
         }
-        if self.auth == AuthMode::Off {
+        if self.gateway.auth == AuthMode::Off {
             let nobody = "has no effect while `auth` is `off`; set `auth: required`";
-            if !self.certificates.is_empty() {
+            if !self.gateway.certificates.is_empty() {
                 fields.reject_field("certificates", nobody);
             }
-            if self.forward.is_some() {
+            if self.gateway.forward.is_some() {
                 fields.reject_field("forward_auth", nobody);
             }
         }
@@ -119,7 +117,7 @@ impl CallerAuthSettings {
         let ports: Vec<_> = receivers.ports().collect();
         let all = api.into_iter().chain(ports.iter().map(|(.., at)| at));
         let mut datagrams = ports.iter().filter(|(transport, ..)| transport.is_udp());
-        if self.auth != AuthMode::Off
+        if self.gateway.auth != AuthMode::Off
             && let Some((_, field, port)) = datagrams.find(|(.., at)| reachable(&at))
         {
             fields.reject_field(
@@ -127,7 +125,7 @@ impl CallerAuthSettings {
                 format!("must be `true` to use `{field}`: UDP has no credentials to identify a sender, so anyone who can reach {port} can send spans. Takt authorizes those spans with `receivers.jaeger.authorization`"),
             );
         }
-        if self.auth == AuthMode::Off
+        if self.gateway.auth == AuthMode::Off
             && let Some(port) = all.into_iter().find(reachable)
         {
             fields.reject_field(

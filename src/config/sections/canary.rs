@@ -35,6 +35,7 @@ pub(super) fn read_section(
 ) -> Option<CanaryConfig> {
     let api = local_url(server.http_listen_address, server.tls.is_some());
     let otlp = local_url(receivers.http, receivers.tls.is_some());
+    let seconds = |count: u32| Duration::from_secs(count.into());
     let doc = "The canary sends test traces and checks that queries return them, as `takt canary` does. Results appear in `/metrics`, and failures are logged. In a cluster, one of the processes with the `canary` role is elected to run it.";
     fields.section("canary", doc, |fields| {
         let tenant: Option<TenantId> = fields.optional_value("tenant", "none: the canary is off", "Tenant for the canary's traces. They are stored and billed like any others, so use a dedicated tenant.");
@@ -44,8 +45,8 @@ pub(super) fn read_section(
         let api_url = fields.value_or("api_url", api.clone(), "this process", "URL of the query API. Use a load balancer's address to test the load balancer too.");
         let otlp_url = fields.value_or("otlp_url", otlp.clone(), "this process", "URL of the OTLP/HTTP endpoint to which the canary sends spans.");
         let ca_file = fields.optional_value("ca_file", "the system's CA certificates", "PEM file with the CA that verifies `api_url` and `otlp_url`.");
-        let pause: Duration = fields.value("pause", "30s", "Pause before each round. A round sends five traces with about 5,000 spans.");
-        let patience = fields.value("patience", "1m", "How long a check can take to pass. Set it higher than `ingest.decision_wait`.");
+        let pause: Duration = fields.value("pause", seconds(CanaryConfig::DEFAULT_PAUSE_SECONDS), "Pause before each round. A round sends five traces with about 5,000 spans.");
+        let patience = fields.value("patience", seconds(CanaryConfig::DEFAULT_PATIENCE_SECONDS), "How long a check can take to pass. Set it higher than `ingest.decision_wait`.");
         if pause < Duration::from_secs(1) {
             fields.reject_field("pause", "expected at least `1s`");
         }
@@ -63,6 +64,10 @@ pub(super) fn read_section(
 }
 
 impl CanaryConfig {
+    // The flags of `takt canary` have the same defaults.
+    pub(crate) const DEFAULT_PAUSE_SECONDS: u32 = 30;
+    pub(crate) const DEFAULT_PATIENCE_SECONDS: u32 = 60;
+
     /// Rejects canary settings that cannot work: a tenant isolation check without multi-tenancy, or no token although
     /// `auth` is `required`.
     pub(super) fn check(

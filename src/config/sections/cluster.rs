@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use takt_journal::bucket;
 use takt_reconcile::generation::BEACON_INTERVAL;
 
-use super::StorageConfig;
-use super::{Backend, IngestConfig, ProcessRole, TargetRoles, storage_path};
+use super::{Backend, ProcessRole, TargetRoles, storage_path};
 use crate::config::fields::SectionReader;
 use crate::config::secrets::{PathOrUrl, PublicAddress};
 use crate::config::value::words;
@@ -16,7 +16,7 @@ pub(crate) struct ClusterConfig {
     bucket: Option<String>,
     prefix: String,
     pub(crate) ack: AckMode,
-    pub(crate) interval: Duration,
+    pub(crate) journal: bucket::Settings,
     pub(crate) max_lanes: usize,
     pub(crate) restore_after: Duration,
 }
@@ -43,16 +43,16 @@ pub(super) enum DeploymentMode {
 }
 
 impl DeploymentMode {
-    pub(super) fn from_config(
+    pub(super) fn new(
         fields: &mut SectionReader<'_>,
         target: &TargetRoles,
         cluster: Option<&ClusterConfig>,
-        ingest: &IngestConfig,
+        kafka: Option<&takt_kafka::Settings>,
     ) -> Self {
-        if ingest.kafka.is_none() && !target.has_all_roles() {
+        if kafka.is_none() && !target.has_all_roles() {
             fields.reject_field("target", format!("running only the roles `{target}` requires Kafka; set `ingest.kafka.address` and `cluster.enabled`, or use `target: all`"));
         }
-        match (cluster, &ingest.kafka) {
+        match (cluster, kafka) {
             (None, None) => Self::Standalone,
             (Some(_), None) => Self::Bucket,
             (None, Some(_)) => {
@@ -79,15 +79,19 @@ impl ClusterConfig {
 
         fields.section("cluster", "Runs several processes as a cluster behind any load balancer. They share this configuration file and depend only on the object store in `storage`. See docs/scaling.md.", |fields| {
             let enabled: bool = fields.value("enabled", "false", "Whether this process is part of a cluster. Its journal is then in the bucket, or in Kafka if `ingest.kafka` is set. Processes discover each other through the bucket and connect at `control.listen_address`.");
+            let defaults = bucket::Settings::default();
             let cluster = Self {
                 bucket: read_bucket(fields, is_local),
                 prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, because Takt treats every directory under that prefix as a tenant."),
                 ack: fields.value("ack", "bucket", "When spans are acknowledged. `bucket`: once they are in the bucket, which takes up to `interval` plus one request; losing a machine loses no spans. `disk`: once they are in `journal.dir`, even while the bucket is unavailable; losing the disk loses spans not yet uploaded. `disk` suits SDKs that export without a collector."),
-                interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. With half the interval, spans are acknowledged sooner, but Takt makes twice as many billable write requests."),
+                journal: bucket::Settings {
+                    interval: fields.value("interval", defaults.interval, "Minimum time between two journal writes to the bucket. With half the interval, spans are acknowledged sooner, but Takt makes twice as many billable write requests."),
+                    ..defaults
+                },
                 max_lanes: fields.positive_value("max_lanes", "4", "When another process stops or is lost, this process can take over its journal and write the spans to blocks. This is the maximum number of such journals at the same time, including those that it reads as a standby. Together, these journals can use an additional `ingest.max_live_bytes` of memory."),
                 restore_after: fields.value("restore_after", "2m", "How long to wait before restoring the control plane from its backup in the bucket. Takt restores the backup only if the control plane is down and all its voting nodes have lost their data."),
             };
-            if cluster.interval > Duration::from_secs(2) {
+            if cluster.journal.interval > Duration::from_secs(2) {
                 fields.reject_field("interval", "must be 2 s or less, because exporters time out if acknowledgements take too long");
             }
             if cluster.restore_after < 2 * BEACON_INTERVAL {
@@ -131,7 +135,7 @@ impl ClusterConfig {
     pub(super) fn check(
         &self,
         fields: &mut SectionReader<'_>,
-        storage: &StorageConfig,
+        storage: &takt_store::Settings,
         data: &Path,
     ) {
         let blocks = &storage.backend;

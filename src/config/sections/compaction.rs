@@ -8,6 +8,7 @@ use takt_model::ByteSize;
 
 use super::ServerConfig;
 use crate::config::fields::SectionReader;
+use crate::config::value::InDays;
 
 /// Ratio of the compaction interval of an idle tenant, whose blocks do not change, to that of a busy tenant.
 const IDLE: u32 = 12;
@@ -18,6 +19,7 @@ pub(super) fn read_section(
     fields: &mut SectionReader<'_>,
     server: &ServerConfig,
 ) -> Option<Settings> {
+    let defaults = Settings::default();
     fields.section("compaction", "Compaction, retention and verification of stored blocks.", |fields| {
         let enabled: bool = fields.value(
             "enabled",
@@ -32,27 +34,27 @@ pub(super) fn read_section(
         );
         let block_spans: u64 = fields.value(
             "block_spans",
-            "8000000",
+            defaults.block_spans,
             "Takt merges native blocks until they have at least this many spans. Larger blocks keep a tenant's list of blocks short; smaller blocks make a redaction rewrite less data.",
         );
         let busy_interval: Duration = fields.positive_value(
             "cycle",
-            "5m",
+            defaults.busy_interval,
             "How often Takt checks a tenant's blocks for merging and expiry. If a tenant's blocks do not change, the interval is 12 times longer (one hour by default).",
         );
         let grace: Duration = fields.value(
             "compacted_block_retention",
-            "1h",
+            defaults.grace,
             "How long replaced or deleted blocks are kept for processes that still read them. This time must be longer than the `storage.blocklist_poll` of every process.",
         );
         let retention_grace: Duration = fields.value(
             "retention_grace",
-            "24h",
+            defaults.retention_grace,
             "How long blocks that retention has removed stay in the store, so that `takt block restore` can bring them back. This period does not apply to redaction or tenant deletion.",
         );
         let verify_within: Duration = fields.value(
             "verify_within",
-            "14d",
+            InDays(defaults.verify_within),
             "Takt reads every block once in this period to detect corruption, at up to 32 MiB per second. 0 disables the check.",
         );
         if !BLOCK_SPANS.contains(&block_spans) {
@@ -66,7 +68,7 @@ pub(super) fn read_section(
             idle_interval: busy_interval.saturating_mul(IDLE),
             grace,
             retention_grace,
-            poll_interval: Settings::default().poll_interval.min(busy_interval),
+            poll_interval: defaults.poll_interval.min(busy_interval),
             verify_within,
         })
     })

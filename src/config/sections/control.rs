@@ -1,6 +1,5 @@
 //! `control`: the control plane, and this process's connection to it.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,18 +9,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use takt_domain::licences::TrustAnchors;
 use takt_domain::licences::trust::VerifyingKey;
 use takt_domain::nodes::{NodeName, Zone};
-use takt_http::CertificateNameRule;
 use takt_log::StartMode;
 use takt_model::NodeId;
 use takt_policy::shards::partition_number_for_node;
 use takt_reconcile::{ReconcileTimeouts, budgets};
-use takt_server::auth::{OAuthClientConfig, Role};
+use takt_server::auth::{self, Role};
 
 use super::{DeploymentMode, sign_in};
 use crate::config::fields::SectionReader;
 use crate::config::name_rules::{NameValueRules, RuleValue};
 use crate::config::secrets::{PathOrUrl, PublicAddress, PublicAddresses, UrlWithUserInfo};
-use crate::config::value::{Value as _, words};
+use crate::config::value::{InDays, Value as _, words};
 
 /// A public key that verifies licences, as bytes and as its Base64 text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +48,7 @@ fn read_licence_trust_anchors(fields: &mut SectionReader<'_>) -> TrustAnchors {
     let built_in = TrustAnchors::default();
     let product = fields.value(
         "product",
-        "takt",
+        built_in.product,
         "Product name that licences must be issued for. Change it only if you distribute Takt under another name.",
     );
     let keys: Option<NameValueRules<LicencePublicKey>> = fields.optional_value("licence_keys", "Takt's built-in keys", "Public keys that verify licences, if you distribute Takt under your own name. Create one with `takt ctl licence make-key`. Use the same value on all voters.");
@@ -82,7 +80,9 @@ pub(crate) struct ControlConfig {
     pub(crate) nodes: NodePortConfig,
     /// Directory in which this process saves its view: its latest copy of the control plane's settings.
     pub(crate) view_dir: PathBuf,
-    pub(crate) auth: ControlAuthConfig,
+    /// Authentication that works before any policy or token is created. The admin token is not loaded yet.
+    pub(crate) auth: auth::Settings,
+    pub(crate) admin_token_file: PathBuf,
     /// Addresses of the remote control plane. Empty if the control plane runs in this process.
     pub(crate) addresses: Vec<String>,
     /// Name under which this node registers with the control plane.
@@ -110,16 +110,6 @@ pub(crate) struct NodeTlsConfig {
     pub(crate) members: Vec<String>,
     /// Certificate names of the nodes that may be Raft voters. If empty, any member qualifies.
     pub(crate) voters: Vec<String>,
-}
-
-/// Control plane authentication that is configured in the file, and so works before any policy or token is created.
-#[derive(Debug, Clone)]
-pub(crate) struct ControlAuthConfig {
-    pub(crate) admin_token_file: PathBuf,
-    pub(crate) anonymous: Option<Role>,
-    pub(crate) certificates: Vec<CertificateNameRule<Role>>,
-    /// The console's OAuth clients, by the name of their issuer.
-    pub(crate) sign_in: BTreeMap<String, OAuthClientConfig>,
 }
 
 impl ControlConfig {
@@ -160,18 +150,19 @@ impl ControlConfig {
             if let Err(error) = Zone::new(&zone) {
                 fields.reject_field("zone", error.to_string());
             }
+            let defaults = takt_log::Settings::new(dir.clone());
             let log = takt_log::Settings {
                 dir: dir.clone(),
                 node: NodeId(fields.value_or("node_id", number.into(), "`1`; in a cluster, derived from `node`", "Numeric ID of this node among the voters. It must never change.")),
-                queue: fields.positive_value("queue", "256", "Maximum number of queued change requests. Further requests are rejected with a retry hint."),
-                timeout: fields.positive_value("timeout", "5s", "Timeout for a change to be committed and written to disk."),
-                snapshot_every: fields.positive_value("snapshot_every", "1000", "Minimum number of log entries between two snapshots. Takt also waits until the total size of the new entries reaches the size of the control plane's state, so a large state gets fewer snapshots."),
-                history_keep: fields.value("history_keep", "100000", "Number of recent control log events to keep, for the history and for processes that reconnect."),
-                audit_keep: fields.value("audit_keep", "400d", "How long user actions and billing events stay in the audit log (`takt ctl audit`). Routine reports from nodes, such as usage and job status, do not shorten this time; `history_keep` limits those reports."),
-                audit_bytes: fields.value("audit_bytes", "1GiB", "Disk space for audit events that are no longer among the most recent `history_keep` events. When this space is full, the oldest events are removed first."),
-                election_timeout: fields.positive_value("election_timeout", "300ms", "How long voters wait without a leader before they start an election."),
-                lease_reads: fields.value("lease_reads", "false", "Whether the control plane leader skips contacting the other voters for consistent reads, for a short time after a majority has confirmed it as leader. This is faster, but correct only if the clocks of all voters run at about the same rate."),
-                digest_every: fields.value("digest_every", "10000", "Number of control log events after which the control plane's voters compare their state. A voter stops if its state differs from that of all other voters. 0 disables the check."),
+                queue: fields.positive_value("queue", defaults.queue, "Maximum number of queued change requests. Further requests are rejected with a retry hint."),
+                timeout: fields.positive_value("timeout", defaults.timeout, "Timeout for a change to be committed and written to disk."),
+                snapshot_every: fields.positive_value("snapshot_every", defaults.snapshot_every, "Minimum number of log entries between two snapshots. Takt also waits until the total size of the new entries reaches the size of the control plane's state, so a large state gets fewer snapshots."),
+                history_keep: fields.value("history_keep", defaults.history_keep, "Number of recent control log events to keep, for the history and for processes that reconnect."),
+                audit_keep: fields.value("audit_keep", InDays(defaults.audit_keep), "How long user actions and billing events stay in the audit log (`takt ctl audit`). Routine reports from nodes, such as usage and job status, do not shorten this time; `history_keep` limits those reports."),
+                audit_bytes: fields.value("audit_bytes", defaults.audit_bytes, "Disk space for audit events that are no longer among the most recent `history_keep` events. When this space is full, the oldest events are removed first."),
+                election_timeout: fields.positive_value("election_timeout", defaults.election_timeout, "How long voters wait without a leader before they start an election."),
+                lease_reads: fields.value("lease_reads", defaults.lease_reads, "Whether the control plane leader skips contacting the other voters for consistent reads, for a short time after a majority has confirmed it as leader. This is faster, but correct only if the clocks of all voters run at about the same rate."),
+                digest_every: fields.value("digest_every", defaults.digest_every, "Number of control log events after which the control plane's voters compare their state. A voter stops if its state differs from that of all other voters. 0 disables the check."),
                 elastic: is_cluster,
                 address: advertise.or_else(|| listen.map(|listen| listen.to_string())),
                 start: match listen {
@@ -189,8 +180,8 @@ impl ControlConfig {
             let nodes = NodePortConfig { listen, tls: NodeTlsConfig::read(fields) };
             let reconciler = takt_reconcile::Settings { waits: read_reconcile_timeouts(fields), ..takt_reconcile::Settings::default() };
             let budgets = read_budget_notifications(fields);
-            let auth = ControlAuthConfig::read(fields, &dir);
-            Self { cluster_name, log, audit_archive, reconciler, budgets, nodes, view_dir: dir.join("view"), addresses, node, zone, trust, auth }
+            let (auth, admin_token_file) = read_auth(fields, &dir);
+            Self { cluster_name, log, audit_archive, reconciler, budgets, nodes, view_dir: dir.join("view"), addresses, node, zone, trust, auth, admin_token_file }
         })
     }
 }
@@ -257,18 +248,19 @@ fn read_budget_notifications(fields: &mut SectionReader<'_>) -> Option<budgets::
 }
 
 fn read_reconcile_timeouts(fields: &mut SectionReader<'_>) -> ReconcileTimeouts {
+    let defaults = ReconcileTimeouts::default();
     fields.section("waits", "Timeouts for nodes and retention of job records. Takt uses the values of the current control plane leader. Any voter can become the leader, so use the same values on all voters.", |fields| {
-        let lost_after: Duration = fields.value("lost_after", "30s", "Time without a heartbeat after which a node counts as lost. The control plane then reassigns the node's partitions and ends its leases and jobs. A node that cannot reach the control plane stops this work by itself after two thirds of this time. The clocks of the machines do not need to be synchronized.");
+        let lost_after: Duration = fields.value("lost_after", defaults.lost_after, "Time without a heartbeat after which a node counts as lost. The control plane then reassigns the node's partitions and ends its leases and jobs. A node that cannot reach the control plane stops this work by itself after two thirds of this time. The clocks of the machines do not need to be synchronized.");
         if lost_after < LOST_AFTER_MIN {
             fields.reject_field("lost_after", format!("must be {} s or more: nodes send a heartbeat every 2 s, and a shorter time could mark a node as lost after one missed heartbeat", LOST_AFTER_MIN.as_secs()));
         }
         ReconcileTimeouts {
             lost_after,
-            forget_left_after: fields.value("forget_left_after", "10m", "How long a node stays in the node list after it has left the cluster and has no more work assigned."),
-            forget_lost_after: fields.value("forget_lost_after", "1h", "How long a lost node stays in the node list. Until then it can rejoin under the same name."),
-            jobs_kept: fields.value("jobs_kept", "1h", "How long records of finished jobs are kept."),
-            poisoned_kept: fields.value("poisoned_kept", "168h", "How long records of repeatedly failed jobs are kept for investigation."),
-            proofs_kept: fields.value("proofs_kept", "2160h", "How long records of jobs that removed traces or deleted a tenant are kept as proof of deletion."),
+            forget_left_after: fields.value("forget_left_after", defaults.forget_left_after, "How long a node stays in the node list after it has left the cluster and has no more work assigned."),
+            forget_lost_after: fields.value("forget_lost_after", defaults.forget_lost_after, "How long a lost node stays in the node list. Until then it can rejoin under the same name."),
+            jobs_kept: fields.value("jobs_kept", defaults.jobs_kept, "How long records of finished jobs are kept."),
+            poisoned_kept: fields.value("poisoned_kept", defaults.poisoned_kept, "How long records of repeatedly failed jobs are kept for investigation."),
+            proofs_kept: fields.value("proofs_kept", defaults.proofs_kept, "How long records of jobs that removed traces or deleted a tenant are kept as proof of deletion."),
         }
     })
 }
@@ -327,17 +319,19 @@ impl RuleValue for Role {
     }
 }
 
-impl ControlAuthConfig {
-    fn read(fields: &mut SectionReader<'_>, dir: &Path) -> Self {
-        fields.section("auth", "Authentication for the control plane. Access policies, tokens and OIDC issuers are stored in the control log, not in this file.", |fields| {
-            let anonymous = fields.value("anonymous", "none", "Role of callers that present no token or certificate. Requests from a browser get this role only if they come from a page that this server serves.");
-            let certificates: NameValueRules<Role> = fields.value("certificates", "", "Maps verified TLS client certificates to control plane roles, by URI, DNS name or `CN=…`. A trailing `*` is a wildcard, and the first match wins.");
-            Self {
-                admin_token_file: fields.value_or("admin_token_file", dir.join("admin.token"), "`admin.token` in `control.dir`", "File with the initial admin token. Anyone who can read it has admin access. Takt creates it at startup if it is missing, and reloads it when it changes. `takt ctl` finds it automatically in `./takt-data`."),
-                anonymous,
-                certificates: certificates.0,
-                sign_in: sign_in::read_clients(fields),
-            }
-        })
-    }
+/// Reads `control.auth`. Returns its settings and the path of the admin token file.
+fn read_auth(fields: &mut SectionReader<'_>, dir: &Path) -> (auth::Settings, PathBuf) {
+    let defaults = auth::Settings::default();
+    fields.section("auth", "Authentication for the control plane. Access policies, tokens and OIDC issuers are stored in the control log, not in this file.", |fields| {
+        let anonymous = fields.value("anonymous", defaults.anonymous, "Role of callers that present no token or certificate. Requests from a browser get this role only if they come from a page that this server serves.");
+        let certificates: NameValueRules<Role> = fields.value("certificates", "", "Maps verified TLS client certificates to control plane roles, by URI, DNS name or `CN=…`. A trailing `*` is a wildcard, and the first match wins.");
+        let admin_token_file = fields.value_or("admin_token_file", dir.join("admin.token"), "`admin.token` in `control.dir`", "File with the initial admin token. Anyone who can read it has admin access. Takt creates it at startup if it is missing, and reloads it when it changes. `takt ctl` finds it automatically in `./takt-data`.");
+        let settings = auth::Settings {
+            anonymous,
+            certificates: certificates.0,
+            sign_in: sign_in::read_clients(fields),
+            ..defaults
+        };
+        (settings, admin_token_file)
+    })
 }

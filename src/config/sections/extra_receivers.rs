@@ -30,7 +30,6 @@ pub(crate) struct ExtraReceiversConfig {
     pub(crate) ports: Vec<(Transport, String, SocketAddr)>,
     pub(crate) jaeger_tls: Option<ListenerTlsConfig>,
     pub(crate) zipkin_tls: Option<ListenerTlsConfig>,
-    pub(crate) parse_string_tags: bool,
     /// Tenant and authorization headers that apply to spans received over UDP.
     pub(crate) agent: HeaderMap,
     pub(crate) topic: Option<KafkaReceiverConfig>,
@@ -58,13 +57,14 @@ impl ExtraReceiversConfig {
     pub(super) fn read(
         fields: &mut SectionReader<'_>,
         requirements: SenderAuthRequirements,
+        settings: &mut takt_receive::Settings,
     ) -> Self {
         let mut receivers = Self::default();
         fields.section("jaeger", "Receivers for Jaeger clients and agents; see docs/sending.md. The limits in `receivers.otlp` apply here too.", |fields| receivers.read_jaeger(fields, requirements));
         fields.section("zipkin", "Receiver for Zipkin clients, at `/api/v2/spans` and `/api/v1/spans`.", |fields| {
             let endpoint = read_endpoint(fields, "Listen address. The usual port is 9411.");
             receivers.ports.extend(endpoint.map(|at| (Transport::Zipkin, "receivers.zipkin.endpoint".to_owned(), at)));
-            receivers.parse_string_tags = fields.value("parse_string_tags", "false", "Whether to convert tags that look like numbers or booleans to those types. Zipkin sends all tags as strings.");
+            settings.parse_string_tags = fields.value("parse_string_tags", settings.parse_string_tags, "Whether to convert tags that look like numbers or booleans to those types. Zipkin sends all tags as strings.");
             receivers.zipkin_tls = ListenerTlsConfig::read(fields, "TLS for the Zipkin port.", CLIENT_CA_DOC);
         });
         receivers.topic = fields.section(

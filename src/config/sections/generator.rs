@@ -46,7 +46,7 @@ pub(super) fn read_section(
     fields: &mut SectionReader<'_>,
     server: &ServerConfig,
     multitenancy: &MultitenancyConfig,
-    of_builders: Option<&str>,
+    kafka: Option<&takt_kafka::Settings>,
 ) -> GeneratorConfig {
     let doc = "Span metrics and service graphs, for tenants with the `metrics_generator.processors` override. See docs/generator.md.";
     fields.section("metrics_generator", doc, |fields| {
@@ -54,13 +54,13 @@ pub(super) fn read_section(
         let host = fields.context().host.clone().unwrap_or_else(|| "takt".to_owned());
         let instance = fields.value_or("instance_id", host, "the host name", "Value of the `__metrics_gen_instance` label on a single process. In a cluster, the label names the journal or partition instead.");
         let consumer_group: String = fields.value("consumer_group", "takt-metrics-generator", "Kafka consumer group in which the generator commits its offsets.");
-        if of_builders == Some(&consumer_group) {
+        if kafka.is_some_and(|kafka| kafka.consumer_group == consumer_group) {
             fields.reject_field("consumer_group", "must differ from `ingest.kafka.consumer_group`, which the block builders use");
         }
         let mut settings = fields.section("registry", "Settings that apply to all generated series.", |fields| read_series_registry_settings(fields, multitenancy));
         settings.max_bytes = max_memory.as_usize();
         settings.edge_wait = fields.section("processor", "", |fields| {
-            fields.section("service_graphs", "", |fields| fields.value("wait", "10s", "How long the service graph waits for the server span that matches a client span, or the reverse."))
+            fields.section("service_graphs", "", |fields| fields.value("wait", settings.edge_wait, "How long the service graph waits for the server span that matches a client span, or the reverse."))
         });
         let (queue_bytes, endpoints) = fields.section("storage", "Remote write destinations for samples. The series can be scraped even if there is no destination.", |fields| {
             let bytes: ByteSize = fields.value("max_bytes", "4GiB", "Disk space under `journal.dir` for samples queued while a destination is unavailable. When it is full, the oldest samples are dropped.");
@@ -79,13 +79,14 @@ fn read_series_registry_settings(
     fields: &mut SectionReader<'_>,
     multitenancy: &MultitenancyConfig,
 ) -> Settings {
+    let defaults = Settings::default();
     let settings = Settings {
-        collection_interval: fields.value("collection_interval", "15s", "How often the metrics generator produces samples and saves its progress."),
-        stale_duration: fields.value("stale_duration", "15m", "How long a series can go without a matching span before it is removed."),
+        collection_interval: fields.value("collection_interval", defaults.collection_interval, "How often the metrics generator produces samples and saves its progress."),
+        stale_duration: fields.value("stale_duration", defaults.stale_duration, "How long a series can go without a matching span before it is removed."),
         external_labels: read_external_labels(fields),
         tenant_label: fields.optional_value("inject_tenant_id_as", "`takt_tenant` with multi-tenancy, otherwise none", "Name of the label that has the tenant ID in every generated series. With multi-tenancy, the series of recording rules also get this label.")
             .or_else(|| multitenancy.enabled.then(|| TENANT_LABEL.to_owned())),
-        ..Settings::default()
+        ..defaults
     };
     if settings.collection_interval < MIN_INTERVAL {
         fields.reject_field("collection_interval", "expected at least `250ms`");

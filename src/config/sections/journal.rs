@@ -1,6 +1,6 @@
 //! `journal`: location, size limits and durability of the write-ahead log.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use takt_journal::{Fsync, Settings};
@@ -8,6 +8,10 @@ use takt_model::ByteSize;
 
 use crate::config::fields::SectionReader;
 use crate::config::value::words;
+
+/// Size limit of the journal for dropped traces, unless `journal.max_bytes` is set. Traces that do not fit cannot be
+/// restored.
+const DROPPED_JOURNAL_BYTES: u64 = 4 << 30;
 
 /// The mode of [`Fsync`] without the interval, which is a separate field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,35 +21,46 @@ enum FsyncMode {
     Never,
 }
 
+impl From<Fsync> for FsyncMode {
+    fn from(fsync: Fsync) -> Self {
+        match fsync {
+            Fsync::Always => Self::Always,
+            Fsync::Interval(_) => Self::Interval,
+            Fsync::Never => Self::Never,
+        }
+    }
+}
+
 words!(FsyncMode, "`always`, `interval` or `never`": FsyncMode::Always => "always", FsyncMode::Interval => "interval", FsyncMode::Never => "never");
 
-/// Reads the `journal` section. `largest` is the maximum request size, which becomes the maximum record size.
+/// Reads the `journal` section. The maximum request size of `receivers` becomes the maximum record size.
 pub(super) fn read_section(
     fields: &mut SectionReader<'_>,
     data: &Path,
-    largest: ByteSize,
+    receivers: &takt_receive::Settings,
 ) -> Settings {
     fields.section("journal", "The write-ahead journal. Takt writes spans here before it acknowledges them.", |fields| {
-        let dir = fields.value_or("dir", data.join("journal"), "`journal` in `data_dir`", "Directory for the journal's segment files.");
+        let dir: PathBuf = fields.value_or("dir", data.join("journal"), "`journal` in `data_dir`", "Directory for the journal's segment files.");
+        let defaults = Settings::in_dir(&dir);
         let segment_bytes: ByteSize = fields.value(
             "segment_bytes",
-            "64MiB",
+            ByteSize(defaults.segment_bytes),
             "Size at which the journal starts a new segment. A segment is deleted once all its spans are in blocks.",
         );
-        let mode = fields.value(
+        let mode: FsyncMode = fields.value(
             "fsync",
-            "always",
+            FsyncMode::from(defaults.fsync),
             "When the journal is synced to disk. `always`: no acknowledged span is ever lost. `interval`: a power failure loses at most `fsync_interval` of spans. `never`: a power failure loses what the operating system had not yet written. Killing the process loses nothing in any mode.",
         );
         let interval: Duration = fields.value("fsync_interval", "1s", "How often to sync with `fsync: interval`; unused otherwise.");
-        let queue_bytes: ByteSize = fields.value(
+        let queue_bytes = fields.size(
             "queue_bytes",
-            "64MiB",
+            defaults.queue_bytes,
             "Maximum size of the data waiting to be written to disk. Above it, writes are rejected with a retry hint. Tenants within their fair share get a quarter more.",
         );
         let reserve_bytes: ByteSize = fields.value(
             "reserve_bytes",
-            "64MiB",
+            ByteSize(defaults.reserve_bytes),
             "Disk space to keep free for writing blocks and checkpoints. Writes that would use it are rejected with a retry hint.",
         );
         let max_bytes: Option<ByteSize> = fields.optional_value(
@@ -68,10 +83,24 @@ pub(super) fn read_section(
                 FsyncMode::Interval => Fsync::Interval(interval),
                 FsyncMode::Never => Fsync::Never,
             },
-            queue_bytes: queue_bytes.as_usize(),
-            max_record_bytes: largest.as_usize(),
+            queue_bytes,
+            max_record_bytes: receivers.max_decompressed_bytes,
             reserve_bytes: reserve_bytes.0,
             max_bytes: max_bytes.map(|bytes| bytes.0),
         }
     })
+}
+
+/// Returns the settings of the journal for traces that sampling has dropped. Compared with the main journal, it has a
+/// lower size limit and leaves twice as much disk space free, so that it fills up first.
+pub(crate) fn dropped_journal_settings(journal: &Settings) -> Settings {
+    let max = journal
+        .max_bytes
+        .map_or(DROPPED_JOURNAL_BYTES, |max| max / 4);
+    Settings {
+        reserve_bytes: journal.reserve_bytes.saturating_mul(2),
+        segment_bytes: journal.segment_bytes.min(max / 4),
+        max_bytes: Some(max),
+        ..journal.clone()
+    }
 }

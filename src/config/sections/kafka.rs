@@ -330,7 +330,7 @@ mod tests {
             target: None,
         };
         let config = parse("takt.yaml", &text, &surroundings).map_err(|it| it.to_string())?;
-        Ok(config.settings.ingest.kafka.unwrap())
+        Ok(config.settings.kafka.unwrap())
     }
 
     #[test]

@@ -2,10 +2,12 @@
 
 use takt_query_log_store::Settings;
 
-use super::StorageConfig;
 use crate::config::fields::SectionReader;
 
-pub(super) fn read_section(fields: &mut SectionReader<'_>, storage: &StorageConfig) -> Settings {
+pub(super) fn read_section(
+    fields: &mut SectionReader<'_>,
+    storage: &takt_store::Settings,
+) -> Settings {
     let about = "The record of who has read each tenant's traces. Reading it needs the scope `queries:audit`.";
     fields.section("query_log", about, |fields| Settings {
         is_enabled: fields.value::<bool>(

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use takt_model::ByteSize;
-use takt_receive::{SenderAttributeKeys, Transport};
+use takt_receive::{SenderAttributeKeys, Settings, Transport};
 
 use super::extra_receivers::{ExtraReceiversConfig, SenderAuthRequirements};
 use super::{CorsConfig, ListenerTlsConfig};
@@ -14,14 +14,8 @@ use crate::config::fields::SectionReader;
 pub(crate) struct ReceiversConfig {
     pub(crate) grpc: SocketAddr,
     pub(crate) http: SocketAddr,
-    pub(crate) traces_path: String,
-    pub(crate) sender_keys: SenderAttributeKeys,
-    pub(crate) max_request_bytes: ByteSize,
-    pub(crate) max_decompressed_bytes: ByteSize,
-    pub(crate) read_timeout: Duration,
-    pub(crate) max_connections: usize,
-    /// Zero means no limit. A single process ignores it.
-    pub(crate) max_connection_age: Duration,
+    /// The settings of all receivers, without those that need the rest of the process.
+    pub(crate) settings: Settings,
     /// CORS settings, or `None` if browsers may not send spans from other origins.
     pub(crate) cors: Option<CorsConfig>,
     /// TLS settings of the OTLP ports, or `None` if they are unencrypted.
@@ -45,11 +39,12 @@ impl ReceiversConfig {
         fields: &mut SectionReader<'_>,
         requirements: SenderAuthRequirements,
     ) -> Self {
+        let defaults = Settings::default();
         fields.section("receivers", "The endpoints that receive spans.", |fields| {
-            let otlp = fields.section("otlp", "The OpenTelemetry protocol.", |fields| {
+            let mut receivers = fields.section("otlp", "The OpenTelemetry protocol.", |fields| {
                 let max_decompressed_bytes: ByteSize = fields.value(
                     "max_decompressed_bytes",
-                    "64MiB",
+                    ByteSize(defaults.max_decompressed_bytes as u64),
                     "Maximum size of a request after decompression. It protects against compression bombs. The receivers use up to four times this size, and at least 256MiB, for requests in flight.",
                 );
                 let max_request_bytes = fields.value_or(
@@ -66,31 +61,41 @@ impl ReceiversConfig {
                 }
                 let read_timeout = fields.value(
                     "read_timeout",
-                    "30s",
+                    defaults.read_timeout,
                     "Maximum time for a client to send one request. It limits how long a slow or stalled client ties up resources.",
                 );
                 let max_connections = fields.positive_value(
                     "max_connections",
-                    "4096",
+                    defaults.max_connections,
                     "Maximum number of open connections to each receiver port, including those of Jaeger and Zipkin. All receivers together use at most half of the process's limit on open files.",
                 );
-                let max_connection_age = fields.value(
+                let max_connection_age: Duration = fields.value(
                     "max_connection_age",
-                    "1m",
+                    defaults.max_connection_age.unwrap_or_default(),
                     "In a cluster, the age at which a sender is told to reconnect, so that a load balancer can move it to another process. Requests in flight still finish. It applies to all receiver ports, and is randomly shortened by up to a quarter. 0 disables the limit.",
                 );
                 let grpc = fields.section("grpc", "OTLP over gRPC.", |fields| read_endpoint(fields, "127.0.0.1:4317"));
                 let (http, traces_path, cors) = fields.section("http", "OTLP over HTTP, protobuf and JSON.", |fields| {
-                    (read_endpoint(fields, "127.0.0.1:4318"), read_traces_path(fields), CorsConfig::read(fields, "Which web origins may send spans from a browser (CORS). By default, none may."))
+                    (read_endpoint(fields, "127.0.0.1:4318"), read_traces_path(fields, defaults.traces_path), CorsConfig::read(fields, "Which web origins may send spans from a browser (CORS). By default, none may."))
                 });
                 let tls = ListenerTlsConfig::read(
                     fields,
                     "TLS for both OTLP ports.",
                     "PEM file with the CA that verifies client certificates. `certificates` maps them to access policies.",
                 );
-                Self { grpc, http, traces_path, sender_keys: SenderAttributeKeys::default(), max_request_bytes, max_decompressed_bytes, read_timeout, max_connections, max_connection_age, cors, tls, extra: ExtraReceiversConfig::default() }
+                let settings = Settings {
+                    max_request_bytes: max_request_bytes.as_usize(),
+                    read_timeout,
+                    max_connections,
+                    max_connection_age: (!max_connection_age.is_zero()).then_some(max_connection_age),
+                    traces_path,
+                    ..Settings::for_request_size(max_decompressed_bytes.as_usize())
+                };
+                Self { grpc, http, settings, cors, tls, extra: ExtraReceiversConfig::default() }
             });
-            Self { extra: ExtraReceiversConfig::read(fields, requirements), sender_keys: read_sender_attribute_keys(fields), ..otlp }
+            receivers.extra = ExtraReceiversConfig::read(fields, requirements, &mut receivers.settings);
+            receivers.settings.sender_keys = read_sender_attribute_keys(fields);
+            receivers
         })
     }
 }
@@ -103,9 +108,9 @@ fn read_endpoint(fields: &mut SectionReader<'_>, default: &'static str) -> Socke
     )
 }
 
-fn read_traces_path(fields: &mut SectionReader<'_>) -> String {
+fn read_traces_path(fields: &mut SectionReader<'_>, default: String) -> String {
     let doc = "URL path that accepts spans. OTLP exporters add `/v1/traces` to their endpoint automatically, so a different path must also be set in the exporters.";
-    let path: String = fields.value("traces_url_path", "/v1/traces", doc);
+    let path: String = fields.value("traces_url_path", default, doc);
     // The leading slash is optional, as in the OpenTelemetry Collector.
     let path = format!("/{}", path.trim_start_matches('/'));
     if !path.parse().is_ok_and(|uri: http::Uri| uri.path() == path) {

@@ -1,7 +1,6 @@
 //! `ruler`: evaluation of tenants' rules. The rules themselves are set at runtime, with `takt ctl rules`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use http::HeaderValue;
 use reqwest::Url;
@@ -24,25 +23,24 @@ pub(super) fn read_section(
     let doc = "Alerting and recording rules, which run TraceQL metrics queries on a schedule. Manage each tenant's rules at runtime with `takt ctl rules`.";
     fields.section("ruler", doc, |fields| {
         let enabled: bool = fields.value("enabled", "false", "Whether to evaluate rules. In a cluster, one of the processes that have this enabled is elected to evaluate them, and another takes over if it fails.");
+        let defaults = Settings::default();
         let own_url = default_external_url(server, fields.context().host.as_deref());
         let mut settings = Settings {
-            max_failover: Duration::ZERO,
             multitenancy: multitenancy.enabled,
-            evaluation_interval: fields.value("evaluation_interval", "1m", "How often a rule group is evaluated, unless the group sets `interval`. Evaluation times are whole multiples of the interval."),
-            query_offset: fields.value("query_offset", "10s", "How far evaluation lags behind the current time, unless the group sets `query_offset`. The lag gives spans time to arrive."),
-            evaluation_timeout: fields.value("evaluation_timeout", "30s", "Timeout for a rule's query. On timeout, the evaluation fails and the rule's alerts keep their state."),
-            concurrency: fields.value("concurrency", "4", "Maximum number of rule queries that run at once in each query frontend. Tenants take turns. Tenants without a running query may exceed the limit, up to twice this number."),
-            resend_delay: fields.value("resend_delay", "1m", "How often a firing alert is resent to Alertmanager. If Alertmanager does not receive the alert again within four intervals, it treats the alert as resolved."),
+            evaluation_interval: fields.value("evaluation_interval", defaults.evaluation_interval, "How often a rule group is evaluated, unless the group sets `interval`. Evaluation times are whole multiples of the interval."),
+            query_offset: fields.value("query_offset", defaults.query_offset, "How far evaluation lags behind the current time, unless the group sets `query_offset`. The lag gives spans time to arrive."),
+            evaluation_timeout: fields.value("evaluation_timeout", defaults.evaluation_timeout, "Timeout for a rule's query. On timeout, the evaluation fails and the rule's alerts keep their state."),
+            concurrency: fields.value("concurrency", defaults.concurrency, "Maximum number of rule queries that run at once in each query frontend. Tenants take turns. Tenants without a running query may exceed the limit, up to twice this number."),
+            resend_delay: fields.value("resend_delay", defaults.resend_delay, "How often a firing alert is resent to Alertmanager. If Alertmanager does not receive the alert again within four intervals, it treats the alert as resolved."),
             external_url: fields.value_or("external_url", own_url, "the URL of `server.http_listen_address`, with the host name in place of `0.0.0.0`", "URL at which users reach this server. Alerts use its scheme, host and port to link to the console. In a cluster, set it to the load balancer's URL."),
             alertmanagers: read_endpoint(fields, "alertmanager_url", "alertmanager_authorization", "none: alerts are visible but not sent", "URL of an Alertmanager or a compatible service. Takt appends `/api/v2/alerts` and sends the tenant in `X-Scope-OrgID`. To send alerts to several Alertmanagers, list them under `alertmanagers`.")
                 .map(|endpoint| BTreeMap::from([(ALERTMANAGER.to_owned(), endpoint)]))
                 .unwrap_or_default(),
-            webhooks: BTreeMap::new(),
-            series_tenant_label: None,
             remote_write: read_endpoint(fields, "remote_write_url", "remote_write_authorization", "none: recording rules fail with an error", "Prometheus remote write URL for recorded series, such as `http://prometheus:9090/api/v1/write`. The tenant is sent in `X-Scope-OrgID`."),
-            request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to an Alertmanager, a webhook or the remote write endpoint."),
-            retry_for: fields.value("retry_for", "1m", "How long recorded samples are retried, and a notification whose content the receiver rejects. Other notifications are retried until they are delivered."),
-            queue_capacity: fields.value("queue_capacity", "20000", "Size of each delivery queue. There is one queue for each Alertmanager and webhook, and one for recorded samples. A full queue rejects the tenant with the most entries. Samples that do not fit are dropped. Alerts that do not fit are offered again with their next resend."),
+            request_timeout: fields.value("request_timeout", defaults.request_timeout, "Timeout for one request to an Alertmanager, a webhook or the remote write endpoint."),
+            retry_for: fields.value("retry_for", defaults.retry_for, "How long recorded samples are retried, and a notification whose content the receiver rejects. Other notifications are retried until they are delivered."),
+            queue_capacity: fields.value("queue_capacity", defaults.queue_capacity, "Size of each delivery queue. There is one queue for each Alertmanager and webhook, and one for recorded samples. A full queue rejects the tenant with the most entries. Samples that do not fit are dropped. Alerts that do not fit are offered again with their next resend."),
+            ..defaults
         };
         settings.alertmanagers.extend(read_alertmanagers(fields));
         settings.webhooks = read_webhooks(fields);

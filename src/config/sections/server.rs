@@ -181,7 +181,7 @@ impl MultitenancyConfig {
             ),
             unknown_tenants: fields.value(
                 "unknown_tenants",
-                "accept",
+                UnknownTenantPolicy::default(),
                 "How to handle a tenant that has not been created: `accept` serves it with the default limits, and `refuse` rejects its requests.",
             ),
         })

@@ -1,32 +1,20 @@
 //! `storage`: where blocks are stored. Keys use Tempo's names.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use takt_kit::Problem;
 use takt_model::{ByteSize, Secret};
-use takt_store::{Azure, Backend, DiskCacheSettings, Environment, Gcs, S3, S3Encryption};
+use takt_store::{
+    Azure, Backend, DiskCacheSettings, Environment, Gcs, S3, S3Encryption, Settings, catalogue,
+};
 
 use super::ServerConfig;
 use crate::config::fields::SectionReader;
 use crate::config::secrets::PublicAddress;
 use crate::config::value::words;
 
-#[derive(Debug, Clone)]
-pub(crate) struct StorageConfig {
-    pub(crate) backend: Backend,
-    pub(crate) environment: Environment,
-    pub(crate) tls_ca_path: Option<PathBuf>,
-    pub(crate) blocklist_poll: Duration,
-    pub(crate) cache_bytes: ByteSize,
-    pub(crate) disk_cache: Option<DiskCacheSettings>,
-    pub(crate) hedge_requests_at: Duration,
-    pub(crate) merged_class: Option<String>,
-    pub(crate) adopt_tempo_blocks: bool,
-    pub(crate) read_only: bool,
-    /// A warning, if the file names a bucket although the backend is `local`.
-    pub(crate) unused_section: Option<Problem>,
-}
+/// The cache of block metadata in the catalogue (the list of blocks) gets `server.max_memory` divided by this number.
+const CATALOGUE_MEMORY_DIVISOR: u64 = 16;
 
 #[derive(Clone, Copy, PartialEq)]
 enum BackendKind {
@@ -58,97 +46,106 @@ pub(crate) fn storage_path(backend: &Backend) -> PathBuf {
     PathBuf::from(format!("{bucket}/{prefix}"))
 }
 
-impl StorageConfig {
-    pub(super) fn read(fields: &mut SectionReader<'_>, server: &ServerConfig, data: &Path) -> Self {
-        fields.section("storage", "Where blocks are stored.", |fields| {
-            let kind: BackendKind =
-                fields.value("backend", "local", "Storage backend. Only the section with this name is used.");
-            let blocklist_poll = fields.value(
-                "blocklist_poll",
-                "5m",
-                "How often to poll for blocks written by other processes; a process sees its own blocks immediately. At the same interval, Takt looks for traces of which sampling kept only some spans, and restores the other spans.",
-            );
-            let cache_bytes = fields.value_or(
-                "cache_bytes",
-                server.memory_divided_by(8),
-                "an eighth of `server.max_memory`",
-                "Memory for caching the indexes and columns of blocks, and the parts of index partitions that queries read.",
-            );
-            let disk_cache = read_disk_cache(fields, server, data);
-            let hedge_requests_at = fields.value(
-                "hedge_requests_at",
-                "1s",
-                "A read of block data that takes longer than this is sent to the bucket a second time (hedging). At most one read in ten is hedged. 0 disables hedging. Ignored if `backend` is `local`.",
-            );
-            let merged_class = fields.optional_value(
-                "merged_class",
-                "the bucket's default",
-                "Storage class for compacted blocks, such as `INTELLIGENT_TIERING` on S3 or `Cool` on Azure. They save money only with a retention of months and a long `compaction.verify_within`; see docs/object-storage.md. Archive classes that need a restore before reading are not supported.",
-            );
-            if merged_class.is_some() && kind == BackendKind::Local {
-                fields.reject_field("merged_class", "applies only to object stores; remove it when `storage.backend` is `local`");
-            }
-            let adopt_tempo_blocks = fields.value(
-                "adopt_tempo_blocks",
-                "false",
-                "Whether retention, redaction, conversion and tenant deletion apply to blocks written by Tempo. Otherwise those blocks are read-only. Enable it only after Tempo has stopped using the bucket. Requires an explicit `overrides.defaults.compaction.block_retention`.",
-            );
-            let read_only = fields.value(
-                "read_only",
-                "false",
-                "Whether this process only queries the store, such as Tempo's bucket or that of another installation. It writes nothing there, rejects spans, and runs no compaction or retention. Credentials with read access are enough.",
-            );
-            let tls_ca_path = fields.optional_value(
-                "tls_ca_path",
-                "none",
-                "PEM file with CA certificates to trust in addition to the system's, for a bucket or a proxy with a private CA.",
-            );
-            let path = read_local_path(fields, data);
-            let s3 = read_s3(fields, kind == BackendKind::S3);
-            let gcs = read_gcs(fields, kind == BackendKind::Gcs);
-            let azure = read_azure(fields, kind == BackendKind::Azure);
-            let backend = match kind {
-                BackendKind::Local => Backend::Local { path },
-                BackendKind::S3 => Backend::S3(s3),
-                BackendKind::Gcs => Backend::Gcs(gcs),
-                BackendKind::Azure => Backend::Azure(azure),
-            };
-            Self {
-                backend,
-                environment: Environment::read(fields.context().variable),
-                tls_ca_path,
-                blocklist_poll,
-                cache_bytes,
-                disk_cache,
-                hedge_requests_at,
-                merged_class,
-                adopt_tempo_blocks,
-                read_only,
-                unused_section: unused_bucket_warning(fields).filter(|_| kind == BackendKind::Local),
-            }
-        })
-    }
-
-    /// Rejects `adopt_tempo_blocks` unless the file sets a block retention. Otherwise Takt would apply its default
-    /// retention to Tempo's blocks, and could delete years of traces. `fields` must be the top level of the file.
-    pub(super) fn check(&self, fields: &mut SectionReader<'_>) {
-        const RETENTION: &str = "overrides.defaults.compaction.block_retention";
-        if self.adopt_tempo_blocks && !fields.has_value(RETENTION) {
-            let message = format!(
-                "deletes Tempo blocks that are past their retention, so you must set `{RETENTION}` explicitly (`0s` keeps blocks forever)"
-            );
-            fields.reject_field("storage.adopt_tempo_blocks", message);
+/// Returns the settings of the store and of its catalogue.
+pub(super) fn read_section(
+    fields: &mut SectionReader<'_>,
+    server: &ServerConfig,
+    data: &Path,
+) -> (Settings, catalogue::Settings) {
+    let defaults = Settings::local(PathBuf::new());
+    fields.section("storage", "Where blocks are stored.", |fields| {
+        let kind: BackendKind =
+            fields.value("backend", "local", "Storage backend. Only the section with this name is used.");
+        let poll = fields.value(
+            "blocklist_poll",
+            catalogue::Settings::default().poll,
+            "How often to poll for blocks written by other processes; a process sees its own blocks immediately. At the same interval, Takt looks for traces of which sampling kept only some spans, and restores the other spans.",
+        );
+        let ByteSize(cache_bytes) = fields.value_or(
+            "cache_bytes",
+            server.memory_divided_by(8),
+            "an eighth of `server.max_memory`",
+            "Memory for caching the indexes and columns of blocks, and the parts of index partitions that queries read.",
+        );
+        let disk_cache = read_disk_cache(fields, server, data);
+        let hedge_requests_at = fields.value(
+            "hedge_requests_at",
+            defaults.hedge_requests_at,
+            "A read of block data that takes longer than this is sent to the bucket a second time (hedging). At most one read in ten is hedged. 0 disables hedging. Ignored if `backend` is `local`.",
+        );
+        let merged_class: Option<String> = fields.optional_value(
+            "merged_class",
+            "the bucket's default",
+            "Storage class for compacted blocks, such as `INTELLIGENT_TIERING` on S3 or `Cool` on Azure. They save money only with a retention of months and a long `compaction.verify_within`; see docs/object-storage.md. Archive classes that need a restore before reading are not supported.",
+        );
+        if merged_class.is_some() && kind == BackendKind::Local {
+            fields.reject_field("merged_class", "applies only to object stores; remove it when `storage.backend` is `local`");
         }
+        let adopt = fields.value(
+            "adopt_tempo_blocks",
+            defaults.adopt,
+            "Whether retention, redaction, conversion and tenant deletion apply to blocks written by Tempo. Otherwise those blocks are read-only. Enable it only after Tempo has stopped using the bucket. Requires an explicit `overrides.defaults.compaction.block_retention`.",
+        );
+        let read_only = fields.value(
+            "read_only",
+            defaults.read_only,
+            "Whether this process only queries the store, such as Tempo's bucket or that of another installation. It writes nothing there, rejects spans, and runs no compaction or retention. Credentials with read access are enough.",
+        );
+        let ca_file = fields.optional_value(
+            "tls_ca_path",
+            "none",
+            "PEM file with CA certificates to trust in addition to the system's, for a bucket or a proxy with a private CA.",
+        );
+        let path = read_local_path(fields, data);
+        let s3 = read_s3(fields, kind == BackendKind::S3);
+        let gcs = read_gcs(fields, kind == BackendKind::Gcs);
+        let azure = read_azure(fields, kind == BackendKind::Azure);
+        let backend = match kind {
+            BackendKind::Local => Backend::Local { path },
+            BackendKind::S3 => Backend::S3(s3),
+            BackendKind::Gcs => Backend::Gcs(gcs),
+            BackendKind::Azure => Backend::Azure(azure),
+        };
+        let store = Settings {
+            backend,
+            environment: Environment::read(fields.context().variable),
+            ca_file,
+            cache_bytes,
+            disk_cache,
+            hedge_requests_at,
+            merged_class,
+            adopt,
+            read_only,
+            ..defaults
+        };
+        let cache_bytes = server.memory_divided_by(CATALOGUE_MEMORY_DIVISOR).0;
+        (store, catalogue::Settings { poll, cache_bytes })
+    })
+}
+
+/// Rejects `adopt_tempo_blocks` unless the file sets a block retention. Otherwise Takt would apply its default
+/// retention to Tempo's blocks, and could delete years of traces. `fields` must be the top level of the file.
+pub(super) fn check_adoption(fields: &mut SectionReader<'_>, storage: &Settings) {
+    const RETENTION: &str = "overrides.defaults.compaction.block_retention";
+    if storage.adopt && !fields.has_value(RETENTION) {
+        let message = format!(
+            "deletes Tempo blocks that are past their retention, so you must set `{RETENTION}` explicitly (`0s` keeps blocks forever)"
+        );
+        fields.reject_field("storage.adopt_tempo_blocks", message);
     }
 }
 
 /// Builds the warning for a file that configures an S3, GCS or Azure bucket although the backend is `local`. The
-/// warning names the first such section. Returns `None` if the file configures no bucket.
-fn unused_bucket_warning(fields: &SectionReader<'_>) -> Option<Problem> {
+/// warning names the first such section. `fields` must be the top level of the file.
+pub(super) fn unused_bucket_warning(
+    fields: &SectionReader<'_>,
+    storage: &Settings,
+) -> Option<Problem> {
+    let is_local = matches!(storage.backend, Backend::Local { .. });
     let buckets = ["s3.bucket", "gcs.bucket_name", "azure.container_name"];
     let (section, _) = buckets
         .iter()
-        .find(|path| fields.has_value(path))?
+        .find(|path| is_local && fields.has_value(&format!("storage.{path}")))?
         .split_once('.')?;
     Some(Problem::warning(
         format!("`storage.{section}` is ignored, because `storage.backend` is `local`"),
@@ -354,10 +351,9 @@ fn read_required_name(
 mod tests {
     use super::*;
     use crate::config::{ConfigEnvironment, parse, validate};
-    use crate::serve::wiring;
 
-    fn store_settings(text: &str) -> takt_store::Settings {
-        wiring::store_settings(&settings(text))
+    fn store_settings(text: &str) -> Settings {
+        settings(text).storage
     }
 
     fn settings(text: &str) -> crate::config::Settings {
@@ -392,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_bucket_with_the_local_backend_is_valid_and_a_warning() {
-        let warning = |text| settings(text).storage.unused_section;
+        let warning = |text| settings(text).unused_bucket;
         let found = warning("storage: { s3: { bucket: my traces } }").unwrap();
         assert!(found.summary.starts_with("`storage.s3` is ignored"));
         assert_eq!(warning("storage: { backend: s3, s3: { bucket: b } }"), None);

@@ -8,7 +8,7 @@ use super::Settings;
 impl Settings {
     /// Returns the warnings that `takt check-config`, `takt doctor` and the log at startup show.
     pub(crate) fn warnings(&self) -> Vec<Problem> {
-        let mut warnings = Vec::from_iter(self.storage.unused_section.clone());
+        let mut warnings = Vec::from_iter(self.unused_bucket.clone());
         for (name, value) in self.overrides.entries() {
             if let Some(detail) = override_warning(name, &value) {
                 let summary = format!("check `overrides.defaults.{name}`");

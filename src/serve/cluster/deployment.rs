@@ -42,7 +42,7 @@ pub(in crate::serve) async fn check_local_disk(settings: &Settings) -> Result<()
         }
     }
 
-    let reads_spool = is_cluster && settings.ingest.kafka.is_none();
+    let reads_spool = is_cluster && settings.kafka.is_none();
     if !reads_spool && has_pending_records(journal, Topic::SPOOL).await? {
         bail!(
             "the spool `{}` has spans that were acknowledged with `cluster.ack: disk` and are not yet in the bucket; to store them, set `cluster.enabled`, {FLUSH_BUCKET_CLUSTER}; to accept their loss instead, delete that directory",
@@ -74,7 +74,7 @@ async fn has_pending_records(journal: &takt_journal::Settings, topic: Topic) -> 
 /// Records for [`check_local_disk`] whether this member of a cluster uses Kafka.
 pub(super) fn record_kafka_use(settings: &Settings) -> Result<()> {
     let marker = kafka_marker(settings);
-    let recorded = match settings.ingest.kafka {
+    let recorded = match settings.kafka {
         Some(_) => fs::create_dir_all(&settings.journal.dir).and_then(|()| fs::write(&marker, "")),
         None => fs::remove_file(&marker).or_else(|error| match error.kind() {
             io::ErrorKind::NotFound => Ok(()),

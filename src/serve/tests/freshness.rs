@@ -29,7 +29,7 @@ async fn assert_found_in_time(server: &SimulatedServer, trace: u64) {
 
 /// Sends bursts of traces, with pauses of many lengths, until the first block has been written.
 async fn check_every_trace(server: &SimulatedServer) {
-    let block_age = server.settings.ingest.max_block_age;
+    let block_age = server.settings.lanes.kept.builder.max_block_age;
     let began = Instant::now();
     let mut trace = 0;
     while began.elapsed() < block_age + block_age / 4 {

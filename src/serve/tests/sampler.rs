@@ -24,7 +24,6 @@ use takt_wire::takt::control::log::v1::{
 use tokio::time::{Instant, sleep};
 
 use super::server::{SimulatedServer, time_until};
-use crate::serve::wiring;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -115,7 +114,7 @@ impl Cluster {
             metrics: takt_lane::sampler::Metrics::default(),
             warnings: takt_lane::sampler::SamplingWarnings::default(),
         };
-        let settings = wiring::ingestion_lane_settings(&self.server.settings).sampler;
+        let settings = self.server.settings.lanes.sampler;
         let (sampler, handle) = Sampler::new(settings, deps);
 
         // The sampler does not learn that `tasks` stop, so stopping them is a crash.

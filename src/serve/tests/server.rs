@@ -285,9 +285,9 @@ fn simulate_environment(server: &mut ServerBuilder<'_>, bucket: &SimulatedBucket
 
     let objects = Arc::new(bucket.clone());
     let metrics = takt_store::Metrics::default;
-    let cache_bytes = server.settings.storage.cache_bytes.0;
+    let cache_bytes = server.settings.storage.cache_bytes;
     let store = Store::from_client(objects.clone(), "blocks".into(), cache_bytes, metrics());
-    let settings = wiring::catalogue_settings(server.settings);
+    let settings = server.settings.catalogue;
     let catalogue = |store| Catalogue::new(store, settings, Arc::clone(&server.clock), metrics());
     server.stores.dropped = catalogue(store.with_sub_prefix("dropped"));
     server.stores.kept = catalogue(store);

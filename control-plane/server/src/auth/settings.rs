@@ -9,7 +9,7 @@ use takt_oidc::OAuthClientConfig;
 use super::{AdminToken, Role};
 
 /// Configured ways to authenticate, in addition to the tokens and issuers that are stored in the control log.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Settings {
     /// The token from the admin token file. `None` disables that token.
     pub admin: Option<AdminToken>,

@@ -36,6 +36,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPay
 use parking_lot::Mutex;
 use takt_kit::Tasks;
 use takt_model::UnixNano;
+use takt_model::journal::DEFAULT_REQUEST_BYTES;
 pub use takt_model::journal::{JournalName, LISTING_TTL, PartitionRole};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -47,6 +48,7 @@ use self::log::BucketLog;
 use self::objects::EntryStore;
 pub use self::snapshot::{JournalSnapshot, SnapshotError};
 use crate::faults::JournalFault;
+use crate::local::DEFAULT_QUEUE_BYTES;
 use crate::{
     AppendError, JournalEngine, Log as _, LogId, Metrics, Offset, OpenError, OpenedLog, Topic,
 };
@@ -94,9 +96,9 @@ impl Default for Settings {
         Self {
             interval: Duration::from_millis(250),
             entry_bytes: 8 << 20,
-            queue_bytes: 64 << 20,
+            queue_bytes: DEFAULT_QUEUE_BYTES,
             cache_bytes: 32 << 20,
-            max_record_bytes: 64 << 20,
+            max_record_bytes: DEFAULT_REQUEST_BYTES,
             checkpoints_kept: 0,
         }
     }

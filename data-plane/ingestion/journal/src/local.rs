@@ -20,6 +20,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
+use takt_model::journal::DEFAULT_REQUEST_BYTES;
 use takt_model::{TenantId, UnixNano};
 use tokio::sync::watch;
 
@@ -33,6 +34,8 @@ use crate::{
 
 /// The name of the lock file in a log's directory.
 pub(crate) const LOCK: &str = "lock";
+/// Default size limit of the records that wait to be written, on disk and in a bucket.
+pub(crate) const DEFAULT_QUEUE_BYTES: usize = 64 << 20;
 
 /// When a record counts as written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,8 +73,8 @@ impl Settings {
             dir: dir.to_owned(),
             segment_bytes: 64 << 20,
             fsync: Fsync::Always,
-            queue_bytes: 64 << 20,
-            max_record_bytes: 64 << 20,
+            queue_bytes: DEFAULT_QUEUE_BYTES,
+            max_record_bytes: DEFAULT_REQUEST_BYTES,
             reserve_bytes: 64 << 20,
             max_bytes: None,
         }

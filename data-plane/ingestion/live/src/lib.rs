@@ -34,6 +34,7 @@ use takt_follower::ViewHandle;
 use takt_journal::{CheckpointState, Log, Offset, StoredBlockRanges};
 use takt_kit::Clock;
 use takt_meter::Meter;
+use takt_model::journal::DEFAULT_REQUEST_BYTES;
 use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use takt_trace::scan::ScannedSpan;
 use tokio::sync::watch;
@@ -55,7 +56,8 @@ pub struct Settings {
     /// Bytes of the journal that open segments may keep from being discarded. `None` if the journal
     /// has no size limit.
     pub max_journal_bytes: Option<u64>,
-    /// Bytes of the journal to read and decode in one batch.
+    /// Bytes of the journal to read and decode in one batch. The default is enough to amortize the
+    /// cost of a batch, but few enough that spans become searchable within milliseconds.
     pub batch_bytes: usize,
     /// Maximum size of a journal record, in bytes.
     pub max_record_bytes: usize,
@@ -76,7 +78,7 @@ impl Default for Settings {
             max_bytes: 1 << 30,
             max_journal_bytes: None,
             batch_bytes: 8 << 20,
-            max_record_bytes: 64 << 20,
+            max_record_bytes: DEFAULT_REQUEST_BYTES,
             max_segment_spans: 100_000,
             max_segment_bytes: 256 << 20,
             trace_idle: Duration::from_secs(5),

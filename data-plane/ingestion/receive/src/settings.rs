@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use takt_http::{Acceptor, BrowserPolicy};
+use takt_model::journal::DEFAULT_REQUEST_BYTES;
 use tower_http::cors::CorsLayer;
 
 use crate::{SenderAttributeKeys, Transport};
@@ -45,9 +46,6 @@ pub struct Settings {
     pub listen_ports: Vec<(Transport, u16)>,
 }
 
-/// The request size that the OTLP specification recommends accepting.
-const DEFAULT_REQUEST_BYTES: usize = 64 << 20;
-
 /// Size of the in-flight budget as a multiple of the largest request. A request needs a little more than twice its size
 /// while it is decompressed or converted, and one credential may use five eighths of the budget.
 const IN_FLIGHT_FACTOR: usize = 4;
@@ -67,7 +65,7 @@ impl Settings {
             max_request_bytes: bytes,
             max_decompressed_bytes: bytes,
             max_in_flight_bytes: IN_FLIGHT_FACTOR.saturating_mul(bytes.max(DEFAULT_REQUEST_BYTES)),
-            max_connections: 1024,
+            max_connections: 4096,
             conversion_threads: 4,
             read_timeout: Duration::from_secs(30),
             max_connection_age: Some(Duration::from_secs(60)),

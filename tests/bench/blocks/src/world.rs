@@ -63,6 +63,7 @@ impl ReadPath {
         let executor = Executor::new(takt_query::ExecutorDeps {
             settings: takt_query::Settings {
                 multitenancy_enabled: true,
+                api_timeout: Duration::ZERO,
                 ..takt_query::Settings::default()
             },
             placement: Arc::new(lanes.clone()),

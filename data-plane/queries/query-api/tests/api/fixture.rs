@@ -327,7 +327,7 @@ impl Fixture {
         let catalogue = catalogue(dir.path().join("blocks"), store_cache_bytes);
         let lanes: Lanes = Lane::from_live_store(live.clone(), Arc::new(journal.clone())).into();
         let parts = ExecutorDeps {
-            settings,
+            settings: without_default_timers(settings),
             placement: Arc::new(lanes.clone()),
             disk_losses: None,
             cells: CellRouter::local_only(view.clone()),
@@ -371,7 +371,7 @@ impl Fixture {
     pub(crate) fn another_with_clock(&self, settings: Settings, clock: Arc<dyn Clock>) -> Executor {
         let lane = Lane::from_live_store(self.live.clone(), Arc::new(self.journal.clone()));
         let parts = ExecutorDeps {
-            settings,
+            settings: without_default_timers(settings),
             placement: Arc::new(Lanes::from(lane)),
             disk_losses: None,
             cells: CellRouter::local_only(self.view.clone()),
@@ -863,6 +863,19 @@ fn pages(registry: Arc<Mutex<Registry>>) -> StatusPages {
         services: Box::new(|| "query-frontend: Running\n".into()),
         config: Box::new(|| "target: all\n".into()),
     }
+}
+
+/// Turns off the query timeout and the delay of not-found responses, unless the test has chosen its
+/// own values. The timeout would fail tests on a slow machine, and the delay would slow them down.
+fn without_default_timers(mut settings: Settings) -> Settings {
+    let defaults = Settings::default();
+    if settings.api_timeout == defaults.api_timeout {
+        settings.api_timeout = Duration::ZERO;
+    }
+    if settings.trace_by_id.not_found_after == defaults.trace_by_id.not_found_after {
+        settings.trace_by_id.not_found_after = Duration::ZERO;
+    }
+    settings
 }
 
 fn catalogue(dir: PathBuf, cache_bytes: u64) -> Catalogue {

@@ -112,7 +112,7 @@ impl Default for Settings {
             multitenancy_enabled: false,
             multi_tenant_queries_enabled: true,
             http_api_prefix: String::new(),
-            api_timeout: Duration::ZERO,
+            api_timeout: Duration::from_secs(30),
             max_query_expression_size_bytes: 128 << 10,
             max_outstanding_per_tenant: 2000,
             search: Search::default(),
@@ -145,7 +145,7 @@ impl Default for TraceById {
         Self {
             span_pruning_enabled: true,
             span_pruning_enabled_by_default: false,
-            not_found_after: Duration::ZERO,
+            not_found_after: Duration::from_millis(250),
         }
     }
 }
