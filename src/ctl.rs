@@ -11,7 +11,6 @@ mod billing_update;
 mod call;
 mod change_report;
 mod connection;
-mod currency;
 mod explain;
 mod flags;
 mod focus;
@@ -255,12 +254,9 @@ async fn run_method(
         .get_one("output")
         .copied()
         .unwrap_or(CtlOutputFormat::Table);
-    let input = verb.method.input();
     let document = flags::build_document(verb, matches).map_err(CtlError::Arguments)?;
     let request =
-        flags::message_from_json(input.clone(), document.clone()).map_err(CtlError::Arguments)?;
-    let currency = currency::look_up(client, (&input, &document), &[]).await?;
-    money::reject_ambiguous_numbers(&input, &document, currency).map_err(CtlError::Arguments)?;
+        flags::message_from_json(verb.method.input(), document).map_err(CtlError::Arguments)?;
 
     if verb.method.is_client_streaming() {
         bail!(

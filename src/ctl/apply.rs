@@ -21,7 +21,7 @@ use documents::ResourceDocument;
 use super::call::{AdminClient, reason_code};
 use super::rule_definitions::ATTRIBUTE_RULE;
 use super::schema::{AdminSchema, CHANGE, MethodCommand, ServiceCommand};
-use super::{currency, flags, money, show, warnings};
+use super::{flags, money, show, warnings};
 
 /// A prepared request that creates, changes or deletes one resource.
 struct ApplyStep<'a> {
@@ -140,7 +140,7 @@ async fn plan_steps<'a>(
         let FetchedResource { key, current } = found.map_err(in_document)?;
         let (step, left_out) = build_step(document, current).map_err(in_document)?;
         if !document.is_json {
-            let checked = reject_ambiguous_numbers(client, &step, &steps).await;
+            let checked = money::reject_ambiguous_numbers(&step.verb.method.input(), &step.json);
             checked.map_err(in_document)?;
         }
         if let Some(line) = first_lines.insert((&noun.name, key), document.line) {
@@ -155,18 +155,6 @@ async fn plan_steps<'a>(
         steps.push(step);
     }
     Ok(steps)
-}
-
-/// Checks the whole numbers of `step` in the currency that applies after the `earlier` steps.
-async fn reject_ambiguous_numbers(
-    client: &AdminClient,
-    step: &ApplyStep<'_>,
-    earlier: &[ApplyStep<'_>],
-) -> Result<()> {
-    let input = step.verb.method.input();
-    let planned: Vec<&Value> = earlier.iter().map(|step| &step.json).collect();
-    let currency = currency::look_up(client, (&input, &step.json), &planned).await?;
-    money::reject_ambiguous_numbers(&input, &step.json, currency)
 }
 
 impl ApplyStep<'_> {

@@ -239,7 +239,7 @@ pub(super) fn build_document(verb: &MethodCommand, matches: &ArgMatches) -> Resu
         set_at_path(&mut json, &flag.path, value)?;
     }
     policies::normalize_policy_request(verb.method.name(), &mut json)?;
-    money::reject_ambiguous_numbers(&verb.method.input(), &json, None)?;
+    money::reject_ambiguous_numbers(&verb.method.input(), &json)?;
     warnings::print_unit_warnings(&verb.method.input(), &json);
     Ok(json)
 }

@@ -19,9 +19,8 @@ pub(super) fn kind_of_field(
     currency: Option<Currency>,
 ) -> Option<BillingValueKind> {
     match unit_of(field.full_name())? {
-        BillingUnit::Amount => Some(BillingValueKind::Money),
+        BillingUnit::Amount | BillingUnit::Price => Some(BillingValueKind::Money),
         BillingUnit::AmountOrBytes => currency.and(Some(BillingValueKind::Money)),
-        BillingUnit::Price => Some(BillingValueKind::UnitPrice),
         BillingUnit::TaxRate => Some(BillingValueKind::TaxRate),
         BillingUnit::Unspecified => None,
     }
@@ -86,28 +85,21 @@ pub(super) fn convert_to_millionths(leaf: &LeafField<'_>, value: &mut Value) -> 
     Ok(())
 }
 
-/// Checks the amounts and tax rates in a document that a person may have written. `currency` applies to amounts for
-/// which the document names none.
+/// Checks the amounts and tax rates in a document that a person may have written.
 ///
 /// # Errors
 /// Fails if one is a whole number that could mean millionths as well as units or percent.
 pub(super) fn reject_ambiguous_numbers(
     message: &MessageDescriptor,
     document: &Value,
-    currency: Option<Currency>,
 ) -> Result<()> {
     text::for_each_leaf(message, &mut document.clone(), &mut |leaf, value| {
         let (Some(unit), Some(text)) = (kind_of_leaf(leaf), scalar_text(value)) else {
             return Ok(());
         };
-        unit.check_unambiguous(&text, leaf.currency.or(currency))
+        unit.check_unambiguous(&text)
             .map_err(|error| anyhow!("`{}`: {error}", leaf.name))
     })
-}
-
-/// Whether a document has a whole number that is ambiguous in some currency. The yen has the most such numbers.
-pub(super) fn depends_on_currency(message: &MessageDescriptor, document: &Value) -> bool {
-    reject_ambiguous_numbers(message, document, Currency::new("JPY").ok()).is_err()
 }
 
 /// Rewrites the millionths in a document as decimals and percentages, which are never ambiguous.
@@ -130,7 +122,7 @@ pub(super) fn format_value(
     currency: Option<Currency>,
 ) -> Option<String> {
     match kind_of_field(field, currency)? {
-        BillingValueKind::Money | BillingValueKind::UnitPrice => {
+        BillingValueKind::Money => {
             let signed = value.as_i64().map(i128::from);
             let millionths = signed.or_else(|| value.as_u64().map(i128::from))?;
             Some(format_amount(millionths, currency))
@@ -227,23 +219,19 @@ mod tests {
 
     #[test]
     fn only_whole_numbers_that_could_mean_either_are_rejected() {
-        let card = |currency: &str, minimum: i64, price: i64| {
+        let card = |minimum: i64, price: i64| {
             let prices = json!({ "a": { "tiers": [{ "unitPrice": price }] } });
-            let list = json!({ "minimum": minimum, "prices": prices });
-            let card = json!({ "currency": currency, "list": list });
-            reject_ambiguous_numbers(&request("UpdateRateCardRequest"), &card, None).is_ok()
+            let card = json!({ "list": { "minimum": minimum, "prices": prices } });
+            reject_ambiguous_numbers(&request("UpdateRateCardRequest"), &card).is_ok()
         };
-        assert!(card("EUR", 0, 0) && card("EUR", 1_000_000, 10_000));
-        assert!(!card("EUR", 999_999, 0) && !card("EUR", -5, 0) && !card("EUR", 0, 9_999));
-        assert!(card("JPY", 100_000_000, 1_000_000));
-        for currency in ["JPY", "IDR", "HUF", "IQD"] {
-            assert!(!card(currency, 5_000_000, 0), "{currency}");
-            assert!(!card(currency, 0, 15_000), "{currency}");
+        assert!(card(0, 0));
+        for number in [1, -5, 10_000, 1_000_000, 2_000_000_000] {
+            assert!(!card(number, 0) && !card(0, number), "{number}");
         }
 
         let tax = |rate: Value| {
             let terms = json!({ "terms": { "tax_ppm": rate } });
-            reject_ambiguous_numbers(&request("SetTermsRequest"), &terms, None).is_ok()
+            reject_ambiguous_numbers(&request("SetTermsRequest"), &terms).is_ok()
         };
         assert!(tax(json!(0)) && tax(json!(190_000)) && tax(json!("0.0019%")));
         assert!(!tax(json!(19)) && !tax(json!("100")));

@@ -23,7 +23,7 @@ pub(crate) fn read_policy_set(file: &str) -> Result<Vec<u8>> {
     if let Some(set) = document.get_mut("set") {
         document = set.take();
     }
-    money::reject_ambiguous_numbers(&descriptor, &document, None)?;
+    money::reject_ambiguous_numbers(&descriptor, &document)?;
     warnings::print_unit_warnings(&descriptor, &document);
     Ok(flags::message_from_json(descriptor, document)?.encode_to_vec())
 }

@@ -7,31 +7,24 @@ use takt_domain::ledger::Currency;
 pub(crate) const BUDGET_OVERRIDE: &str = "budget.amount";
 /// Millionths in a currency unit.
 pub(crate) const UNIT: i64 = 1_000_000;
-const CENT: i64 = UNIT / 100;
-/// Currencies whose unit is worth roughly a dollar or more. In all others, amounts of millions may be ordinary.
-const HIGH_VALUE_CURRENCIES: [&str; 12] = [
-    "AUD", "BHD", "CAD", "CHF", "EUR", "GBP", "JOD", "KWD", "NZD", "OMR", "SGD", "USD",
-];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BillingValueKind {
     Money,
-    /// The price of one unit of usage, which is often less than a cent.
-    UnitPrice,
     TaxRate,
 }
 
 impl BillingValueKind {
     pub(crate) fn placeholder(self) -> &'static str {
         match self {
-            Self::Money | Self::UnitPrice => "AMOUNT",
+            Self::Money => "AMOUNT",
             Self::TaxRate => "RATE",
         }
     }
 
     pub(crate) fn help(self) -> &'static str {
         match self {
-            Self::Money | Self::UnitPrice => {
+            Self::Money => {
                 "On the command line, write the amount with a decimal point, such as `5.00`."
             }
             Self::TaxRate => "On the command line, write a percentage, such as `19%`.",
@@ -48,7 +41,7 @@ impl BillingValueKind {
             return Ok(millionths);
         }
         match self {
-            Self::Money | Self::UnitPrice => parse_fixed_point(text, 6).with_context(|| {
+            Self::Money => parse_fixed_point(text, 6).with_context(|| {
                 format!("`{text}` is not an amount; write one such as `5.00`, with at most 6 decimal places")
             }),
             Self::TaxRate => {
@@ -64,24 +57,16 @@ impl BillingValueKind {
     /// Accepts all other text.
     ///
     /// # Errors
-    /// Fails for a price that would be less than a cent, and for another amount that would be less than 100 cents. A
-    /// currency of lower value, such as the yen or the rupiah, has larger numbers, so its unit takes the place of the
-    /// cent.
-    pub(crate) fn check_unambiguous(self, text: &str, currency: Option<Currency>) -> Result<()> {
+    /// Fails for every amount except 0, and for a tax rate from 1 to 100.
+    pub(crate) fn check_unambiguous(self, text: &str) -> Result<()> {
         let Ok(number) = text.parse::<i64>() else {
             return Ok(());
         };
-        let is_high_value = currency.is_none_or(|it| HIGH_VALUE_CURRENCIES.contains(&it.as_str()));
-        let coin = if is_high_value { CENT } else { UNIT };
-        let max = match self {
-            Self::Money => 100 * coin - 1,
-            Self::UnitPrice => coin - 1,
-            Self::TaxRate => 100,
+        let is_ambiguous = match self {
+            Self::Money => number != 0,
+            Self::TaxRate => (1..=100).contains(&number.saturating_abs()),
         };
-        ensure!(
-            !(1..=max).contains(&number.saturating_abs()),
-            self.describe_ambiguity(number)
-        );
+        ensure!(!is_ambiguous, self.describe_ambiguity(number));
         Ok(())
     }
 
@@ -89,7 +74,7 @@ impl BillingValueKind {
     pub(crate) fn describe_ambiguity(self, number: i64) -> String {
         let millionths = self.format_as_input(number.into(), None);
         match self {
-            Self::Money | Self::UnitPrice => format!(
+            Self::Money => format!(
                 "{number} is ambiguous; write `\"{number}.00\"` for an amount in whole units, or `\"{millionths}\"` for millionths"
             ),
             Self::TaxRate => format!(
@@ -101,9 +86,7 @@ impl BillingValueKind {
     /// Formats a value so that a command reads it back unchanged. Even an amount in yen thus has a decimal point.
     pub(crate) fn format_as_input(self, millionths: i128, currency: Option<Currency>) -> String {
         match self {
-            Self::Money | Self::UnitPrice => {
-                format_fixed_point(millionths, 6, decimal_places(currency).max(1))
-            }
+            Self::Money => format_fixed_point(millionths, 6, decimal_places(currency).max(1)),
             Self::TaxRate => format_percentage(millionths),
         }
     }

@@ -109,7 +109,9 @@ class Writer:
         ingest = {"dimension": "received_bytes", "unit": 1000, "scheme": "PRICE_SCHEME_GRADUATED"}
         price = "ingest=" + json.dumps(ingest | {"tiers": [{"unitPrice": 4}]})
         ctl("billing", "update-rate-card", "standard", "--currency", "EUR", "--from", month, "--prices", price)
-        ctl("billing", "grant-credit", "idle", "--currency", "EUR", "--amount", "2500000", "--reason", "outage")
+        credit = {"grant": {"currency": "EUR", "amount": 2500000, "reason": "outage"}}
+        (self.box.directory / "credit.json").write_text(json.dumps(credit))
+        ctl("billing", "grant-credit", "idle", "--file", "credit.json")
 
     def add_sampling_and_metrics(self) -> None:
         ctl = self.box.ctl

@@ -17,9 +17,9 @@ const VALIDATOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/f
 
 const PRICES: [&str; 2] = [
     "--prices=ingest={dimension: received_bytes, unit: 1000000000, scheme: GRADUATED, \
-     tiers: [{upTo: 50000, unitPrice: 40000370371}, {unitPrice: 25000000000}]}",
+     tiers: [{upTo: 50000, unitPrice: 40000.370371}, {unitPrice: \"25000.00\"}]}",
     "--prices=spans={dimension: received_spans, unit: 1000, scheme: GRADUATED, \
-     tiers: [{unitPrice: 1400123}]}",
+     tiers: [{unitPrice: 1.400123}]}",
 ];
 
 /// Sets up a commitment for each month, a credit and a rate card. Then closes the previous month,
@@ -32,14 +32,14 @@ fn set_up_billing(server: &Server, previous: &str, current: &str) {
     let run = |command: &str| run_with(command, &[]);
 
     // These come first, because the previous month closes by itself once there are terms.
-    for (amount, month) in [(7_000_000, previous), (3_000_000, current)] {
+    for (amount, month) in [("7.00", previous), ("3.00", current)] {
         run(&format!(
             "billing create-commitment single-tenant --currency EUR --reason prepaid \
              --amount {amount} --from {month} --through {month}"
         ));
     }
-    run("billing grant-credit single-tenant --currency EUR --amount 1500000 --reason welcome");
-    let card = "billing update-rate-card standard --currency EUR --minimum 5000000";
+    run("billing grant-credit single-tenant --currency EUR --amount 1.50 --reason welcome");
+    let card = "billing update-rate-card standard --currency EUR --minimum 5.00";
     run_with(&format!("{card} --from {previous}"), &PRICES);
 
     let [draft, _] = ["single-tenant", "bakery"].map(|tenant| {

@@ -123,7 +123,7 @@ fn to_api_value(name: &str, text: &str) -> anyhow::Result<String> {
     if name != BUDGET_OVERRIDE {
         return Ok(normalize_override(name, text));
     }
-    BillingValueKind::Money.check_unambiguous(text, None)?;
+    BillingValueKind::Money.check_unambiguous(text)?;
     Ok(BillingValueKind::Money.parse(text)?.to_string())
 }
 

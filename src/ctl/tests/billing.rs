@@ -99,9 +99,11 @@ async fn decimal_amounts_and_percentages_are_accepted() {
 async fn an_ambiguous_whole_number_is_rejected_with_both_spellings() {
     let terms = "billing set-terms a --from 2023-11";
     let yen = "billing update-rate-card yen --currency JPY --from 2023-11";
+    let credit = "billing grant-credit a --currency EUR";
     let five = ["\"5.00\"", "\"0.000005\""];
     for (command, flag, spellings) in [
         (terms, "--minimum 5", five),
+        (credit, "--amount 1000000", ["\"1000000.00\"", "\"1.00\""]),
         (terms, "--tax-ppm 19", ["`19%`", "`0.0019%`"]),
         (yen, "--minimum 10000", ["\"10000.00\"", "\"0.01\""]),
         ("overrides change --tenant a", "--set budget.amount=5", five),
@@ -154,41 +156,15 @@ async fn files_in_json_keep_millionths_and_yaml_output_applies_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_number_is_judged_in_the_currency_of_the_rate_card() {
+async fn the_minimum_of_terms_is_shown_in_the_currency_of_their_rate_card() {
     let server = Server::start().await;
-    for (name, currency) in [("euro", "EUR"), ("yen", "JPY")] {
-        server.ctl(&format!("tenant create {name}")).await;
-        let card = format!("billing update-rate-card {name} --from 2023-11");
-        let terms = format!("billing set-terms {name} --from 2023-11");
-        server
-            .ctl(&format!("{card} --currency {currency} --minimum 1.0"))
-            .await;
-
-        let budget = format!("overrides change --tenant {name} --set budget.amount=5000000");
-        let assign = format!("{terms} --card {name}");
-        let minimum = |command: &str| format!("{command} --minimum 5000000");
-        server.ctl(&assign).await;
-        for command in [minimum(&card), minimum(&assign), minimum(&terms), budget] {
-            let result = server.try_ctl(&command).await;
-            if currency == "EUR" {
-                result.unwrap();
-            } else {
-                let error = format!("{:#}", result.unwrap_err());
-                assert!(error.contains("5000000 is ambiguous"), "{command}: {error}");
-            }
-        }
-    }
-
-    let file = tempfile::NamedTempFile::new().unwrap();
-    let card = "kind: rate-card\ncard: won\ncurrency: KRW\nfrom: 2023-11\nlist: {}\n";
-    let terms = "kind: terms\ntenant: yen\nfrom: 2023-12\nterms: { card: won, minimum: 5000000 }\n";
-    std::fs::write(&file, format!("{card}---\n{terms}")).unwrap();
-    let apply = format!("apply -f {} --yes", file.path().display());
-    let error = format!("{:#}", server.try_ctl(&apply).await.unwrap_err());
-    assert!(error.contains("5000000 is ambiguous"), "{error}");
+    server.ctl("tenant create yen").await;
+    server
+        .ctl("billing update-rate-card yen --from 2023-11 --currency JPY --minimum 1.0")
+        .await;
 
     server
-        .ctl("billing set-terms yen --from 2023-11 --minimum 500.0")
+        .ctl("billing set-terms yen --from 2023-11 --card yen --minimum 500.0")
         .await;
     let shown = server.ctl("ledger get-account yen").await;
     assert!(

@@ -206,7 +206,7 @@ async fn a_monthly_budget_becomes_a_byte_rate_that_follows_the_price() {
     create_policy(&server, "all", json!({ "always_sample": {} })).await;
 
     // The budget is one millionth of a currency unit for each second of 31 days.
-    let budget = "--max-amount-per-month=2678400";
+    let budget = "--max-amount-per-month=2.6784";
     let set_budget = ["policy", "update", TENANT, "all", budget];
     let error = complaint(&server, &set_budget);
     assert!(error.contains("has no price for `kept_bytes`"), "{error}");
