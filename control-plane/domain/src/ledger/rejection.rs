@@ -151,6 +151,11 @@ rejections! {
          start the new terms at the beginning of a month"
     )]
     CurrencyChangesMidMonth(BillingPeriod) => Conflict.into_field_details("since", "TERMS_CURRENCY"),
+    #[error(
+        "the billing terms cannot start or end at that time, because the usage of `{0}` before and after it is \
+         recorded as one total; choose a midnight (UTC), or a time in the future"
+    )]
+    TermsDivideUsage(Dimension) => Conflict.into_details("TERMS_DIVIDE_USAGE"),
     #[error("tenant `{0}` has reached the limit of {MAX_TERMS} sets of billing terms")]
     TooManyTerms(TenantId) => Conflict.into_details("TOO_MANY_TERMS"),
     #[error("tenant `{0}` has no billing terms for period `{1}`; set its terms first")]

@@ -10,8 +10,8 @@ use super::rules::BillingCommandHandler;
 use super::service::ServicePeriod;
 use super::tenant_ledger::check_tenant_known;
 use super::{
-    BillingPeriod, BillingTerms, CardName, Currency, EffectiveDate, Event, ItemisedCharges, Ledger,
-    LedgerError, Sku, TenantLedger, rate_card,
+    BillingPeriod, BillingTerms, CardName, Currency, Dimension, EffectiveDate, Event,
+    ItemisedCharges, Ledger, LedgerError, Sku, TenantLedger, rate_card,
 };
 use crate::precondition::check_version;
 use crate::{CommandContext, DecideResult, State};
@@ -179,7 +179,38 @@ impl BillingCommandHandler<'_> {
         let mut changed = self.book.clone();
         changed.terms.insert(from, Arc::new(terms.clone()));
         events.extend(self.invalidate_drafts_under_terms(from, &changed)?);
+        self.check_usage_known_at_new_boundaries(&changed)?;
         Ok(events)
+    }
+
+    /// Rejects a start or end of service that only `changed` has, if a bill would have to estimate the usage on each
+    /// side of it. Dimensions without a price do not matter.
+    fn check_usage_known_at_new_boundaries(
+        &self,
+        changed: &TenantLedger,
+    ) -> Result<(), LedgerError> {
+        let existing = self.book.service_boundaries();
+        let mut added = changed.service_boundaries();
+        added.retain(|moment| !existing.contains(moment));
+
+        let mut priced: BTreeSet<&Dimension> = BTreeSet::new();
+        for terms in changed.terms.values() {
+            let card = self.state.ledger.cards.get(&terms.card);
+            let lists = card.into_iter().flat_map(|card| card.lists.values());
+            let prices = lists.flat_map(|list| list.prices.values());
+            priced.extend(
+                prices
+                    .chain(terms.overrides.values())
+                    .map(|it| &it.dimension),
+            );
+        }
+
+        for ((_, dimension), timeline) in &self.book.timelines {
+            if priced.contains(dimension) && !added.iter().all(|it| timeline.is_exact_at(*it)) {
+                return Err(LedgerError::TermsDivideUsage(dimension.clone()));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn delete_terms(&self, from: BillingPeriod) -> DecideResult<Event> {

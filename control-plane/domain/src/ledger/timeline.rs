@@ -1,8 +1,8 @@
 //! Records when a month's usage occurred, so that a bill can divide it at any time.
 //!
 //! Each usage report adds a *slice*: a quantity and the time range in which it was used. To limit the size of the
-//! state, old slices are merged, but never across midnight or across a start or end of service. A time that falls
-//! inside a slice divides its quantity proportionally.
+//! state, old slices are merged, but never across midnight or across a start or end of service. New terms cannot start
+//! or end inside a slice. If a later report has a slice with such a time, that time divides its quantity proportionally.
 //!
 //! The rules for merging are part of applying an event. Changing them needs a new feature level.
 
@@ -60,6 +60,12 @@ impl UsageTimeline {
     pub(super) fn total(&self) -> u64 {
         let quantities = self.slices.iter().map(|slice| slice.quantity);
         quantities.fold(0, u64::saturating_add)
+    }
+
+    /// Returns whether the usage before `moment` is known exactly, because no slice has usage on both sides of it.
+    pub(super) fn is_exact_at(&self, moment: UnixNano) -> bool {
+        let mut slices = self.slices.iter();
+        !slices.any(|it| it.quantity > 0 && it.start < moment && moment <= it.end)
     }
 
     /// Returns the quantity that was used during `time`.

@@ -85,17 +85,56 @@ fn usage_before_the_start_and_after_the_end_is_not_billed() {
     assert_eq!(total(&office, "2026-11"), 8421 - 300);
 }
 
-#[test]
-fn a_report_that_spans_the_start_is_divided_by_time() {
-    let mut office = office_with_card(0);
+/// Reports 400 units of a dimension, used on 10 November from 8:00 to just before 12:00.
+fn report_morning(office: &mut Office, of: &str) {
     let range = OffsetRangeUsage {
+        dimension: dimension(of),
         used_at: november(10, 8),
         last_used_at: Some(UnixNano(november(10, 12).0 - 1)),
         ..range("a", 0, 1, 400)
     };
     office.ask(report(1, vec![range]));
+}
+
+#[test]
+fn terms_cannot_start_or_end_inside_a_recorded_total() {
+    let mut office = office_with_card(0);
+    report_morning(&mut office, "bytes");
+
+    let inside = Some(november(10, 11));
+    for (since, until) in [(inside, None), (None, inside)] {
+        let dividing = BillingTerms {
+            since,
+            until,
+            ..agreed()
+        };
+        office.refused(terms("2026-11", dividing), "TERMS_DIVIDE_USAGE");
+    }
+
+    for (hour, billed) in [(0, 400), (8, 400), (12, 0), (24, 0)] {
+        serve(&mut office, Some(november(10, hour)), None);
+        assert_eq!(total(&office, "2026-11"), billed, "{hour}");
+    }
+}
+
+#[test]
+fn usage_without_a_price_does_not_restrict_the_start() {
+    let mut office = office_with_card(0);
+    report_morning(&mut office, "spans");
 
     serve(&mut office, Some(november(10, 11)), None);
+    assert_eq!(total(&office, "2026-11"), 0);
+}
+
+#[test]
+fn a_later_report_that_spans_the_start_is_divided_by_time() {
+    let mut office = office_with_card(0);
+    serve(&mut office, Some(november(10, 11)), None);
+    report_morning(&mut office, "bytes");
+    assert_eq!(total(&office, "2026-11"), 100);
+
+    // The start that the terms already have does not prevent other changes.
+    serve(&mut office, Some(november(10, 11)), Some(november(20, 0)));
     assert_eq!(total(&office, "2026-11"), 100);
 }
 
