@@ -58,15 +58,17 @@ impl GeneratorCheckpoint {
 }
 
 /// Returns a checkpoint with the same offsets, but without the state of any tenant. Returns `None` if it has no such
-/// state, or is unreadable.
-#[must_use]
-pub fn checkpoint_without_series(packed: &[u8]) -> Option<Vec<u8>> {
-    let mut checkpoint = GeneratorCheckpoint::from_compressed(packed).ok()?;
+/// state.
+///
+/// # Errors
+/// Fails if the checkpoint is unreadable. It may then still contain series.
+pub fn checkpoint_without_series(packed: &[u8]) -> io::Result<Option<Vec<u8>>> {
+    let mut checkpoint = GeneratorCheckpoint::from_compressed(packed)?;
     if checkpoint.tenants.is_empty() {
-        return None;
+        return Ok(None);
     }
     checkpoint.tenants.clear();
-    zstd::bulk::compress(&checkpoint.encode_to_vec(), ZSTD_LEVEL).ok()
+    zstd::bulk::compress(&checkpoint.encode_to_vec(), ZSTD_LEVEL).map(Some)
 }
 
 impl GeneratorState {
@@ -340,13 +342,18 @@ mod tests {
         };
         let packed = zstd::bulk::compress(&checkpoint.encode_to_vec(), ZSTD_LEVEL).unwrap();
 
-        let emptied = checkpoint_without_series(&packed).unwrap();
+        let emptied = checkpoint_without_series(&packed).unwrap().unwrap();
 
         checkpoint.tenants.clear();
         assert_eq!(
             GeneratorCheckpoint::from_compressed(&emptied).unwrap(),
             checkpoint
         );
-        assert_eq!(checkpoint_without_series(&emptied), None);
+        assert_eq!(checkpoint_without_series(&emptied).unwrap(), None);
+    }
+
+    #[test]
+    fn an_unreadable_checkpoint_does_not_pass_for_one_without_series() {
+        assert!(checkpoint_without_series(b"damaged").is_err());
     }
 }

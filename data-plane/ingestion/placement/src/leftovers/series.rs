@@ -4,6 +4,7 @@
 //! which a series is stale, all of its series are therefore stale. Its offsets stay, so the next generator continues
 //! with the right span.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,16 +42,12 @@ impl Leftovers {
 }
 
 impl PartitionSeries {
-    async fn remove_series(&self, path: &Path) -> object_store::Result<()> {
+    async fn remove_series(&self, path: &Path) -> Result<(), HolderError> {
         let read = async { self.store.get(path).await?.bytes().await };
         let Some(bytes) = unless_missing(read.await)? else {
             return Ok(());
         };
-        let rewrite = move || {
-            let entry = Entry::from_bytes(&bytes)?;
-            entry.with_replaced_bodies(|it| checkpoint_without_series(&it.body).map(Bytes::from))
-        };
-        if let Some(bytes) = takt_kit::blocking(rewrite).await {
+        if let Some(bytes) = takt_kit::blocking(move || entry_without_series(&bytes)).await? {
             self.store.put(path, bytes.into()).await?;
         }
         Ok(())
@@ -64,14 +61,18 @@ impl Holder for PartitionSeries {
             return Ok(());
         }
         let objects: Vec<ObjectMeta> = self.store.list(Some(&self.logs)).try_collect().await?;
+        // One unreadable checkpoint must not keep the series of the others.
+        let mut result: Result<(), HolderError> = Ok(());
         for object in objects {
-            if is_series_entry(&object.location)
+            let path = &object.location;
+            if is_series_entry(path)
                 && retention.is_older_than(self.stale_duration, time_of_writing(&object))
+                && let Err(error) = Box::pin(self.remove_series(path)).await
             {
-                Box::pin(self.remove_series(&object.location)).await?;
+                result = Err(format!("cannot remove the series from `{path}`: {error}").into());
             }
         }
-        Ok(())
+        result
     }
 
     /// Does nothing. A running generator erases its own series, and the others expire.
@@ -84,6 +85,13 @@ impl Holder for PartitionSeries {
     }
 }
 
+/// Returns a journal entry whose checkpoints have no series, or `None` if that is already so.
+fn entry_without_series(bytes: &Bytes) -> io::Result<Option<Bytes>> {
+    let entry = Entry::from_bytes(bytes)
+        .ok_or_else(|| io::Error::other("the entry is damaged, or has an unknown format"))?;
+    entry.with_replaced_bodies(|it| Ok(checkpoint_without_series(&it.body)?.map(Bytes::from)))
+}
+
 fn is_series_entry(path: &Path) -> bool {
     path.as_ref().rsplit('/').nth(1) == Some(Topic::SERIES.0)
 }
@@ -91,6 +99,11 @@ fn is_series_entry(path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_damaged_entry_is_an_error() {
+        assert!(entry_without_series(&Bytes::from_static(b"damaged")).is_err());
+    }
 
     #[test]
     fn only_the_topic_of_series_is_rewritten() {
