@@ -167,8 +167,9 @@ fn selected_queries(args: &Args) -> Result<Vec<(ComparisonKind, &str)>> {
     Ok(queries)
 }
 
-/// Adds `precise=false` to a query with quantiles or histograms, so that Takt estimates them as Tempo does.
-fn with_tempo_buckets(text: &str) -> Result<String> {
+/// Adds the hints with which Takt computes metrics as Tempo does by default, unless the query sets them. Takt then
+/// ignores sample rates, and uses Tempo's buckets for quantiles and histograms.
+fn with_tempo_defaults(text: &str) -> Result<String> {
     let mut query = takt_traceql::parse(text).map_err(|error| anyhow!(error.explain(text)))?;
     let mut has_buckets = false;
     if let QueryBody::Metrics(expr) = &query.body {
@@ -179,14 +180,15 @@ fn with_tempo_buckets(text: &str) -> Result<String> {
             );
         });
     }
-    if !has_buckets || query.hint("precise").is_some() {
-        return Ok(text.to_owned());
-    }
 
-    query.hints.push(Hint {
-        name: "precise".to_owned(),
-        value: Static::Bool(false),
-    });
+    for (name, is_needed) in [("extrapolate", true), ("precise", has_buckets)] {
+        if is_needed && query.hint(name).is_none() {
+            query.hints.push(Hint {
+                name: name.to_owned(),
+                value: Static::Bool(false),
+            });
+        }
+    }
     Ok(query.to_string())
 }
 
@@ -322,7 +324,7 @@ impl<'a> ServerComparator<'a> {
         query: &str,
         window: ComparisonWindow,
     ) -> Result<[NormalizedItems; 2]> {
-        let query = with_tempo_buckets(query)?;
+        let query = with_tempo_defaults(query)?;
         let params = [("q", query.as_str()), ("step", "60s")];
         let responses = self
             .query_both("api/metrics/query_range", &params, Some(window))
