@@ -8,6 +8,38 @@ use super::*;
 use crate::auth::Role;
 
 #[test]
+fn each_method_needs_the_permission_in_the_reviewed_table() {
+    let line = |method: &M| format!("{:<60} {}\n", method.path(), describe(rule_for(*method)));
+    let table: Vec<String> = M::ALL.iter().map(line).collect();
+    expect_test::expect_file!["permissions.txt"].assert_eq(&table.concat());
+}
+
+fn describe(rule: MethodAccessRule) -> String {
+    let mut parts = vec![match rule.required_access {
+        RequiredAccess::Public => "anyone".to_owned(),
+        RequiredAccess::Authenticated => "any authenticated caller".to_owned(),
+        RequiredAccess::Authorised => format!("{}:{}", rule.kind.name(), rule.verb.name()),
+    }];
+
+    if let Some(path) = rule.tenant {
+        parts.push(format!(" for the tenant in `{path}`"));
+    }
+    if let Some(path) = rule.fallback_tenant {
+        parts.push(format!(" or `{path}`"));
+    }
+    if let Some(path) = rule.global_field {
+        parts.push(format!(", but for the installation if `{path}` is set"));
+    }
+    if rule.filters_by_tenant {
+        parts.push(", filtered by tenant".to_owned());
+    }
+    if rule.checks_named_tenant {
+        parts.push(" unless it names one".to_owned());
+    }
+    parts.concat()
+}
+
+#[test]
 fn a_request_that_names_a_tenant_has_a_rule_that_reads_it() {
     let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
     let mut wrong = Vec::new();
