@@ -1,9 +1,8 @@
 //! Authentication and authorisation of the control plane's API.
 //!
 //! [`AuthGuard`] is the middleware around the public API. It identifies the [`Caller`], looks up the permission that
-//! the method needs (in `rules.rs`; a method without a rule does not compile), finds the tenant that the request
-//! concerns, and consults the [`authoriser`]. Handlers need not repeat this check, so they cannot forget it. The guard
-//! rejects paths that have no rule.
+//! the method's proto states, finds the tenant that the request concerns, and consults the [`authoriser`]. Handlers
+//! need not repeat this check, so they cannot forget it. The guard rejects paths that have no rule.
 //!
 //! Rejected requests are counted, logged and kept in memory ([`rejected_requests`]). Successful changes are recorded in
 //! the control log under the caller's name.
@@ -24,7 +23,7 @@ pub(crate) mod token_usage;
 pub use authoriser::RuleEvaluationError;
 pub use bootstrap::{AdminToken, AdminTokenError};
 pub use caller::{Caller, GrantExtent, Principal, Role, RoleGrant};
-pub use guard::{AuthGuard, AuthGuardInitError, MAX_REQUEST_BYTES};
+pub use guard::{AuthGuard, MAX_REQUEST_BYTES};
 pub use rules::{PermissionResource, PermissionVerb};
 pub use secret::{RandomnessError, generate_secret};
 pub use settings::Settings;

@@ -29,6 +29,7 @@ use tonic_types::StatusExt as _;
 use tower::{BoxError, ServiceExt as _};
 
 use crate::errors::{NOT_LEADER, STOPPED, level_to_api_error};
+use crate::method_options::MethodOptions;
 use crate::request::{AuditActorName, new_uuid, single_grpc_message};
 
 pub(crate) use command_id::is_dry_run;
@@ -77,7 +78,7 @@ impl LeaderForwarder {
         request.headers_mut().remove(FORWARDED_BY);
         request.headers_mut().remove(FORWARDED_FOR);
         let method = AdminMethod::of_path(request.uri().path());
-        let Some(method) = method.filter(|method| needs_leader(*method)) else {
+        let Some(method) = method.filter(|method| MethodOptions::of(*method).needs_leader) else {
             return next.run(request).await;
         };
         let deadline = Instant::now() + request_timeout(request.headers());
@@ -269,17 +270,6 @@ fn is_connect_error(error: &(dyn std::error::Error + 'static)) -> bool {
 /// Returns whether the headers mark the request as forwarded by another node.
 pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
     headers.contains_key(FORWARDED_BY)
-}
-
-/// Returns whether only the leader can serve the method.
-fn needs_leader(method: AdminMethod) -> bool {
-    match method {
-        AdminMethod::ClusterAddMember
-        | AdminMethod::ClusterPromoteMember
-        | AdminMethod::ClusterRemoveMember
-        | AdminMethod::ClusterTransferLeader => true,
-        other => other.mutates(),
-    }
 }
 
 fn set_forwarding_headers(request: &mut Request, node: u64) {

@@ -27,6 +27,7 @@ mod jobs;
 mod ledger;
 mod licences;
 mod log;
+mod method_options;
 mod nodes;
 mod operations;
 mod overrides;

@@ -7,7 +7,7 @@ use casbin::{CoreApi as _, DefaultModel, Enforcer, MemoryAdapter, MgmtApi as _};
 use takt_model::{Revision, TenantId};
 
 use super::caller::{GrantExtent, RoleGrant};
-use super::rules::{PermissionResource, PermissionVerb};
+use super::rules::{PermissionResource, PermissionVerb, resource_name};
 
 /// Maximum number of cached results.
 const MAX_CACHED: u64 = 100_000;
@@ -73,6 +73,7 @@ impl CasbinAuthoriser {
 impl Authoriser for CasbinAuthoriser {
     fn is_allowed(&self, request: &AuthorisationRequest) -> Result<bool, RuleEvaluationError> {
         let about = request.tenant.as_ref().map_or("*", TenantId::as_str);
+        let (kind, verb) = (resource_name(request.kind), request.verb.name());
         for grant in request.grants.iter() {
             if is_restricted(grant, request) {
                 continue;
@@ -82,10 +83,9 @@ impl Authoriser for CasbinAuthoriser {
                 GrantExtent::EveryTenant => EVERY_TENANT,
                 GrantExtent::Tenant(tenant) => tenant.as_str(),
             };
-            let (kind, verb) = (request.kind.name(), request.verb.name());
             if self
                 .0
-                .enforce((grant.role.name(), domain, about, kind, verb))?
+                .enforce((grant.role.name(), domain, about, kind.as_str(), verb))?
             {
                 return Ok(true);
             }

@@ -37,11 +37,10 @@ use super::authoriser::{
 };
 use super::caller::{Caller, GrantExtent, Principal, Role};
 use super::rejected_requests::{RejectedRequest, RejectedRequestLog};
-use super::request_tenant::{
-    MethodRuleError, check_rule_fields, decode_request, tenant_for_audit, tenant_for_authorisation,
-};
+use super::request_tenant::{decode_request, tenant_for_audit, tenant_for_authorisation};
 use super::rules::{
-    MethodAccessRule, PermissionResource, PermissionVerb, RequiredAccess, permission_rule, rule_for,
+    MethodAccessRule, PermissionResource, PermissionVerb, RequiredAccess, all_resources,
+    permission_rule, resource_name, rule_for,
 };
 use super::settings::Settings;
 use super::team_lead::LeadRequest;
@@ -77,15 +76,6 @@ struct AuthGuardInner {
     authoriser: Box<dyn Authoriser>,
     refusals: RejectedRequestLog,
     sign_ins: SignInFlow,
-}
-
-/// The built-in authorisation rules are invalid.
-#[derive(Debug, thiserror::Error)]
-pub enum AuthGuardInitError {
-    #[error(transparent)]
-    Rules(#[from] MethodRuleError),
-    #[error(transparent)]
-    Roles(#[from] RuleEvaluationError),
 }
 
 /// Details of a request that are recorded if the request is rejected. The guard fills them in during its checks.
@@ -137,9 +127,7 @@ impl AuthGuard {
         clock: Arc<dyn Clock>,
         tasks: &Tasks,
         registry: &mut Registry,
-    ) -> Result<Self, AuthGuardInitError> {
-        check_rule_fields()?;
-
+    ) -> Result<Self, RuleEvaluationError> {
         let uses = TokenUseRecorder::default();
         let store = {
             let log = log.clone();
@@ -175,7 +163,7 @@ impl AuthGuard {
         log: LogHandle,
         clock: Arc<dyn Clock>,
         tasks: &Tasks,
-    ) -> Result<Self, AuthGuardInitError> {
+    ) -> Result<Self, RuleEvaluationError> {
         let settings = Settings {
             anonymous: Some(Role::Admin),
             are_traces_public: true,
@@ -489,10 +477,10 @@ impl AuthGuard {
         about: Option<&TenantId>,
     ) -> Result<Vec<String>, Status> {
         let mut rights = Vec::new();
-        for kind in PermissionResource::ALL {
+        for kind in all_resources() {
             for verb in [PermissionVerb::Read, PermissionVerb::Write] {
                 if self.has_permission(caller, verb, kind, about)? {
-                    rights.push(format!("{}:{}", kind.name(), verb.name()));
+                    rights.push(format!("{}:{}", resource_name(kind), verb.name()));
                 }
             }
         }

@@ -1,38 +1,13 @@
 //! Finds the tenant that a request concerns, using protobuf reflection.
 
 use bytes::Bytes;
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
+use prost_reflect::DynamicMessage;
 use takt_log::method_descriptor;
 use takt_model::TenantId;
 use takt_wire::methods::AdminMethod;
 
 use super::rules::rule_for;
 use crate::request::single_grpc_message;
-
-/// An authorisation rule names a field that its request does not have.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "the authorisation rule for `{method}` refers to `{path}`, which is not a string field of its request"
-)]
-pub struct MethodRuleError {
-    method: &'static str,
-    path: &'static str,
-}
-
-/// Checks that the fields from which the rules read a tenant exist.
-pub(super) fn check_rule_fields() -> Result<(), MethodRuleError> {
-    for &method in AdminMethod::ALL {
-        let request = method_descriptor(method).input();
-        let rule = rule_for(method);
-        let paths = [rule.tenant, rule.fallback_tenant, rule.global_field];
-        let mut paths = paths.into_iter().flatten();
-        if let Some(path) = paths.find(|path| !is_string_field(&request, path)) {
-            let method = method.path();
-            return Err(MethodRuleError { method, path });
-        }
-    }
-    Ok(())
-}
 
 /// Returns the tenant for which the caller needs permission, from the request body `frame`. Returns `None` if the
 /// request concerns the whole installation, names no valid tenant or cannot be decoded.
@@ -62,19 +37,6 @@ pub(super) fn tenant_for_audit(method: AdminMethod, frame: &Bytes) -> Option<Ten
 pub(super) fn decode_request(method: AdminMethod, frame: &Bytes) -> Option<DynamicMessage> {
     let request = method_descriptor(method).input();
     DynamicMessage::decode(request, single_grpc_message(frame)?).ok()
-}
-
-fn is_string_field(message: &MessageDescriptor, path: &str) -> bool {
-    let kind = |name: &str| {
-        let field = message.get_field_by_name(name);
-        field.filter(|it| !it.is_list()).map(|it| it.kind())
-    };
-    match path.split_once('.') {
-        Some((name, rest)) => {
-            matches!(kind(name), Some(Kind::Message(inner)) if is_string_field(&inner, rest))
-        }
-        None => kind(path) == Some(Kind::String),
-    }
 }
 
 fn string_field(message: &DynamicMessage, path: &str) -> Option<String> {

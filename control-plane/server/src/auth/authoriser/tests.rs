@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
 use crate::auth::Role;
+use crate::auth::rules::all_resources;
 
 #[tokio::test]
 async fn roles_may_what_their_rules_say_within_their_domain() {
@@ -49,7 +50,9 @@ async fn roles_may_what_their_rules_say_within_their_domain() {
             },
             restricted_tenants: Vec::new(),
         };
-        let kind = named(kind, &PermissionResource::ALL, PermissionResource::name);
+        let kind = all_resources()
+            .find(|it| resource_name(*it) == kind)
+            .unwrap();
         let verb = named(verb, &PermissionVerb::ALL, PermissionVerb::name);
         let question = question(1, vec![grant], kind, verb, about);
         assert_eq!(

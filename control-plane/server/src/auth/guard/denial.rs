@@ -127,6 +127,7 @@ fn describe_action(method: AdminMethod, rule: MethodAccessRule) -> String {
         PermissionVerb::Write => "manage",
         PermissionVerb::Report => "report on",
     };
+    let service = takt_log::method_descriptor(method).parent_service();
     let object = match rule.kind {
         PermissionResource::Access => "access policies, tokens and identity providers",
         PermissionResource::Audit => "the history of changes",
@@ -141,13 +142,8 @@ fn describe_action(method: AdminMethod, rule: MethodAccessRule) -> String {
             AdminMethod::AttributeRuleCreateExemption
             | AdminMethod::AttributeRuleDeleteExemption => "exemptions from attribute rules",
             AdminMethod::AttributeRuleAcknowledgeGainedRules => "default attribute rules",
-            AdminMethod::AttributeRuleCreateAttributeRule
-            | AdminMethod::AttributeRuleDeleteAttributeRule
-            | AdminMethod::AttributeRuleGetAttributeRule
-            | AdminMethod::AttributeRuleListAttributeRules
-            | AdminMethod::AttributeRuleReplaceAttributeRules
-            | AdminMethod::AttributeRuleUpdateAttributeRule
-            | AdminMethod::OverridesPreviewAttributeRules => "attribute rules",
+            AdminMethod::OverridesPreviewAttributeRules => "attribute rules",
+            _ if service.name() == "AttributeRuleService" => "attribute rules",
             _ => "limits and other overrides",
         },
         PermissionResource::Queries => "logged and running queries",
@@ -159,6 +155,7 @@ fn describe_action(method: AdminMethod, rule: MethodAccessRule) -> String {
         PermissionResource::Team => "a team's tokens, budget and attribute rules",
         PermissionResource::Tenant => "tenant details",
         PermissionResource::View => "the settings that nodes subscribe to",
+        PermissionResource::Unspecified => "this resource",
     };
     format!("{verb} {object}")
 }

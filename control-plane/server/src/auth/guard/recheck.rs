@@ -19,6 +19,7 @@ use takt_wire::methods::AdminMethod;
 use super::{AuthGuard, RequestAuditDetails, rule_for};
 use crate::auth::{Caller, PermissionVerb};
 use crate::errors::STOPPED;
+use crate::method_options::MethodOptions;
 
 /// Interval between checks, chosen so that a change of access takes effect within a second.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -71,7 +72,7 @@ impl AuthGuard {
         let guard = self.clone();
         // Interrupt only reads. A write must not be cancelled halfway.
         let only_reads = rule_for(saved.method).verb == PermissionVerb::Read;
-        let is_endless = is_endless_stream(saved.method);
+        let is_endless = MethodOptions::of(saved.method).is_endless;
         let mut denied = async move {
             tokio::select! {
                 reject = guard.wait_until_access_lost(&saved) => reject,
@@ -115,17 +116,6 @@ impl AuthGuard {
             }
         }
     }
-}
-
-/// Returns whether the method's stream can stay open indefinitely, so that shutdown must end it.
-fn is_endless_stream(method: AdminMethod) -> bool {
-    matches!(
-        method,
-        AdminMethod::ControlSubscribe
-            | AdminMethod::ResourceWatch
-            | AdminMethod::LogShowLog
-            | AdminMethod::StatusWatchStatus
-    )
 }
 
 fn shutting_down_error() -> ApiError {

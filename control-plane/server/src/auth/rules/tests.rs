@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use prost_reflect::DescriptorPool;
+use takt_log::method_descriptor;
 
 use super::*;
 use crate::auth::Role;
 
 #[test]
 fn each_method_needs_the_permission_in_the_reviewed_table() {
-    let line = |method: &M| format!("{:<60} {}\n", method.path(), describe(rule_for(*method)));
-    let table: Vec<String> = M::ALL.iter().map(line).collect();
+    let line =
+        |method: &AdminMethod| format!("{:<60} {}\n", method.path(), describe(rule_for(*method)));
+    let table: Vec<String> = AdminMethod::ALL.iter().map(line).collect();
     expect_test::expect_file!["permissions.txt"].assert_eq(&table.concat());
 }
 
@@ -18,7 +19,7 @@ fn describe(rule: MethodAccessRule) -> String {
     let mut parts = vec![match rule.required_access {
         RequiredAccess::Public => "anyone".to_owned(),
         RequiredAccess::Authenticated => "any authenticated caller".to_owned(),
-        RequiredAccess::Authorised => format!("{}:{}", rule.kind.name(), rule.verb.name()),
+        RequiredAccess::Authorised => format!("{}:{}", resource_name(rule.kind), rule.verb.name()),
     }];
 
     if let Some(path) = rule.tenant {
@@ -41,20 +42,10 @@ fn describe(rule: MethodAccessRule) -> String {
 
 #[test]
 fn a_request_that_names_a_tenant_has_a_rule_that_reads_it() {
-    let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
     let mut wrong = Vec::new();
-    for method in M::ALL {
-        let (service, name) = method
-            .path()
-            .trim_start_matches('/')
-            .split_once('/')
-            .unwrap();
-        let service = pool.get_service_by_name(service).unwrap();
-        let found = service
-            .methods()
-            .find(|found| found.name() == name)
-            .unwrap();
-        let request = found.input();
+    for method in AdminMethod::ALL {
+        let descriptor = method_descriptor(*method);
+        let (service, request) = (descriptor.parent_service(), descriptor.input());
         let tenant = ["tenant", "scope"].map(|field| request.get_field_by_name(field).is_some());
         // An access policy can name a tenant, but does not belong to it. Only the installation's admins manage access.
         let access = rule_for(*method).kind == PermissionResource::Access;
@@ -66,13 +57,13 @@ fn a_request_that_names_a_tenant_has_a_rule_that_reads_it() {
     }
     assert!(
         wrong.is_empty(),
-        "add `.with_tenant_field(…)` in rules.rs for {wrong:#?}"
+        "add `tenant_field` to the permission of {wrong:#?}"
     );
 }
 
 #[test]
 fn what_changes_something_is_no_mere_reading() {
-    for method in M::ALL {
+    for method in AdminMethod::ALL {
         if method.mutates() {
             assert_ne!(
                 rule_for(*method).verb,
@@ -82,6 +73,13 @@ fn what_changes_something_is_no_mere_reading() {
             );
         }
     }
+}
+
+#[test]
+fn no_kind_of_resource_is_skipped() {
+    let pool = method_descriptor(AdminMethod::SessionWhoAmI).parent_pool();
+    let kinds = pool.get_enum_by_name("takt.admin.v1.PermissionResource");
+    assert_eq!(all_resources().count() + 1, kinds.unwrap().values().len());
 }
 
 #[test]
@@ -95,7 +93,7 @@ fn roles_speak_of_kinds_and_verbs_that_exist() {
             ["p", who, kind, verb] => {
                 assert!(role(who), "{line}");
                 assert!(
-                    any(kind, &PermissionResource::ALL.map(PermissionResource::name)),
+                    *kind == "*" || all_resources().any(|it| resource_name(it) == *kind),
                     "{line}"
                 );
                 assert!(
