@@ -102,11 +102,7 @@ fn decide_with_single_tenant(
     };
     let create = Command::Tenant(tenants::Command::Create { tenant, profile });
     let mut events = decide(state, &create, context)?;
-    let mut with_tenant = state.clone();
-    for event in &events {
-        with_tenant.apply_event(event, context.at);
-    }
-    let changes = decide(&with_tenant, command, context)?;
+    let changes = decide(&state.with_events(&events, context.at), command, context)?;
     if changes.is_empty() {
         return Ok(changes);
     }

@@ -26,6 +26,9 @@ pub(crate) use billing::{describe_prices, describe_terms};
 pub(crate) use limits::{describe_attribute_rule, format_duration};
 use limits::{describe_attribute_rules, format_limit};
 
+/// Maximum number of names in one warning.
+const MAX_NAMES: usize = 10;
+
 /// Displays a reason as `: reason`, or nothing if it is empty.
 pub(crate) struct DisplayReasonSuffix<'a>(pub(crate) &'a str);
 
@@ -78,6 +81,17 @@ fn format_time(time: UnixNano) -> String {
 fn join_with_commas<T: Display>(all: impl IntoIterator<Item = T>) -> String {
     let all: Vec<String> = all.into_iter().map(|one| one.to_string()).collect();
     all.join(", ")
+}
+
+/// Returns a sentence of `title` and the first of `names`, or `None` if there are none.
+#[must_use]
+pub fn list_names(title: &str, names: &[impl Display]) -> Option<String> {
+    let shown = join_with_commas(names.iter().take(MAX_NAMES));
+    match names.len() {
+        0 => None,
+        1..=MAX_NAMES => Some(format!("{title}: {shown}.")),
+        count => Some(format!("{title}: {shown} and {} more.", count - MAX_NAMES)),
+    }
 }
 
 pub(crate) fn describe_block_format(format: BlockFormat) -> &'static str {

@@ -46,6 +46,7 @@ pub mod undo;
 pub use batch::{ApplyOutcome, CommandFingerprint, CommandId, EventBatch};
 pub(crate) use decide::DecideResult;
 pub use decide::{Command, CommandContext, decide};
+pub use describe::list_names;
 pub use details::{RejectionDetails, RejectionKind};
 pub use event::Event;
 pub use fence::{FencingToken, OwnershipEpoch};

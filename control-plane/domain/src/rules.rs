@@ -23,7 +23,8 @@ pub(crate) use apply::apply_event;
 pub(crate) use decide::{acknowledge_gained_rules, decide, tenant_cleanup_events};
 pub(crate) use effective::adds_alerting_rules;
 pub use effective::{
-    EffectiveRule, effective_attribute_rules, effective_rules, harmful_effects, stored_rules,
+    EffectiveRule, effective_attribute_rules, effective_rules, find_rule, harmful_effects,
+    stored_rules,
 };
 pub(crate) use upgrade::{RESOURCES_LEVEL, migration_events};
 

@@ -83,11 +83,11 @@ impl State {
         self.recent_commands.revision(command)
     }
 
-    /// Returns the state that `events` would produce.
-    pub(crate) fn with_events(&self, events: &[Event]) -> Self {
+    /// Returns the state that `events` would produce at the time `at`.
+    pub(crate) fn with_events(&self, events: &[Event], at: UnixNano) -> Self {
         let mut state = self.clone();
         for event in events {
-            state.apply_event(event, self.at);
+            state.apply_event(event, at);
         }
         state
     }

@@ -2,21 +2,17 @@
 //! editors and undo agree, and no client computes them.
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 use std::sync::Arc;
 
 use takt_domain::jobs::{self, JobParams};
 use takt_domain::ledger::invoice::InvoiceStatus;
 use takt_domain::ledger::{BillingPeriod, BillingTerms, CardName, EffectiveDate};
 use takt_domain::rules::harmful_effects;
-use takt_domain::{Event, OverrideLayer, State, access, ledger, policies, tenants};
+use takt_domain::{Event, OverrideLayer, State, access, ledger, list_names, policies, tenants};
 use takt_model::{TenantId, UnixNano};
 
 use crate::RetentionChange;
 use crate::call::HandlerState;
-
-/// Maximum number of names in one warning.
-const MAX_NAMES: usize = 10;
 
 /// A change that has not been made yet.
 pub(crate) struct ProposedChange<'a> {
@@ -191,16 +187,5 @@ impl ProposedChange<'_> {
         });
         let drafts: Vec<String> = drafts.collect();
         list_names("Draft invoices that are discarded", &drafts)
-    }
-}
-
-/// Returns `title` with the first of `names`, or `None` if there are none.
-fn list_names(title: &str, names: &[impl Display]) -> Option<String> {
-    let shown = names.iter().take(MAX_NAMES).map(ToString::to_string);
-    let shown = shown.collect::<Vec<_>>().join(", ");
-    match names.len() {
-        0 => None,
-        1..=MAX_NAMES => Some(format!("{title}: {shown}.")),
-        count => Some(format!("{title}: {shown} and {} more.", count - MAX_NAMES)),
     }
 }

@@ -7,8 +7,8 @@ pub(crate) mod rows;
 use std::sync::Arc;
 
 use takt_domain::rules::{
-    Command, EffectiveRule, Inheritance, RuleCommandError, RuleType, RulesCommand, rule_set,
-    stored_rules,
+    Command, EffectiveRule, Inheritance, RuleCommandError, RuleType, RulesCommand, find_rule,
+    rule_set,
 };
 use takt_domain::{OverrideLayer, State};
 use takt_wire::takt::admin::v1 as wire;
@@ -64,16 +64,6 @@ async fn read_scope(call: &AdminCallContext, layer: &OverrideLayer) -> Result<Ar
         require_tenant(&state, tenant)?;
     }
     Ok(state)
-}
-
-fn find_rule(
-    state: &State,
-    layer: &OverrideLayer,
-    rule_type: RuleType,
-    name: &str,
-) -> Option<EffectiveRule> {
-    let mut rules = stored_rules(state, layer, rule_type).into_iter();
-    rules.find(|rule| rule.name == name)
 }
 
 async fn get_rule(

@@ -304,7 +304,7 @@ fn check_default_count(
         let distinct: BTreeSet<_> = rules.map(|it| it.rule.definition).collect();
         distinct.len()
     };
-    match count(&state.with_events(events)) {
+    match count(&state.with_events(events, state.at)) {
         new if new > MAX_RULES && new > count(state) => Err(unfit(format!(
             "{new} default rules, including those of the configuration, are too many; at most {MAX_RULES} are allowed"
         ))),

@@ -6,12 +6,9 @@ use takt_model::attribute_rules::{AttributeAction, AttributeRule, matches_key};
 use takt_model::rules::{RuleGroup, RuleKind};
 use takt_model::{Limits, Revision, TenantId, combine_attribute_rules, combine_groups};
 
-use super::{RuleChange, RuleType, StoredRule, rule_set, upgrade};
-use crate::describe::describe_attribute_rule;
+use super::{RuleChange, RuleSet, RuleType, StoredRule, rule_set, upgrade};
+use crate::describe::{describe_attribute_rule, list_names};
 use crate::{Event, OverrideLayer, State};
-
-/// Maximum number of rules that a warning names.
-const MAX_NAMED: usize = 10;
 
 /// A rule with the scope that sets it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +20,14 @@ pub struct EffectiveRule {
 }
 
 impl EffectiveRule {
+    fn stored(layer: &OverrideLayer, name: &str, rule: &StoredRule) -> Self {
+        Self {
+            name: name.to_owned(),
+            source: Some(layer.clone()),
+            rule: rule.clone(),
+        }
+    }
+
     pub(super) fn configured(name: String, definition: &str) -> Self {
         Self {
             name,
@@ -43,14 +48,27 @@ pub fn stored_rules(
     layer: &OverrideLayer,
     rule_type: RuleType,
 ) -> Vec<EffectiveRule> {
-    let set = rule_set(state, layer);
+    rules_of_set(&rule_set(state, layer), layer, rule_type)
+}
+
+fn rules_of_set(set: &RuleSet, layer: &OverrideLayer, rule_type: RuleType) -> Vec<EffectiveRule> {
     let rules = set.list(rule_type).by_name.iter();
-    let rules = rules.map(|(name, rule)| EffectiveRule {
-        name: name.clone(),
-        source: Some(layer.clone()),
-        rule: rule.clone(),
-    });
-    rules.collect()
+    rules
+        .map(|(name, rule)| EffectiveRule::stored(layer, name, rule))
+        .collect()
+}
+
+/// Returns the rule with this type and name that is set in a scope.
+#[must_use]
+pub fn find_rule(
+    state: &State,
+    layer: &OverrideLayer,
+    rule_type: RuleType,
+    name: &str,
+) -> Option<EffectiveRule> {
+    let set = rule_set(state, layer);
+    let rule = set.list(rule_type).by_name.get(name)?;
+    Some(EffectiveRule::stored(layer, name, rule))
 }
 
 /// Returns the rules of one type that apply to `tenant`, or by default. `base` has the rules of the
@@ -109,7 +127,7 @@ pub(super) fn combine(
 ) -> Vec<EffectiveRule> {
     layers.iter().fold(configured, |inherited, layer| {
         let set = rule_set(state, layer);
-        let own = stored_rules(state, layer, rule_type);
+        let own = rules_of_set(&set, layer, rule_type);
         match rule_type {
             RuleType::Group => {
                 let replaces = set.inheritance.replaces_groups;
@@ -146,7 +164,7 @@ pub(crate) fn adds_alerting_rules(state: &State, events: &[Event]) -> bool {
         let groups = groups.iter().filter_map(parse_group);
         groups.map(|group| group.rules.len()).sum::<usize>()
     };
-    count(&state.with_events(events)) > count(state)
+    count(&state.with_events(events, state.at)) > count(state)
 }
 
 /// Returns a warning for each harmful effect that the change from `before` to `after` has on the
@@ -169,9 +187,8 @@ pub fn harmful_effects(
     ] {
         let lost = old.difference(&new).filter(|it| it.is_alert == is_alert);
         let names: BTreeSet<&str> = lost.map(|it| it.name.as_str()).collect();
-        if !names.is_empty() {
-            warnings.push(format!("{title}: {}.", format_names(&names)));
-        }
+        let names: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
+        warnings.extend(list_names(title, &names));
     }
 
     let [old, new] = effective(RuleType::Attribute).map(|rules| {
@@ -233,15 +250,6 @@ fn rule_identities(groups: &[EffectiveRule]) -> BTreeSet<RuleIdentity> {
         },
     });
     identities.collect()
-}
-
-fn format_names(names: &BTreeSet<&str>) -> String {
-    let named = names.iter().take(MAX_NAMED).map(|name| format!("`{name}`"));
-    let named = named.collect::<Vec<_>>().join(", ");
-    match names.len().saturating_sub(MAX_NAMED) {
-        0 => named,
-        more => format!("{named} and {more} more"),
-    }
 }
 
 /// `is_replaced` says whether another rule of the same name applies afterwards.

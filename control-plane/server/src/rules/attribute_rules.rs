@@ -1,14 +1,14 @@
 //! API handlers for attribute rules and the exemptions from them.
 
 use takt_domain::Command;
-use takt_domain::rules::{RuleType, RulesCommand, effective_rules, rule_set, stored_rules};
+use takt_domain::rules::{
+    RuleType, RulesCommand, effective_rules, find_rule, rule_set, stored_rules,
+};
 use takt_model::attribute_rules::AttributeRule;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use super::{
-    attribute_rule_to_wire, change_rules, find_rule, get_rule, read_scope, scope_inheritance,
-};
+use super::{attribute_rule_to_wire, change_rules, get_rule, read_scope, scope_inheritance};
 use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::resource_gone_error;
 use crate::request::{parse_optional_tenant, parse_override_layer};

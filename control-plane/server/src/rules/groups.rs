@@ -1,11 +1,13 @@
 //! API handlers for rule groups.
 
-use takt_domain::rules::{RuleType, RulesCommand, effective_rules, rule_set, stored_rules};
+use takt_domain::rules::{
+    RuleType, RulesCommand, effective_rules, find_rule, rule_set, stored_rules,
+};
 use takt_model::rules::RuleGroup;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use super::{change_rules, find_rule, get_rule, group_to_wire, read_scope, scope_inheritance};
+use super::{change_rules, get_rule, group_to_wire, read_scope, scope_inheritance};
 use crate::call::{AdminCallContext, HandlerRegistry};
 use crate::errors::resource_gone_error;
 use crate::request::parse_override_layer;
