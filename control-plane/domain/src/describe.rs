@@ -20,7 +20,6 @@ use takt_stored::PolicyField;
 use crate::jobs::{JobParams, NewJob};
 use crate::ledger::{Currency, chain};
 use crate::licences::LicenceStatus;
-use crate::tenants::BlockFormat;
 use crate::{OverrideLayer, access, licences, nodes, overrides, ring};
 pub(crate) use billing::{describe_prices, describe_terms};
 pub(crate) use limits::{describe_attribute_rule, format_duration};
@@ -91,21 +90,6 @@ pub fn list_names(title: &str, names: &[impl Display]) -> Option<String> {
         0 => None,
         1..=MAX_NAMES => Some(format!("{title}: {shown}.")),
         count => Some(format!("{title}: {shown} and {} more.", count - MAX_NAMES)),
-    }
-}
-
-pub(crate) fn describe_block_format(format: BlockFormat) -> &'static str {
-    match format {
-        BlockFormat::Native => "in Takt's own format",
-        BlockFormat::Vparquet4 => "as vParquet4",
-        BlockFormat::Vparquet5 => "as vParquet5",
-    }
-}
-
-pub(crate) fn describe_cell(cell: &str) -> String {
-    match cell {
-        "" => "not assigned to a specific cell".to_owned(),
-        cell => format!("assigned to cell {cell}"),
     }
 }
 

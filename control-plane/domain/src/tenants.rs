@@ -4,6 +4,7 @@
 //! report their progress. After `Purged`, a tombstone remains, so that the ID is never reused for another tenant.
 
 mod apply;
+mod fields;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,11 +14,12 @@ use derive_more::Display;
 use takt_model::{MAX_CELL_BYTES, Revision, TenantId, UnixNano};
 
 use crate::RejectionKind::{Conflict, Invalid};
-use crate::describe::{self, DisplayReasonSuffix};
+use crate::describe::DisplayReasonSuffix;
 use crate::details::rejections;
 use crate::{ResourceKey, ResourceKind};
 
 pub(crate) use apply::apply_event;
+pub use fields::{Field, FieldValue, TenantFieldChanges};
 pub(crate) use rules::{confirm_suspensions, decide};
 pub use takt_model::BlockFormat;
 
@@ -40,6 +42,21 @@ pub struct Tenant {
     pub created_at: UnixNano,
     /// Revision of the last change.
     pub version: Revision,
+}
+
+impl Tenant {
+    /// Returns an active tenant with default settings, and without a creation time or version.
+    fn blank() -> Self {
+        Self {
+            display_name: String::new(),
+            status: TenantStatus::Active,
+            labels: BTreeMap::new(),
+            block_format: BlockFormat::default(),
+            cell: String::new(),
+            created_at: UnixNano(0),
+            version: Revision(0),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,19 +131,6 @@ impl Command {
     }
 }
 
-/// The editable fields of a tenant. `None` leaves a field unchanged.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct TenantFieldChanges {
-    pub display_name: Option<String>,
-    /// Labels to set. Other labels are kept.
-    pub labels: BTreeMap<String, String>,
-    pub block_format: Option<BlockFormat>,
-    pub cell: Option<String>,
-    /// Whether the tenant is suspended, so that it cannot write. Suspending a tenant that is already suspended does not
-    /// change the recorded reason.
-    pub suspended: Option<bool>,
-}
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PurgeReport {
     /// The numbers of blocks and bytes that were deleted since the previous report.
@@ -171,13 +175,8 @@ pub enum Event {
     },
     #[display("Label {key} is removed from {tenant}")]
     LabelCleared { tenant: TenantId, key: String },
-    #[display("New blocks of {tenant} are written {}", describe::describe_block_format(*block_format))]
-    BlockFormatChosen {
-        tenant: TenantId,
-        block_format: BlockFormat,
-    },
-    #[display("{tenant} is {}", describe::describe_cell(cell))]
-    CellAssigned { tenant: TenantId, cell: String },
+    #[display("{}", value.describe(tenant))]
+    FieldSet { tenant: TenantId, value: FieldValue },
     #[display("The deletion of {tenant} is cancelled")]
     Undeleted { tenant: TenantId },
     #[display("Purged {blocks} more blocks ({bytes} bytes) of {tenant}")]
@@ -216,8 +215,7 @@ impl Event {
             | Self::Deleted { tenant }
             | Self::LabelSet { tenant, .. }
             | Self::LabelCleared { tenant, .. }
-            | Self::BlockFormatChosen { tenant, .. }
-            | Self::CellAssigned { tenant, .. }
+            | Self::FieldSet { tenant, .. }
             | Self::Undeleted { tenant }
             | Self::PurgeProgressed { tenant, .. }
             | Self::PurgeFailed { tenant, .. }

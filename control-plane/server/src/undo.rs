@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use takt_domain::tenants::FieldValue;
 use takt_domain::undo::{
     Command, Conflict, Obstacle, Reversal, Setting, Status as UndoStatus, UndoError, Value,
 };
@@ -200,7 +201,7 @@ async fn find_conflicting_changes(
 fn validate_previous_values(call: &AdminCallContext, reversal: &Reversal) -> Result<(), Status> {
     for step in &reversal.steps {
         match (&step.setting, &step.previous) {
-            (Setting::Cell(_), Some(Value::Text(cell))) => {
+            (_, Some(Value::TenantField(FieldValue::Cell(cell)))) => {
                 validate_cell(call, cell.clone())?;
             }
             (Setting::Override(_, name), Some(Value::Text(value))) => {

@@ -1,27 +1,11 @@
 //! Applies tenant events to the state.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use takt_model::{Revision, TenantId, UnixNano};
 
-use super::{BlockFormat, Event, PurgeProgress, Tenant, TenantStatus};
+use super::{Event, PurgeProgress, Tenant, TenantStatus};
 use crate::State;
-
-impl Tenant {
-    /// Creates an active tenant with default settings.
-    pub(super) fn new(display_name: String, created_at: UnixNano, version: Revision) -> Self {
-        Self {
-            display_name,
-            status: TenantStatus::Active,
-            labels: BTreeMap::new(),
-            block_format: BlockFormat::default(),
-            cell: String::new(),
-            created_at,
-            version,
-        }
-    }
-}
 
 /// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
@@ -30,7 +14,12 @@ pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, versio
         display_name,
     } = event
     {
-        let created = Tenant::new(display_name.clone(), at, version);
+        let created = Tenant {
+            display_name: display_name.clone(),
+            created_at: at,
+            version,
+            ..Tenant::blank()
+        };
         state.tenants.insert(tenant.clone(), Arc::new(created));
         return;
     }
@@ -59,8 +48,7 @@ pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, versio
         Event::LabelCleared { key, .. } => {
             found.labels.remove(key);
         }
-        Event::BlockFormatChosen { block_format, .. } => found.block_format = *block_format,
-        Event::CellAssigned { cell, .. } => found.cell.clone_from(cell),
+        Event::FieldSet { value, .. } => value.write(found),
         Event::PurgeProgressed { blocks, bytes, .. } => {
             if let TenantStatus::Deleting(purge) = &mut found.status {
                 purge.blocks = purge.blocks.saturating_add(*blocks);
@@ -81,7 +69,8 @@ pub(crate) fn apply_event(state: &mut State, event: &Event, at: UnixNano, versio
         Event::Purged { .. } => {
             *found = Tenant {
                 status: TenantStatus::Deleted,
-                ..Tenant::new(String::new(), found.created_at, version)
+                created_at: found.created_at,
+                ..Tenant::blank()
             };
         }
     });

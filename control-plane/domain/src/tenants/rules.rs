@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use takt_model::{MAX_CELL_BYTES, Revision, TenantId, UnixNano, is_valid_cell_name};
+use takt_model::{Revision, TenantId};
 
 use super::{
     Command, Event, MAX_DISPLAY_NAME_BYTES, MAX_GRACE_PERIOD, MAX_LABEL_KEY_BYTES,
@@ -100,7 +100,7 @@ fn create_tenant(
         None if tenant.is_wildcard() => return Err(TenantError::WildcardId.into()),
         None => {}
     }
-    let blank = Tenant::new(String::new(), UnixNano(0), Revision(0));
+    let blank = Tenant::blank();
     let display_name = check_display_name(profile.display_name.as_deref().unwrap_or_default())?;
     let mut events = vec![Event::Created {
         tenant: tenant.clone(),
@@ -132,20 +132,11 @@ fn update_tenant(
         }
     }
     events.extend(update_labels(found, tenant, &change.labels, clear_labels)?);
-    if let Some(block_format) = change.block_format
-        && block_format != found.block_format
-    {
-        let tenant = tenant.clone();
-        events.push(Event::BlockFormatChosen {
-            tenant,
-            block_format,
-        });
-    }
-    if let Some(cell) = &change.cell {
-        let cell = check_cell_name(cell)?;
-        if found.cell != cell {
+    for value in change.values() {
+        value.check()?;
+        if value.field().read(found) != value {
             let tenant = tenant.clone();
-            events.push(Event::CellAssigned { tenant, cell });
+            events.push(Event::FieldSet { tenant, value });
         }
     }
     match (change.suspended, &found.status) {
@@ -349,13 +340,4 @@ fn check_label(key: &str, value: &str) -> Result<(), TenantError> {
         return Err(TenantError::LabelValue { key, bytes });
     }
     Ok(())
-}
-
-fn check_cell_name(cell: &str) -> Result<String, TenantError> {
-    if !is_valid_cell_name(cell) {
-        return Err(TenantError::Cell(
-            cell.chars().take(MAX_CELL_BYTES).collect(),
-        ));
-    }
-    Ok(cell.to_owned())
 }

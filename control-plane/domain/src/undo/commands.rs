@@ -164,23 +164,11 @@ fn commands(
             };
             update_tenant(tenant, change, clear)
         }
-        Setting::BlockFormat(tenant) => {
-            let block_format = match value {
-                Value::BlockFormat(format) => Some(*format),
-                _ => None,
+        Setting::TenantField(tenant, _) => {
+            let Value::TenantField(value) = value else {
+                return Vec::new();
             };
-            let change = TenantFieldChanges {
-                block_format,
-                ..unchanged
-            };
-            update_tenant(tenant, change, BTreeSet::new())
-        }
-        Setting::Cell(tenant) => {
-            let change = TenantFieldChanges {
-                cell: text,
-                ..unchanged
-            };
-            update_tenant(tenant, change, BTreeSet::new())
+            update_tenant(tenant, value.to_changes(), BTreeSet::new())
         }
         Setting::Suspension(tenant) => set_suspension(tenant.clone(), text).into(),
         Setting::Deletion(tenant) => crate::Command::Tenant(tenants::Command::Undelete {

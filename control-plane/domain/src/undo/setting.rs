@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use takt_model::{BlockFormat, TenantId, UnixNano};
+use takt_model::{TenantId, UnixNano};
 use uuid::Uuid;
 
 use super::{Conflict, Obstacle};
@@ -15,15 +15,14 @@ use crate::nodes::{NodeName, NodeStatus};
 use crate::policies::{self, PolicyId};
 use crate::ring::{RingKind, RingSettings};
 use crate::rules::{RuleType, rule_set};
-use crate::{OverrideLayer, ResourceKey, ResourceKind, State, TenantStatus};
+use crate::{OverrideLayer, ResourceKey, ResourceKind, State, TenantStatus, tenants};
 
 /// The smallest part of a resource that commands change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Setting {
     DisplayName(TenantId),
     Label(TenantId, String),
-    BlockFormat(TenantId),
-    Cell(TenantId),
+    TenantField(TenantId, tenants::Field),
     Suspension(TenantId),
     Deletion(TenantId),
     Override(OverrideLayer, String),
@@ -59,7 +58,7 @@ pub enum Value {
     /// grace periods.
     DeletedAt(UnixNano),
     Text(String),
-    BlockFormat(BlockFormat),
+    TenantField(tenants::FieldValue),
     Rule {
         definition: String,
         set_by_lead: bool,
@@ -120,8 +119,7 @@ impl Setting {
         Some(match self {
             Self::DisplayName(id) => Value::text(&tenant(id)?.display_name),
             Self::Label(id, key) => Value::text(tenant(id)?.labels.get(key)?),
-            Self::BlockFormat(id) => Value::BlockFormat(tenant(id)?.block_format),
-            Self::Cell(id) => Value::text(&tenant(id)?.cell),
+            Self::TenantField(id, field) => Value::TenantField(field.read(tenant(id)?)),
             Self::Suspension(id) => match &tenant(id)?.status {
                 TenantStatus::Suspended { reason } => Value::text(reason),
                 TenantStatus::Deleting(purge) => Value::text(purge.suspension.as_ref()?),
@@ -206,8 +204,7 @@ impl Setting {
                 overrides: now.overrides.clone(),
                 ..State::default()
             }),
-            Self::BlockFormat(_) => Some(Value::BlockFormat(BlockFormat::default())),
-            Self::Cell(_) => Some(Value::text("")),
+            Self::TenantField(_, field) => Some(Value::TenantField(field.initial_value())),
             _ => Some(Value::Unset),
         }
     }
@@ -240,8 +237,7 @@ impl Setting {
         match self {
             Self::DisplayName(tenant)
             | Self::Label(tenant, _)
-            | Self::BlockFormat(tenant)
-            | Self::Cell(tenant)
+            | Self::TenantField(tenant, _)
             | Self::Suspension(tenant)
             | Self::Deletion(tenant)
             | Self::SamplingPolicy(tenant, ..) => Some(tenant),

@@ -89,11 +89,10 @@ fn tenant_verdict(event: &tenants::Event) -> Verdict {
         Event::LabelCleared { key, .. } => {
             changes(Setting::Label(tenant, key.clone()), Value::Unset)
         }
-        Event::BlockFormatChosen { block_format, .. } => changes(
-            Setting::BlockFormat(tenant),
-            Value::BlockFormat(*block_format),
+        Event::FieldSet { value, .. } => changes(
+            Setting::TenantField(tenant, value.field()),
+            Value::TenantField(value.clone()),
         ),
-        Event::CellAssigned { cell, .. } => changes(Setting::Cell(tenant), Value::text(cell)),
         Event::Suspended { reason, .. } => {
             changes(Setting::Suspension(tenant), Value::text(reason))
         }

@@ -1,6 +1,6 @@
 //! Stored form of tenants.
 
-use takt_domain::tenants::{BlockFormat, Event, PurgeProgress};
+use takt_domain::tenants::{BlockFormat, Event, FieldValue, PurgeProgress};
 use takt_domain::{Tenant, TenantStatus};
 use takt_model::TenantId;
 use takt_wire::takt::control::log::v1 as stored;
@@ -10,12 +10,14 @@ use takt_wire::takt::control::log::v1::tenant_event::Event as Later;
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, names, required};
 
-/// Implements `Stored` for tenant events. The events listed before the `;` are top-level variants of the stored event,
-/// and those after it are nested in `TenantEvent`.
+/// Implements `Stored` for tenant events. The events listed before the first `;` are top-level variants of the stored
+/// event, and the others are nested in `TenantEvent`. After the second `;` come the variants of [`FieldValue`], each of
+/// which has its own stored event.
 macro_rules! events {
     (
         $($first:ident = $first_message:ident { $($first_field:ident),* })*
         ; $($later:ident = $message:ident { $($field:ident),* })*
+        ; $($value:ident = $setter:ident($setter_message:ident { $name:ident }))*
     ) => {
         impl Stored<Kind> for Event {
             fn to_stored(&self) -> Kind {
@@ -28,6 +30,12 @@ macro_rules! events {
                     $(Self::$later { $($field),* } => Later::$later(stored::$message {
                         $($field: $field.to_stored()),*
                     }),)*
+                    $(Self::FieldSet { tenant, value: FieldValue::$value($name) } => {
+                        Later::$setter(stored::$setter_message {
+                            tenant: tenant.to_stored(),
+                            $name: $name.to_stored(),
+                        })
+                    })*
                 };
                 Kind::Tenant(stored::TenantEvent { event: Some(later) })
             }
@@ -40,6 +48,10 @@ macro_rules! events {
                     Kind::Tenant(event) => match event.event.ok_or(DecodeError::UnknownKind)? {
                         $(Later::$later(event) => Self::$later {
                             $($field: field(stringify!($field), event.$field)?),*
+                        },)*
+                        $(Later::$setter(event) => Self::FieldSet {
+                            tenant: field("tenant", event.tenant)?,
+                            value: FieldValue::$value(field(stringify!($name), event.$name)?),
                         },)*
                     },
                     _ => return Err(DecodeError::UnknownKind),
@@ -58,13 +70,14 @@ events! {
     ;
     LabelSet = TenantLabelSet { tenant, key, value }
     LabelCleared = TenantLabelCleared { tenant, key }
-    BlockFormatChosen = TenantBlockFormatChosen { tenant, block_format }
-    CellAssigned = TenantCellAssigned { tenant, cell }
     Undeleted = TenantUndeleted { tenant }
     PurgeProgressed = TenantPurgeProgressed { tenant, blocks, bytes }
     PurgeFailed = TenantPurgeFailed { tenant, reason }
     Purged = TenantPurged { tenant }
     SuspensionConfirmed = TenantSuspensionConfirmed { tenant, suspension }
+    ;
+    BlockFormat = BlockFormatChosen(TenantBlockFormatChosen { block_format })
+    Cell = CellAssigned(TenantCellAssigned { cell })
 }
 
 message! { PurgeProgress = TenantPurge { deleted_at, blocks, bytes, last_failure, suspension } }

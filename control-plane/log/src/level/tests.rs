@@ -44,9 +44,9 @@ fn set_override(name: &str) -> Event {
 }
 
 fn choose_format(block_format: BlockFormat) -> Event {
-    Event::Tenant(tenants::Event::BlockFormatChosen {
+    Event::Tenant(tenants::Event::FieldSet {
         tenant: shop(),
-        block_format,
+        value: tenants::FieldValue::BlockFormat(block_format),
     })
 }
 

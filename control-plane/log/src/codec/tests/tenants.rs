@@ -1,7 +1,7 @@
 //! Examples of the tenant events that were added after the first release.
 
 use takt_domain::Event;
-use takt_domain::tenants::{BlockFormat, Event as TenantEvent};
+use takt_domain::tenants::{BlockFormat, Event as TenantEvent, FieldValue};
 use takt_model::TenantId;
 
 pub(super) fn corpus() -> Vec<(&'static str, Event)> {
@@ -24,16 +24,16 @@ pub(super) fn corpus() -> Vec<(&'static str, Event)> {
         ),
         (
             "tenants-0003-block-format-chosen",
-            TenantEvent::BlockFormatChosen {
+            TenantEvent::FieldSet {
                 tenant: tenant.clone(),
-                block_format: BlockFormat::Vparquet4,
+                value: FieldValue::BlockFormat(BlockFormat::Vparquet4),
             },
         ),
         (
             "tenants-0004-cell-assigned",
-            TenantEvent::CellAssigned {
+            TenantEvent::FieldSet {
                 tenant: tenant.clone(),
-                cell: "eu-1".into(),
+                value: FieldValue::Cell("eu-1".into()),
             },
         ),
     ];

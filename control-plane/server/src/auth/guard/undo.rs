@@ -157,8 +157,7 @@ fn ordinary_request(step: &Step) -> (AdminMethod, Bytes) {
     match &step.setting {
         Setting::DisplayName(tenant)
         | Setting::Label(tenant, _)
-        | Setting::BlockFormat(tenant)
-        | Setting::Cell(tenant)
+        | Setting::TenantField(tenant, _)
         | Setting::Suspension(tenant) => encode(&wire::UpdateTenantRequest {
             tenant: tenant.to_string(),
             ..Default::default()
