@@ -20,11 +20,13 @@ use takt_stored::PolicyField;
 use crate::jobs::{JobParams, NewJob};
 use crate::ledger::{Currency, chain};
 use crate::licences::LicenceStatus;
-use crate::tenants::BlockFormat;
 use crate::{OverrideLayer, access, licences, nodes, overrides, ring};
 pub(crate) use billing::{describe_prices, describe_terms};
 pub(crate) use limits::{describe_attribute_rule, format_duration};
 use limits::{describe_attribute_rules, format_limit};
+
+/// Maximum number of names in one warning.
+const MAX_NAMES: usize = 10;
 
 /// Displays a reason as `: reason`, or nothing if it is empty.
 pub(crate) struct DisplayReasonSuffix<'a>(pub(crate) &'a str);
@@ -80,18 +82,14 @@ fn join_with_commas<T: Display>(all: impl IntoIterator<Item = T>) -> String {
     all.join(", ")
 }
 
-pub(crate) fn describe_block_format(format: BlockFormat) -> &'static str {
-    match format {
-        BlockFormat::Native => "in Takt's own format",
-        BlockFormat::Vparquet4 => "as vParquet4",
-        BlockFormat::Vparquet5 => "as vParquet5",
-    }
-}
-
-pub(crate) fn describe_cell(cell: &str) -> String {
-    match cell {
-        "" => "not assigned to a specific cell".to_owned(),
-        cell => format!("assigned to cell {cell}"),
+/// Returns a sentence of `title` and the first of `names`, or `None` if there are none.
+#[must_use]
+pub fn list_names(title: &str, names: &[impl Display]) -> Option<String> {
+    let shown = join_with_commas(names.iter().take(MAX_NAMES));
+    match names.len() {
+        0 => None,
+        1..=MAX_NAMES => Some(format!("{title}: {shown}.")),
+        count => Some(format!("{title}: {shown} and {} more.", count - MAX_NAMES)),
     }
 }
 
