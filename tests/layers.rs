@@ -45,6 +45,8 @@ const LAYERS: &[(CrateLayer, &[&str])] = &[
             "takt-kit",
             "takt-stored",
             "takt-wire",
+            "takt-control-stored",
+            "takt-control-wire",
         ],
     ),
     (
@@ -304,6 +306,29 @@ fn the_write_path_imports_in_the_direction_of_a_span() {
                 assert!(imported.contains(next), "{name} does not depend on {next}");
             }
         }
+    }
+}
+
+/// `takt-codegen` checks that the other generated crates have no billing message. See ADR 162.
+#[test]
+fn a_change_to_a_billing_proto_recompiles_no_crate_of_the_data_plane() {
+    const WITH_BILLING: [&str; 3] = ["takt-control-stored", "takt-control-wire", "takt-admin"];
+    let metadata = workspace_metadata();
+
+    let mut violations = Vec::new();
+    for package in &metadata.packages {
+        if plane_of(package) == Some(Plane::Data) {
+            let imported = transitive_dependencies(&metadata, package.name.as_str());
+            for name in WITH_BILLING.iter().filter(|name| imported.contains(**name)) {
+                violations.push(format!("{} depends on {name}", package.name));
+            }
+        }
+    }
+    assert!(violations.is_empty(), "{violations:#?}");
+
+    // A renamed crate must not make the check pass.
+    for name in WITH_BILLING {
+        assert!(metadata.packages.iter().any(|it| it.name.as_str() == name));
     }
 }
 

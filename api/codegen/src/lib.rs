@@ -1,19 +1,22 @@
-//! Generates `takt-wire`, `takt-stored` and the messages of the Rust SDK from `api/proto`, without `protoc`.
+//! Generates the `wire` and `stored` crates and the messages of the Rust SDK from `api/proto`, without `protoc`.
 //!
 //! The output is committed, so building Takt needs no code generation, and an API change shows up as a code change.
 //! The Makefile runs the `codegen` binary to update the output or to check that it is current. Start at [`generate`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use prost::Message as _;
+use prost_types::FileDescriptorSet;
+use tonic_prost_build::Builder;
 
 mod billing_units;
 mod levels;
 mod methods;
 mod sdk;
+mod sharing;
 
 /// Maps Tempo's renamed copies of the OTLP packages to the OTLP types.
 const OTLP: [(&str, &str); 3] = [
@@ -41,12 +44,21 @@ const BYTES_FIELDS: [&str; 2] = [
     ".takt.ingest.v1.AppendRequest.spans",
 ];
 
-/// Generated file with the messages of the control log. It belongs to the `takt-stored` crate, so that the control
-/// plane's domain logic does not depend on gRPC.
-const STORED: &str = "takt.control.log.v1.rs";
+/// The directories of generated files.
+const STORED: &str = "api/stored/src/gen";
+const WIRE: &str = "api/wire/src/gen";
+const CONTROL_STORED: &str = "api/control-stored/src/gen";
+const CONTROL_WIRE: &str = "api/control-wire/src/gen";
+const SDK: &str = "sdk-clients/rust/src/gen";
+
+/// The package of the control log. It has its own crates, so that pure logic does not depend on gRPC.
+const LOG_PACKAGE: &str = "takt.control.log.v1";
 
 /// The generated file of the admin API.
-const ADMIN: &str = "takt.admin.v1.rs";
+const ADMIN_FILE: &str = "takt.admin.v1.rs";
+
+/// Contents of files, by name or by path.
+type Files = BTreeMap<String, Vec<u8>>;
 
 /// The root of the workspace this program was built from.
 #[must_use]
@@ -54,10 +66,10 @@ pub fn workspace_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// Returns the contents of all generated files, by name.
+/// Returns the contents of all generated files, by their paths in the workspace.
 ///
 /// # Errors
-/// Fails if a proto file does not compile.
+/// Fails if a proto file does not compile, or makes the data plane depend on billing.
 pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let root = workspace.join("api/proto");
     let mut protos = Vec::new();
@@ -65,11 +77,56 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     // Only clients need the enum of error reasons. The server names each reason where it returns the error.
     protos.retain(|proto| !proto.ends_with("reasons.proto"));
     let compiler = compile(&protos, &[&root])?;
-    let mut files = compiler.file_descriptor_set();
-    let out = tempfile::tempdir()?;
+    let (files, pool) = (compiler.file_descriptor_set(), compiler.descriptor_pool());
+    let shared = sharing::shared_types(&pool)?;
+    let descriptors = encode_descriptors(&files, "");
 
+    let mut wire = generate_messages(&files, &shared, Part::Shared, builder())?;
+    let stored = take_log_messages(&mut wire);
+    wire.extend(generate_json(&descriptors)?);
+    wire.extend([
+        ("methods.rs".into(), methods::data_plane(&files)?.into()),
+        ("tempopb.bin".into(), encode_descriptors(&files, "tempopb")),
+    ]);
+
+    let mut control_wire = generate_messages(&files, &shared, Part::ControlOnly, builder())?;
+    let control_stored = take_log_messages(&mut control_wire);
+    // The admin API is served through `methods`, so it needs clients but no server stubs.
+    let without_servers = builder().build_server(false);
+    let mut clients = generate_messages(&files, &shared, Part::ControlOnly, without_servers)?;
+    control_wire.extend(clients.remove_entry(ADMIN_FILE));
+    control_wire.extend([
+        ("methods.rs".into(), methods::control_plane(&files)?.into()),
+        ("levels.rs".into(), levels::generate(&pool)?.into()),
+        (
+            "billing_units.rs".into(),
+            billing_units::generate(&pool)?.into(),
+        ),
+        ("descriptors.bin".into(), descriptors),
+    ]);
+
+    let mut generated = Files::new();
+    for (directory, contents) in [
+        (STORED, stored),
+        (WIRE, wire),
+        (CONTROL_STORED, control_stored),
+        (CONTROL_WIRE, control_wire),
+        (SDK, sdk::generate(workspace)?),
+    ] {
+        generated.extend(in_directory(directory, contents));
+    }
+    Ok(generated)
+}
+
+/// One of the two parts into which [`sharing`] divides the types and services.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Shared,
+    ControlOnly,
+}
+
+fn builder() -> Builder {
     let mut builder = tonic_prost_build::configure()
-        .out_dir(out.path())
         .emit_rerun_if_changed(false)
         .btree_map(".");
     for field in BYTES_FIELDS {
@@ -78,25 +135,67 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     for (proto, rust) in OTLP {
         builder = builder.extern_path(proto, rust);
     }
-    builder.clone().compile_fds(files.clone())?;
-    // The admin API is served through `methods`, so it needs clients but no server stubs.
-    let clients = tempfile::tempdir()?;
-    let builder = builder.build_server(false).out_dir(clients.path());
-    builder.compile_fds(files.clone())?;
-    fs::copy(clients.path().join(ADMIN), out.path().join(ADMIN))?;
+    builder
+}
 
-    // Keep the comments of Takt's own protos: `takt ctl` shows them as help, and gRPC reflection serves them.
-    for file in files
-        .file
-        .iter_mut()
-        .filter(|file| !file.package().starts_with("takt."))
-    {
-        file.source_code_info = None;
+/// Generates the types and services of `part`, with one file for each package.
+fn generate_messages(
+    files: &FileDescriptorSet,
+    shared: &BTreeSet<String>,
+    part: Part,
+    mut builder: Builder,
+) -> Result<Files> {
+    let wants_shared = part == Part::Shared;
+    let mut files = sharing::with_encoded_fields(files.clone());
+    for file in &mut files.file {
+        let package = file.package().to_owned();
+        if sharing::is_shared_package(&package) != wants_shared {
+            file.service.clear();
+        }
+
+        // prost generates no code for a type with an external path. Only shared types are ever referred to by it.
+        let module = match package.as_str() {
+            LOG_PACKAGE => "::takt_stored".to_owned(),
+            "google.protobuf" => continue,
+            other => format!("::takt_wire::{}", other.replace('.', "::")),
+        };
+        let messages = file.message_type.iter().map(|message| message.name());
+        let enums = file.enum_type.iter().map(|enumeration| enumeration.name());
+        for name in messages.chain(enums) {
+            if shared.contains(&format!("{package}.{name}")) != wants_shared {
+                builder =
+                    builder.extern_path(format!(".{package}.{name}"), format!("{module}::{name}"));
+            }
+        }
     }
-    let descriptors = files.encode_to_vec();
+
+    let out = tempfile::tempdir()?;
+    builder.out_dir(out.path()).compile_fds(files)?;
+    let mut generated = read_files(out.path())?;
+    generated.retain(|_, text| !text.is_empty());
+    Ok(generated)
+}
+
+/// Removes the file of the control log's messages from `generated`, and returns it.
+fn take_log_messages(generated: &mut Files) -> Files {
+    let file = generated.remove_entry(&format!("{LOG_PACKAGE}.rs"));
+    // prost does not derive `Eq` for messages that contain lists of messages. The log has no floats, so add it.
+    let with_eq = |(name, text): (String, Vec<u8>)| {
+        let text = String::from_utf8_lossy(&text).replace(
+            "(Clone, PartialEq, ::prost",
+            "(Clone, PartialEq, Eq, ::prost",
+        );
+        (name, text.into_bytes())
+    };
+    file.into_iter().map(with_eq).collect()
+}
+
+/// Generates the JSON form of Tempo's and Jaeger's messages.
+fn generate_json(descriptors: &[u8]) -> Result<Files> {
+    let out = tempfile::tempdir()?;
     let mut json = pbjson_build::Builder::new();
     json.out_dir(out.path())
-        .register_descriptors(&descriptors)?
+        .register_descriptors(descriptors)?
         .btree_map(["."])
         .exclude(NO_JSON)
         .exclude(OTLP.map(|(proto, _)| proto));
@@ -106,33 +205,20 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     json.build(&[".tempopb"])?;
     // Emit default values too: Jaeger SDKs treat a missing rate as an error, not as 0.
     json.emit_fields().build(&[".jaeger"])?;
+    read_files(out.path())
+}
 
-    let mut generated = read_files(out.path())?;
-    generated.retain(|_, text| !text.is_empty());
-    if let Some(stored) = generated.get_mut(STORED) {
-        // prost does not derive `Eq` for messages that contain lists of messages. The log has no floats, so add it.
-        let text = String::from_utf8_lossy(stored);
-        let text = text.replace(
-            "(Clone, PartialEq, ::prost",
-            "(Clone, PartialEq, Eq, ::prost",
-        );
-        *stored = text.into_bytes();
+/// Encodes the descriptors of the packages whose names start with `prefix`.
+fn encode_descriptors(files: &FileDescriptorSet, prefix: &str) -> Vec<u8> {
+    let mut files = files.clone();
+    files.file.retain(|file| file.package().starts_with(prefix));
+    // Keep the comments of Takt's own protos: `takt ctl` shows them as help, and gRPC reflection serves them.
+    for file in &mut files.file {
+        if !file.package().starts_with("takt.") {
+            file.source_code_info = None;
+        }
     }
-    generated.insert(
-        "methods.rs".to_owned(),
-        methods::generate(&files)?.into_bytes(),
-    );
-    generated.insert(
-        "levels.rs".to_owned(),
-        levels::generate(&compiler.descriptor_pool())?.into_bytes(),
-    );
-    generated.insert(
-        "billing_units.rs".to_owned(),
-        billing_units::generate(&compiler.descriptor_pool())?.into_bytes(),
-    );
-    generated.insert("descriptors.bin".to_owned(), descriptors);
-    generated.extend(sdk::generate(workspace)?);
-    Ok(generated)
+    files.encode_to_vec()
 }
 
 fn compile(protos: &[PathBuf], roots: &[&Path]) -> Result<protox::Compiler> {
@@ -156,12 +242,12 @@ pub fn write_generated_files(workspace: &Path) -> Result<()> {
         .keys()
         .filter(|name| !generated.contains_key(*name))
     {
-        fs::remove_file(output_path(workspace, stale))?;
+        fs::remove_file(workspace.join(stale))?;
     }
     for (name, bytes) in generated {
         // Skip unchanged files, or Cargo would rebuild their crates.
         if committed.get(&name) != Some(&bytes) {
-            fs::write(output_path(workspace, &name), bytes)?;
+            fs::write(workspace.join(name), bytes)?;
         }
     }
     Ok(())
@@ -191,21 +277,18 @@ pub fn check_generated_files(workspace: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the path at which the generated file `name` is committed.
-fn output_path(workspace: &Path, name: &str) -> PathBuf {
-    let directory = match name {
-        STORED => "api/stored/src/gen",
-        _ if name.starts_with(sdk::DIRECTORY) => "",
-        _ => "api/wire/src/gen",
-    };
-    workspace.join(directory).join(name)
+fn read_committed_files(workspace: &Path) -> Result<Files> {
+    let mut files = Files::new();
+    for directory in [STORED, WIRE, CONTROL_STORED, CONTROL_WIRE, SDK] {
+        let contents = read_files(&workspace.join(directory))?;
+        files.extend(in_directory(directory, contents));
+    }
+    Ok(files)
 }
 
-fn read_committed_files(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
-    let mut files = read_files(&workspace.join("api/wire/src/gen"))?;
-    files.extend(read_files(&workspace.join("api/stored/src/gen"))?);
-    files.extend(sdk::read_committed_files(workspace)?);
-    Ok(files)
+fn in_directory(directory: &str, files: Files) -> Files {
+    let with_path = |(name, bytes)| (format!("{directory}/{name}"), bytes);
+    files.into_iter().map(with_path).collect()
 }
 
 fn list_protos(directory: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
@@ -224,8 +307,8 @@ fn list_protos(directory: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     Ok(())
 }
 
-fn read_files(directory: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
-    let mut files = BTreeMap::new();
+fn read_files(directory: &Path) -> Result<Files> {
+    let mut files = Files::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();

@@ -1,4 +1,4 @@
-//! Regenerates `src/gen` in `api/wire`, `api/stored` and `sdk-clients/rust`. With `--check`, it only compares.
+//! Regenerates `src/gen` in the `wire` and `stored` crates and in `sdk-clients/rust`. With `--check`, it only compares.
 //!
 //! The Makefile runs this program, and `lib.rs` has the logic. Build it with `cargo build --workspace --bin codegen`:
 //! `-p` would select other features and rebuild all dependencies.

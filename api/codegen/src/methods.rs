@@ -23,16 +23,17 @@ struct GrpcMethod {
     change: Option<&'static str>,
 }
 
-pub(crate) fn generate(files: &FileDescriptorSet) -> Result<String> {
+pub(crate) fn data_plane(files: &FileDescriptorSet) -> Result<String> {
+    let methods = list_methods(files, &DATA);
+    let mut text = String::from("// @generated\n");
+    write_enum(&mut text, "DataMethod", "data plane", &methods)?;
+    text.push_str("}\n");
+    Ok(text)
+}
+
+pub(crate) fn control_plane(files: &FileDescriptorSet) -> Result<String> {
     let methods = list_methods(files, &CONTROL);
     let mut text = String::from("// @generated\n");
-    write_enum(
-        &mut text,
-        "DataMethod",
-        "data plane",
-        &list_methods(files, &DATA),
-    )?;
-    text.push_str("}\n\n");
     write_enum(&mut text, "AdminMethod", "control plane", &methods)?;
     text.push('\n');
     write_predicate_method(
@@ -174,7 +175,7 @@ fn list_methods(files: &FileDescriptorSet, packages: &[&str]) -> Vec<GrpcMethod>
     methods
 }
 
-/// Converts a proto name such as `.takt.admin.v1.Change` to its Rust path in `takt-wire`.
+/// Converts a proto name such as `.takt.admin.v1.Change` to its Rust path in `takt-control-wire`.
 fn rust_path(message: &str) -> String {
     format!("crate{}", message.replace('.', "::"))
 }

@@ -12,8 +12,6 @@ use prost_types::{
     DescriptorProto, FieldDescriptorProto, FileDescriptorSet, MethodDescriptorProto,
 };
 
-/// Directory of the SDK's generated files. It is also the prefix of their names.
-pub(crate) const DIRECTORY: &str = "sdk-clients/rust/src/gen/";
 /// Names of string fields that contain credentials. The generated `Debug` impls omit them.
 const SECRET: [&str; 3] = ["secret", "token", "code_verifier"];
 
@@ -47,16 +45,7 @@ pub(crate) fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
         write_debug_impl(&mut text, &name, message)?;
     }
     generated.insert("impls.rs".to_owned(), text.into_bytes());
-    Ok(prefix_with_directory(generated))
-}
-
-pub(crate) fn read_committed_files(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
-    crate::read_files(&workspace.join(DIRECTORY)).map(prefix_with_directory)
-}
-
-fn prefix_with_directory(files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
-    let named = |(name, bytes)| (format!("{DIRECTORY}{name}"), bytes);
-    files.into_iter().map(named).collect()
+    Ok(generated)
 }
 
 fn messages_by_name(files: &FileDescriptorSet) -> MessagesByName<'_> {

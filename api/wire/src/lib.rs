@@ -1,4 +1,4 @@
-//! Generated protobuf messages and gRPC stubs, for the servers and clients of both planes.
+//! Generated protobuf messages and gRPC stubs that the data plane uses. `takt-control-wire` has all others.
 //!
 //! Only this file is written by hand. `takt-codegen` generates `src/gen` from the definitions in `api/proto`, so start
 //! reading there. Messages of `tempopb` also implement Tempo's JSON form with serde, except for traces, for which
@@ -8,6 +8,9 @@
 pub mod tempopb {
     include!("gen/tempopb.rs");
     include!("gen/tempopb.serde.rs");
+
+    /// The definitions of these messages, as an encoded `FileDescriptorSet`.
+    pub const DESCRIPTORS: &[u8] = include_bytes!("gen/tempopb.bin");
 }
 
 pub mod jaeger {
@@ -21,7 +24,7 @@ pub mod jaeger {
 /// Takt's own APIs.
 pub mod takt {
     pub mod admin {
-        /// The admin API: tenants, overrides, status and other settings, for operators and their tools.
+        /// The messages of the admin API that the data plane uses. `sharing.rs` in `takt-codegen` selects them.
         pub mod v1 {
             include!("gen/takt.admin.v1.rs");
         }
@@ -32,14 +35,8 @@ pub mod takt {
             include!("gen/takt.control.v1.rs");
         }
         pub mod log {
-            /// The messages that the control log stores on disk.
+            /// The messages of the control log that the data plane uses.
             pub use takt_stored as v1;
-        }
-        pub mod raft {
-            /// The protocol between the nodes of the control plane.
-            pub mod v1 {
-                include!("gen/takt.control.raft.v1.rs");
-            }
         }
     }
     pub mod ingest {
@@ -56,39 +53,7 @@ pub mod takt {
     }
 }
 
-/// Enums of the gRPC methods of both planes, for exhaustive matching.
+/// An enum of the data plane's gRPC methods, for exhaustive matching.
 pub mod methods {
     include!("gen/methods.rs");
 }
-
-/// The feature levels with which the protos mark new fields and values (`level.proto`).
-pub mod levels {
-    /// A field or value that commands and events may use only from a certain feature level.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub struct LevelMark {
-        /// Full name of the field or enum.
-        pub name: &'static str,
-        /// The marked value of a string field or enum. `None` if the field itself is marked.
-        pub value: Option<&'static str>,
-        pub level: u32,
-    }
-
-    include!("gen/levels.rs");
-}
-
-/// The fields that the protos mark as amounts of money or tax rates (`billing_unit.proto`).
-pub mod billing_units {
-    pub use takt_stored::BillingUnit;
-
-    include!("gen/billing_units.rs");
-
-    /// Returns the unit of the field with the full name `field`, if it is marked with one.
-    #[must_use]
-    pub fn unit_of(field: &str) -> Option<BillingUnit> {
-        let (_, unit) = MARKED_FIELDS.iter().find(|(name, _)| *name == field)?;
-        BillingUnit::try_from(*unit).ok()
-    }
-}
-
-/// All proto definitions as an encoded `FileDescriptorSet`, for gRPC reflection.
-pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");

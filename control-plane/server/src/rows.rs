@@ -57,16 +57,20 @@ pub(crate) fn find(state: &State, subject: &ResourceKey) -> Option<wire::Row> {
         }
         ResourceKind::Account => {
             let book = state.ledger.books.get(tenant?)?;
-            Row::Account(ledger::account_to_wire(state, tenant?, book))
+            Row::Account(ledger::account_to_wire(state, tenant?, book).encode_to_vec())
         }
         ResourceKind::Credit => {
             let (tenant, id) = (tenant?, name.parse().ok()?);
-            let credit = billing::find_credit(state, tenant, id).map(Row::Credit);
-            let commitment = || billing::find_commitment(state, tenant, id).map(Row::Commitment);
-            credit.or_else(commitment)?
+            match billing::find_credit(state, tenant, id) {
+                Some(credit) => Row::Credit(credit.encode_to_vec()),
+                None => {
+                    Row::Commitment(billing::find_commitment(state, tenant, id)?.encode_to_vec())
+                }
+            }
         }
         ResourceKind::Invoice => {
-            Row::Invoice(billing::find_invoice(state, tenant?, name.parse().ok()?)?)
+            let invoice = billing::find_invoice(state, tenant?, name.parse().ok()?)?;
+            Row::Invoice(invoice.encode_to_vec())
         }
         ResourceKind::Ring => Row::Ring(ring::find(state, purpose(global?)?)?),
         ResourceKind::Partition => {
@@ -83,10 +87,10 @@ pub(crate) fn find(state: &State, subject: &ResourceKey) -> Option<wire::Row> {
         }
         // A licence's status depends on the time. Use the time of the newest log record.
         ResourceKind::Licence => Row::Licence(licences::find(state, global?, state.at)?),
-        ResourceKind::RateCard => Row::RateCard(billing::find_rate_card(
-            state,
-            &CardName::new(global?).ok()?,
-        )?),
+        ResourceKind::RateCard => {
+            let card = billing::find_rate_card(state, &CardName::new(global?).ok()?)?;
+            Row::RateCard(card.encode_to_vec())
+        }
         ResourceKind::Job => Row::Job(jobs::find(state, global?.parse().ok()?)?),
         ResourceKind::Node => Row::Node(nodes::find(state, &NodeName::new(global?).ok()?)?),
         ResourceKind::Lease => {

@@ -15,8 +15,8 @@ pub struct RegisterSegmentsRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RegisterSegmentsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<super::super::admin::v1::Outcome>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    pub outcome: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     /// Everything else of the request is registered. Send these again, under another `command_id`, if the reason may pass.
     #[prost(message, repeated, tag = "2")]
     pub unregistered: ::prost::alloc::vec::Vec<UnregisteredSegment>,
@@ -45,10 +45,10 @@ pub struct SupersedeSegmentsRequest {
     #[prost(message, optional, tag = "4")]
     pub by: ::core::option::Option<super::log::v1::SegmentSpec>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SupersedeSegmentsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<super::super::admin::v1::Outcome>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    pub outcome: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetSegmentsRequest {
@@ -60,10 +60,10 @@ pub struct ForgetSegmentsRequest {
     #[prost(string, repeated, tag = "3")]
     pub segments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetSegmentsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<super::super::admin::v1::Outcome>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    pub outcome: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindSegmentsRequest {

@@ -1,5 +1,6 @@
 //! Handlers with which samplers, compactors and queriers maintain and read the list of sampling decision files.
 
+use prost::Message as _;
 use takt_domain::decisions::{
     Command, DecisionFileId, DecisionFileMeta, unregistered_decision_files,
 };
@@ -46,7 +47,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
             });
             Ok(control::RegisterSegmentsResponse {
                 unregistered: unregistered.collect(),
-                outcome: changed.outcome,
+                outcome: changed.outcome.map(|outcome| outcome.encode_to_vec()),
             })
         },
     );
@@ -58,6 +59,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
                 by: Box::new(parse_decision_segment(request.by)?),
             };
             let outcome = call.forbid_if_match()?.execute(command).await?.outcome;
+            let outcome = outcome.map(|outcome| outcome.encode_to_vec());
             Ok(control::SupersedeSegmentsResponse { outcome })
         },
     );
@@ -67,6 +69,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
             segments: parse_segment_ids(&request.segments)?,
         };
         let outcome = call.forbid_if_match()?.execute(command).await?.outcome;
+        let outcome = outcome.map(|outcome| outcome.encode_to_vec());
         Ok(control::ForgetSegmentsResponse { outcome })
     });
     methods.add_unary(|call, request: control::FindSegmentsRequest| async move {

@@ -452,7 +452,8 @@ impl Node {
         let change = None;
         let request = control::RegisterSegmentsRequest { change, segments };
         let answer = self.samplers().register_segments(request).await?;
-        Ok(answer.into_inner().outcome.unwrap())
+        let outcome = answer.into_inner().outcome.unwrap();
+        Ok(prost::Message::decode(outcome.as_slice()).unwrap())
     }
 
     async fn retired(&self, retired_by: u64) -> Vec<String> {

@@ -9,6 +9,7 @@
 //! plane uses a lease ([`LeaseHandle`]), which expires unless heartbeats renew it.
 
 mod access;
+mod account;
 mod disk;
 mod election;
 mod first_view;

@@ -387,20 +387,27 @@ fn an_unreadable_row_does_not_hold_back_other_changes() {
 
 #[test]
 fn the_view_has_the_start_and_end_of_a_tenants_terms() {
-    let terms = takt_wire::takt::control::log::v1::Terms {
+    use takt_control_wire::takt::admin::v1::{Account, DatedTerms};
+    use takt_control_wire::takt::control::log::v1::Terms;
+
+    let terms = Terms {
         since: Some(10),
         until: Some(20),
         ..Default::default()
     };
-    let account = admin::Account {
-        terms: vec![admin::DatedTerms {
+    let account = Account {
+        terms: vec![DatedTerms {
             terms: Some(terms),
-            ..admin::DatedTerms::default()
+            ..DatedTerms::default()
         }],
-        ..admin::Account::default()
+        ..Account::default()
     };
     let mut state = held();
-    let set = change(Resource::Account, "a", Some(row(Row::Account(account))));
+    let set = change(
+        Resource::Account,
+        "a",
+        Some(row(Row::Account(account.encode_to_vec()))),
+    );
     state.apply(update(1, vec![set])).unwrap();
     let boundaries = state.view.service_boundaries.get("a").unwrap();
     assert_eq!(*boundaries, [UnixNano(10), UnixNano(20)]);
