@@ -9,7 +9,7 @@ use crate::{ApiError, ErrorCode};
 
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// How the tokens, tenants and overrides of this process compare with the store's backup.
+/// How the tokens, tenants, overrides and attribute rules of this process compare with the store's backup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Freshness {
     /// The process knows of no newer settings.
