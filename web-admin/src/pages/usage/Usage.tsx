@@ -19,7 +19,7 @@ import { sortRows } from "../../ui/sorting";
 import { VirtualTable } from "../../ui/Table";
 import { formatLabelValue, MISSING_LABEL } from "../billing/labels";
 import { NoHistoryNotice } from "../NoHistoryNotice";
-import { buildUsageRows, type UsageRow, usageColumns } from "./rows";
+import { buildUsageRows, COSTS_NOTE, type UsageRow, usageColumns } from "./rows";
 import css from "./Usage.module.css";
 import { attributionLabels, groupUsage } from "./usageTotals";
 
@@ -101,7 +101,7 @@ export function UsagePage() {
           {!isPast &&
             rows &&
             rows.length > 0 &&
-            `${more ? `${formatCount(rows.length)}+ tenants` : formatRowCount(rows, ofTenants ? "tenant" : by)}, ${formatLastMonthTotal(rows)}. Costs are before credits and tax.`}
+            `${more ? `${formatCount(rows.length)}+ tenants` : formatRowCount(rows, ofTenants ? "tenant" : by)}, ${formatLastMonthTotal(rows)}. ${COSTS_NOTE}`}
         </span>
       </div>
       <div ref={scroller} className={page.body}>

@@ -47,6 +47,9 @@ const sortableTotal = (usage: UsageTotal | undefined) =>
   [...(usage?.amounts.values() ?? [])].reduce((all, one) => all + Number(one), 0);
 const formatCost = (usage: UsageTotal | undefined) => usage && formatCurrencyTotals(usage.amounts);
 
+/** Explains the columns of monthly costs, whose names have no room for it. */
+export const COSTS_NOTE = "Costs are before credits and tax.";
+
 const AMOUNT_WIDTH = "minmax(116px, 1fr)";
 
 /** Returns the columns of the usage table. The rows are the values of the label `by`, or tenants if it is undefined. */
