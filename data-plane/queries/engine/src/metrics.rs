@@ -73,7 +73,7 @@ use std::collections::BTreeSet;
 use takt_model::TimeRange;
 use takt_trace::rollup::DurationPrecision;
 use takt_trace::{Column, Projection};
-use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, SPAN_TIME_HINT, Static};
+use takt_traceql::{Field, Hint, HintName, Intrinsic, MetricsFunction, MetricsQuery, Static};
 
 use self::buckets::BucketLayout;
 use crate::search::SearchPlan;
@@ -147,19 +147,25 @@ impl MetricsOptions {
     #[must_use]
     pub fn with_hints(mut self, hints: &[Hint]) -> Self {
         for hint in hints {
-            match (hint.name.as_str(), &hint.value) {
-                ("exemplars", Static::Bool(false)) => self.exemplars = 0,
-                ("exemplars", Static::Int(max)) => {
+            match (hint.known_name(), &hint.value) {
+                (Some(HintName::Exemplars), Static::Bool(false)) => self.exemplars = 0,
+                (Some(HintName::Exemplars), Static::Int(max)) => {
                     let max = usize::try_from(*max).unwrap_or(0);
                     self.exemplars = self.exemplars.min(max);
                 }
-                ("bound", Static::String(name)) => self.bound = ConfidenceBound::from_name(name),
-                ("extrapolate", Static::Bool(flag)) => self.extrapolate = *flag,
-                ("precise", Static::Bool(flag)) => self.precise = Some(*flag),
-                (SPAN_TIME_HINT, Static::String(time)) => self.by_end_time = time == "end",
+                (Some(HintName::Bound), Static::String(name)) => {
+                    self.bound = ConfidenceBound::from_name(name)
+                }
+                (Some(HintName::Extrapolate), Static::Bool(flag)) => self.extrapolate = *flag,
+                (Some(HintName::Precise), Static::Bool(flag)) => self.precise = Some(*flag),
+                (Some(HintName::SpanTime), Static::String(time)) => {
+                    self.by_end_time = time == "end"
+                }
                 // The ruler of release 0.3.0 sends this hint for `span_time=end`.
-                ("takt_prefer_end_time", Static::Bool(true)) => self.by_end_time = true,
-                ("sample", Static::Float(ratio)) if *ratio > 0.0 && *ratio < 1.0 => {
+                (None, Static::Bool(true)) if hint.name == "takt_prefer_end_time" => {
+                    self.by_end_time = true
+                }
+                (Some(HintName::Sample), Static::Float(ratio)) if *ratio > 0.0 && *ratio < 1.0 => {
                     self.sample = Some(*ratio);
                 }
                 _ => {}

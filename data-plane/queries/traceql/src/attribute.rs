@@ -1,17 +1,8 @@
 //! Converts attribute tokens and the API's tag names to fields, and quotes attribute names for printing.
 
 use crate::expression::parse_single_field;
-use crate::names::unscoped_intrinsic;
+use crate::names::{find_named, unscoped_intrinsic};
 use crate::tree::{Field, FieldKind, Scope};
-
-const SCOPES: [(&str, Scope); 6] = [
-    ("span.", Scope::Span),
-    ("resource.", Scope::Resource),
-    ("event.", Scope::Event),
-    ("link.", Scope::Link),
-    ("instrumentation.", Scope::Instrumentation),
-    (".", Scope::Any),
-];
 
 /// Parses a tag name of the API, such as `span.foo`, `.foo`, `name` or `event:name`.
 ///
@@ -40,9 +31,8 @@ pub(crate) fn parse_field(text: &str) -> Field {
 
 /// Splits `text` into its scope prefix and the key.
 fn split_scope(text: &str) -> Option<(Scope, &str)> {
-    SCOPES
-        .iter()
-        .find_map(|(prefix, scope)| Some((*scope, text.strip_prefix(prefix)?)))
+    let (prefix, key) = text.split_once('.')?;
+    Some((find_named(Scope::ALL, Scope::name, prefix)?, key))
 }
 
 /// Removes the quotes from a name, so that `a."b c".d` becomes `a.b c.d`.

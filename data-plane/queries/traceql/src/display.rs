@@ -121,22 +121,10 @@ impl Display for Field {
             FieldKind::Intrinsic(intrinsic) => return f.write_str(intrinsic.name()),
             FieldKind::Attribute(scope, key) => (*scope, attribute::quote(self, key)),
         };
-        let scope = match (self.parent, scope) {
-            (true, Scope::Any) => "parent.",
-            (true, _) => &format!("parent.{}", scope_prefix(scope)),
-            (false, _) => scope_prefix(scope),
-        };
-        write!(f, "{scope}{key}")
-    }
-}
-
-fn scope_prefix(scope: Scope) -> &'static str {
-    match scope {
-        Scope::Any => ".",
-        Scope::Span => "span.",
-        Scope::Resource => "resource.",
-        Scope::Event => "event.",
-        Scope::Link => "link.",
-        Scope::Instrumentation => "instrumentation.",
+        match (self.parent, scope) {
+            (true, Scope::Any) => write!(f, "parent.{key}"),
+            (true, _) => write!(f, "parent.{}.{key}", scope.name()),
+            (false, _) => write!(f, "{}.{key}", scope.name()),
+        }
     }
 }

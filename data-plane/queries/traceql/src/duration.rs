@@ -1,6 +1,6 @@
 //! Durations as Go and Prometheus write them: `1h30m`, `1.5s`, `100ms`, `1d`.
 
-const UNITS: [(&str, i64); 11] = [
+pub(crate) const UNITS: [(&str, i64); 11] = [
     ("ns", 1),
     ("us", 1_000),
     ("µs", 1_000), // U+00B5, micro sign

@@ -5,8 +5,8 @@ use std::mem;
 use crate::attribute;
 use crate::duration::parse_duration;
 use crate::error::{ParseError, SyntaxErrorKind};
-use crate::literal::{keyword_literal, parse_integer, unquote_string};
-use crate::names::{is_keyword, scoped_intrinsics, unscoped_intrinsic};
+use crate::literal::{parse_integer, unquote_string};
+use crate::names::{PARENT, is_keyword, keyword_literal, scoped_intrinsics, unscoped_intrinsic};
 use crate::parser::Parser;
 use crate::pipeline::scalar_op;
 use crate::static_math;
@@ -149,7 +149,7 @@ impl Parser<'_> {
                     self.syntax_error(lexeme, SyntaxErrorKind::OutOfRange(lexeme.text.to_owned()))
                 })?)
             }
-            Token::Word if lexeme.text == "parent" => {
+            Token::Word if lexeme.text == PARENT => {
                 return Err(ParseError::Unsupported("intrinsic (parent)".to_owned()));
             }
             // Not in `names::unscoped_intrinsic`, so that `parent.anyAttribute` names an attribute, as it

@@ -38,6 +38,7 @@ pub use attribute::parse_tag;
 pub use duration::{format_duration, parse_duration};
 pub use error::{ExpectedInput, ParseError, SyntaxErrorKind};
 pub use lenient::{LenientFilter, parse_lenient};
+pub use names::HintName;
 pub use optimise::{fold_filter, optimise, references_events_or_links};
 pub use parse::{check_filter, parse, parse_filter, parse_search, parse_with_warnings, warnings};
 pub use pattern::Pattern;

@@ -1,22 +1,4 @@
-//! Parses literals: keywords, and integers and strings in Go syntax.
-
-use crate::tree::{Kind, Static, Status};
-
-/// Returns the literal for a keyword such as `true`, `nil`, `error` or `server`.
-pub(crate) fn keyword_literal(word: &str) -> Option<Static> {
-    let status = Status::ALL.into_iter().find(|s| s.name() == word);
-    let kind = Kind::ALL.into_iter().find(|k| k.name() == word);
-    match word {
-        "true" => Some(Static::Bool(true)),
-        "false" => Some(Static::Bool(false)),
-        "nil" => Some(Static::Nil),
-        "minInt" => Some(Static::Int(i64::MIN)),
-        "maxInt" => Some(Static::Int(i64::MAX)),
-        _ => status
-            .map(Static::Status)
-            .or_else(|| kind.map(Static::Kind)),
-    }
-}
+//! Parses integers and strings in Go syntax.
 
 /// Parses an integer in decimal or with the prefix `0x`, `0o` or `0b`. Underscores are allowed, as in Go.
 pub(crate) fn parse_integer(text: &str) -> Option<i64> {

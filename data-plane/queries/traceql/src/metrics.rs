@@ -2,7 +2,7 @@
 
 use crate::error::{ExpectedInput, ParseError, SyntaxErrorKind};
 use crate::expression;
-use crate::names::MetricsFunctionName;
+use crate::names::{MetricsFunctionName, ORDER, SecondStageName, find_named};
 use crate::parser::Parser;
 use crate::pipeline::{PipelineExpr, scalar_op};
 use crate::query::{CompareArgs, MetricsExpr, MetricsFunction, MetricsSecondStage};
@@ -131,15 +131,16 @@ impl Parser<'_> {
             self.advance();
             return self.parse_threshold(op).map(Some);
         }
-        if self.peek().token != Token::Pipe || self.second_is_word("order") {
+        if self.peek().token != Token::Pipe || self.second_is_word(ORDER) {
             return Ok(None);
         }
         self.count_operator_against_limit()?;
         self.advance();
-        let make_stage = match self.peek().text {
-            "topk" => MetricsSecondStage::TopK,
-            "bottomk" => MetricsSecondStage::BottomK,
-            _ => return Err(self.expected_tokens_error(&["topk", "bottomk"])),
+        let names = SecondStageName::ALL;
+        let make_stage = match find_named(names, SecondStageName::name, self.peek().text) {
+            Some(SecondStageName::TopK) => MetricsSecondStage::TopK,
+            Some(SecondStageName::BottomK) => MetricsSecondStage::BottomK,
+            None => return Err(self.expected_tokens_error(&names.map(SecondStageName::name))),
         };
         self.advance();
         let limit = self.parse_parenthesised(Self::parse_integer)?;

@@ -1,76 +1,100 @@
-//! The keywords and intrinsic names of TraceQL, and suggestions for misspelt ones.
+//! The words of TraceQL, and suggestions for misspelt ones.
+//!
+//! An enum of the syntax tree, such as [`Intrinsic`] or [`Scope`], names its own variants. This module has the other
+//! words. The test `tests::vocabulary` writes both kinds to a file for the console.
 
 use std::ops::RangeInclusive;
 
-use crate::literal::keyword_literal;
-use crate::tree::{Intrinsic, Kind, Status};
+use takt_model::named;
 
-pub(crate) const AGGREGATES: [&str; 5] = ["count", "avg", "max", "min", "sum"];
-const METRICS: [(&str, MetricsFunctionName); 9] = [
-    ("rate", MetricsFunctionName::Rate),
-    ("count_over_time", MetricsFunctionName::Count),
-    ("min_over_time", MetricsFunctionName::Min),
-    ("max_over_time", MetricsFunctionName::Max),
-    ("avg_over_time", MetricsFunctionName::Avg),
-    ("sum_over_time", MetricsFunctionName::Sum),
-    ("quantile_over_time", MetricsFunctionName::Quantile),
-    ("histogram_over_time", MetricsFunctionName::Histogram),
-    ("compare", MetricsFunctionName::Compare),
-];
-/// Keywords that are valid only in certain positions.
-const OTHER_KEYWORDS: [&str; 16] = [
-    "true",
-    "false",
-    "nil",
-    "rootService",
-    "id",
-    "traceID",
-    "spanID",
-    "parentID",
-    "timeSinceStart",
-    "version",
-    "childCount",
-    "parent",
-    "by",
-    "coalesce",
-    "select",
-    "with",
-];
-const SECOND_STAGES: [&str; 2] = ["topk", "bottomk"];
-const UNSCOPED: [(&str, Intrinsic); 11] = [
-    ("duration", Intrinsic::Duration),
-    ("name", Intrinsic::Name),
-    ("status", Intrinsic::Status),
-    ("statusMessage", Intrinsic::StatusMessage),
-    ("kind", Intrinsic::Kind),
-    ("rootName", Intrinsic::TraceRootName),
-    ("rootServiceName", Intrinsic::TraceRootService),
-    ("traceDuration", Intrinsic::TraceDuration),
-    ("nestedSetLeft", Intrinsic::NestedSetLeft),
-    ("nestedSetRight", Intrinsic::NestedSetRight),
-    ("nestedSetParent", Intrinsic::NestedSetParent),
-];
-const SCOPES: [&str; 6] = [
-    "span",
-    "resource",
-    "event",
-    "link",
-    "instrumentation",
-    "trace",
-];
+use crate::tree::{Intrinsic, Kind, Scope, Static, Status};
 
-/// Returns the intrinsic with the unscoped name `word`, such as `duration`.
-pub(crate) fn unscoped_intrinsic(word: &str) -> Option<Intrinsic> {
-    UNSCOPED
-        .iter()
-        .find(|(name, _)| *name == word)
-        .map(|(_, intrinsic)| *intrinsic)
+named! {
+    /// A pipeline stage that is written as a call, without its arguments.
+    #[derive(Debug, Clone, Copy)]
+    pub(crate) enum StageName {
+        By => "by",
+        Coalesce => "coalesce",
+        Select => "select",
+    }
 }
 
-/// Returns the intrinsics of a scope such as `span:`, in the order in which error messages list them.
-pub(crate) fn scoped_intrinsics(scope: &str) -> &'static [(&'static str, Intrinsic)] {
-    match scope {
-        "span:" => &[
+named! {
+    /// An aggregate without its argument.
+    #[derive(Debug, Clone, Copy)]
+    pub(crate) enum AggregateName {
+        Count => "count",
+        Avg => "avg",
+        Max => "max",
+        Min => "min",
+        Sum => "sum",
+    }
+}
+
+named! {
+    /// A metrics function without its arguments.
+    #[derive(Debug, Clone, Copy)]
+    pub(crate) enum MetricsFunctionName {
+        Rate => "rate",
+        Count => "count_over_time",
+        Min => "min_over_time",
+        Max => "max_over_time",
+        Avg => "avg_over_time",
+        Sum => "sum_over_time",
+        Quantile => "quantile_over_time",
+        Histogram => "histogram_over_time",
+        Compare => "compare",
+    }
+}
+
+named! {
+    /// A function on finished series, without its argument.
+    #[derive(Debug, Clone, Copy)]
+    pub(crate) enum SecondStageName {
+        TopK => "topk",
+        BottomK => "bottomk",
+    }
+}
+
+named! {
+    /// A hint that users can set. The parser also accepts other names, which have no effect or are internal.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum HintName {
+        Bound => "bound",
+        Dropped => "dropped",
+        Exemplars => "exemplars",
+        Extrapolate => "extrapolate",
+        Precise => "precise",
+        Sample => "sample",
+        ScopedKeys => "scoped_keys",
+        SpanTime => "span_time",
+    }
+}
+
+/// The prefix that selects a field of the parent span.
+pub(crate) const PARENT: &str = "parent";
+/// The word that starts the hints.
+pub(crate) const WITH: &str = "with";
+/// The word that starts `order by`.
+pub(crate) const ORDER: &str = "order";
+
+/// The literals that are words, except for statuses and kinds.
+const CONSTANTS: [(&str, Static); 5] = [
+    ("true", Static::Bool(true)),
+    ("false", Static::Bool(false)),
+    ("nil", Static::Nil),
+    ("minInt", Static::Int(i64::MIN)),
+    ("maxInt", Static::Int(i64::MAX)),
+];
+
+/// The intrinsics of one scope, in the order in which error messages list them.
+type ScopedIntrinsics = &'static [(&'static str, Intrinsic)];
+
+/// The scopes that a colon follows, as in `span:name`.
+pub(crate) const INTRINSIC_SCOPES: [(&str, ScopedIntrinsics); 5] = [
+    (
+        "span",
+        &[
             ("duration", Intrinsic::Duration),
             ("name", Intrinsic::Name),
             ("status", Intrinsic::Status),
@@ -80,72 +104,122 @@ pub(crate) fn scoped_intrinsics(scope: &str) -> &'static [(&'static str, Intrins
             ("parentID", Intrinsic::ParentId),
             ("childCount", Intrinsic::ChildCount),
         ],
-        "trace:" => &[
+    ),
+    (
+        "trace",
+        &[
             ("duration", Intrinsic::TraceDuration),
             ("rootName", Intrinsic::TraceRootName),
             ("rootService", Intrinsic::TraceRootService),
             ("id", Intrinsic::TraceId),
         ],
-        "event:" => &[
+    ),
+    (
+        "event",
+        &[
             ("name", Intrinsic::EventName),
             ("timeSinceStart", Intrinsic::EventTimeSinceStart),
         ],
-        "link:" => &[
+    ),
+    (
+        "link",
+        &[
             ("traceID", Intrinsic::LinkTraceId),
             ("spanID", Intrinsic::LinkSpanId),
         ],
-        _ => &[
+    ),
+    (
+        "instrumentation",
+        &[
             ("name", Intrinsic::InstrumentationName),
             ("version", Intrinsic::InstrumentationVersion),
         ],
-    }
+    ),
+];
+
+/// Returns the one of `all` whose name is `word`.
+pub(crate) fn find_named<T: Copy>(
+    all: impl IntoIterator<Item = T>,
+    name: fn(T) -> &'static str,
+    word: &str,
+) -> Option<T> {
+    all.into_iter().find(|it| name(*it) == word)
+}
+
+/// Returns the words with which an attribute can start.
+pub(crate) fn attribute_scopes() -> impl Iterator<Item = &'static str> {
+    let named = Scope::ALL.into_iter().filter(|scope| *scope != Scope::Any);
+    named.map(Scope::name).chain([PARENT])
+}
+
+/// Returns the intrinsics that need no scope, such as `duration`, except for `anyAttribute`.
+pub(crate) fn unscoped_intrinsics() -> impl Iterator<Item = Intrinsic> {
+    Intrinsic::ALL
+        .into_iter()
+        .filter(|it| *it != Intrinsic::AnyAttribute && !it.name().contains(':'))
+}
+
+/// Returns the intrinsic with the unscoped name `word`.
+pub(crate) fn unscoped_intrinsic(word: &str) -> Option<Intrinsic> {
+    find_named(unscoped_intrinsics(), Intrinsic::name, word)
+}
+
+/// Returns the intrinsics of a scope such as `span:`.
+pub(crate) fn scoped_intrinsics(scope: &str) -> ScopedIntrinsics {
+    INTRINSIC_SCOPES
+        .into_iter()
+        .find(|(name, _)| scope.strip_suffix(':') == Some(*name))
+        .map(|(_, intrinsics)| intrinsics)
+        .unwrap_or_default()
+}
+
+/// Returns the literals that are words, such as `true`, `nil`, `error` and `server`.
+pub(crate) fn constants() -> impl Iterator<Item = (&'static str, Static)> {
+    CONSTANTS
+        .into_iter()
+        .chain(Status::ALL.map(|status| (status.name(), Static::Status(status))))
+        .chain(Kind::ALL.map(|kind| (kind.name(), Static::Kind(kind))))
+}
+
+/// Returns the literal that `word` names.
+pub(crate) fn keyword_literal(word: &str) -> Option<Static> {
+    constants().find_map(|(name, literal)| (name == word).then_some(literal))
+}
+
+/// Returns the keywords of Tempo's lexer.
+fn keywords() -> impl Iterator<Item = &'static str> {
+    let scoped = INTRINSIC_SCOPES
+        .into_iter()
+        .flat_map(|(_, intrinsics)| intrinsics)
+        .map(|(name, _)| *name);
+    // To Tempo's lexer, `minInt` and `maxInt` are identifiers.
+    let literals = constants()
+        .filter(|(_, literal)| !matches!(literal, Static::Int(_)))
+        .map(|(name, _)| name);
+
+    unscoped_intrinsics()
+        .map(Intrinsic::name)
+        .chain(MetricsFunctionName::ALL.map(MetricsFunctionName::name))
+        .chain(AggregateName::ALL.map(AggregateName::name))
+        .chain(SecondStageName::ALL.map(SecondStageName::name))
+        .chain(scoped)
+        .chain([PARENT, WITH])
+        .chain(StageName::ALL.map(StageName::name))
+        .chain(literals)
 }
 
 /// Whether `word` is a keyword in Tempo's lexer. Tempo's error messages call any other word `IDENTIFIER`.
 pub(crate) fn is_keyword(word: &str) -> bool {
-    unscoped_intrinsic(word).is_some()
-        || (keyword_literal(word).is_some() && !matches!(word, "minInt" | "maxInt"))
-        || OTHER_KEYWORDS.contains(&word)
-        || SECOND_STAGES.contains(&word)
-        || AGGREGATES.contains(&word)
-        || metrics_function(word).is_some()
-}
-
-/// A metrics function without its arguments.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum MetricsFunctionName {
-    Rate,
-    Count,
-    Min,
-    Max,
-    Avg,
-    Sum,
-    Quantile,
-    Histogram,
-    Compare,
-}
-
-/// Returns the metrics function that `word` names.
-pub(crate) fn metrics_function(word: &str) -> Option<MetricsFunctionName> {
-    let named = METRICS.into_iter().find(|(name, _)| *name == word);
-    named.map(|(_, function)| function)
+    keywords().any(|keyword| keyword == word)
 }
 
 /// Returns the TraceQL keyword that the misspelt `word` most likely stands for.
 pub(crate) fn suggest_keyword(word: &str) -> Option<&'static str> {
-    let statuses = Status::ALL.into_iter().map(Status::name);
-    let kinds = Kind::ALL.into_iter().map(Kind::name);
-    let known = UNSCOPED
-        .into_iter()
-        .map(|(name, _)| name)
-        .chain(METRICS.map(|(name, _)| name))
-        .chain(AGGREGATES)
-        .chain(SECOND_STAGES)
-        .chain(OTHER_KEYWORDS)
-        .chain(SCOPES)
-        .chain(["order", "minInt", "maxInt", Intrinsic::AnyAttribute.name()])
-        .chain(statuses)
-        .chain(kinds);
+    let known = keywords()
+        .chain(attribute_scopes())
+        .chain(INTRINSIC_SCOPES.map(|(scope, _)| scope))
+        .chain([ORDER, Intrinsic::AnyAttribute.name()])
+        .chain(constants().map(|(name, _)| name));
     closest_match(word, known)
 }
 

@@ -1,6 +1,7 @@
 //! The parser's entry points, and the top level of a query: its body, `order by` and hints.
 
 use crate::error::ParseError;
+use crate::names::{ORDER, WITH, find_named};
 use crate::parser::Parser;
 use crate::pipeline::PipelineExpr;
 use crate::query::{
@@ -114,7 +115,7 @@ impl Parser<'_> {
             query.order = Some(self.parse_order()?);
         }
         // If there are several `with` clauses, the last one wins.
-        while self.eat_word("with") {
+        while self.eat_word(WITH) {
             query.hints = self.parse_parenthesised(Self::parse_hints)?;
         }
         if self.peek().token != Token::End {
@@ -125,13 +126,11 @@ impl Parser<'_> {
 
     /// Parses an `order by` clause, such as `order by duration` or `order by start asc`.
     fn parse_order(&mut self) -> Result<Order, ParseError> {
-        if !self.eat_word("order") || !self.eat_word("by") {
+        if !self.eat_word(ORDER) || !self.eat_word("by") {
             return Err(self.expected_input_error("`order by`"));
         }
-        let key = match self.peek().text {
-            "start" => OrderKey::Start,
-            "duration" => OrderKey::Duration,
-            _ => return Err(self.expected_tokens_error(&["start", "duration"])),
+        let Some(key) = find_named(OrderKey::ALL, OrderKey::name, self.peek().text) else {
+            return Err(self.expected_tokens_error(&OrderKey::ALL.map(OrderKey::name)));
         };
         self.advance();
         let ascending = self.eat_word("asc");

@@ -5,11 +5,12 @@
 //! a [`PipelineExpr`], and combines fragments according to their variants.
 
 use crate::error::{ExpectedInput, ParseError};
-use crate::names::{AGGREGATES, metrics_function};
+use crate::names::{
+    AggregateName, MetricsFunctionName, ORDER, StageName, find_named, keyword_literal,
+};
 use crate::parser::Parser;
 use crate::query::{
-    MetricsExpr, MetricsQuery, Pipeline, ScalarExpr, ScalarFilter, SpanRelation, SpansetExpr,
-    SpansetOp, Stage, StructuralOpMode,
+    MetricsExpr, MetricsQuery, Pipeline, ScalarExpr, ScalarFilter, SpansetExpr, SpansetOp, Stage,
 };
 use crate::token::{Lexeme, Token};
 use crate::tree::{BinaryOp, Filter, Static};
@@ -43,7 +44,7 @@ enum PipelineOp {
 impl Parser<'_> {
     /// Parses stages separated by `|`.
     pub(crate) fn parse_pipeline(&mut self) -> Result<PipelineExpr, ParseError> {
-        if self.next_is_word("coalesce") {
+        if self.next_is_word(StageName::Coalesce.name()) {
             return Err(self.expected_input_error("a spanset before `coalesce()`"));
         }
         let mut stages = match self.parse_pipeline_expr()? {
@@ -54,12 +55,16 @@ impl Parser<'_> {
             }
             other => return Ok(other),
         };
-        while self.peek().token == Token::Pipe && !self.second_is_word("order") {
+        while self.peek().token == Token::Pipe && !self.second_is_word(ORDER) {
             self.count_operator_against_limit()?;
             self.advance();
             let start = self.peek();
             if start.token == Token::Word
-                && let Some(name) = metrics_function(start.text)
+                && let Some(name) = find_named(
+                    MetricsFunctionName::ALL,
+                    MetricsFunctionName::name,
+                    start.text,
+                )
             {
                 self.advance();
                 let (function, by) = self.parse_metrics_function(name)?;
@@ -149,27 +154,36 @@ impl Parser<'_> {
             }
             Token::OpenParen => self.parse_parenthesised_pipeline(),
             Token::Integer | Token::Float | Token::Duration | Token::Sub => self.parse_number(),
-            Token::Word => match next.text {
-                "minInt" | "maxInt" => self.parse_number(),
-                "by" => {
-                    self.advance();
-                    let key = self.parse_parenthesised(Self::parse_expression)?;
-                    Ok(PipelineExpr::Stage(Stage::By(key)))
-                }
-                "select" => {
-                    self.advance();
-                    let fields = self.parse_parenthesised(Self::parse_fields)?;
-                    Ok(PipelineExpr::Stage(Stage::Select(fields)))
-                }
-                "coalesce" => {
-                    self.advance();
-                    self.parse_parenthesised(|_| Ok(()))?;
-                    Ok(PipelineExpr::Stage(Stage::Coalesce))
-                }
-                word if AGGREGATES.contains(&word) => self.parse_aggregate(),
-                _ => Err(self.expected_input_error(PART)),
-            },
+            Token::Word => self.parse_word_operand(next.text),
             _ => Err(self.expected_input_error(PART)),
+        }
+    }
+
+    /// Parses an operand that starts with `word`, which is the next token.
+    fn parse_word_operand(&mut self, word: &str) -> Result<PipelineExpr, ParseError> {
+        if let Some(name) = find_named(StageName::ALL, StageName::name, word) {
+            self.advance();
+            self.parse_stage_arguments(name).map(PipelineExpr::Stage)
+        } else if let Some(name) = find_named(AggregateName::ALL, AggregateName::name, word) {
+            self.advance();
+            self.parse_aggregate(name)
+        } else if let Some(number @ Static::Int(_)) = keyword_literal(word) {
+            self.advance();
+            Ok(PipelineExpr::Number(number))
+        } else {
+            Err(self.expected_input_error(PART))
+        }
+    }
+
+    fn parse_stage_arguments(&mut self, name: StageName) -> Result<Stage, ParseError> {
+        match name {
+            StageName::By => self
+                .parse_parenthesised(Self::parse_expression)
+                .map(Stage::By),
+            StageName::Coalesce => self.parse_parenthesised(|_| Ok(Stage::Coalesce)),
+            StageName::Select => self
+                .parse_parenthesised(Self::parse_fields)
+                .map(Stage::Select),
         }
     }
 
@@ -277,7 +291,9 @@ impl PipelineOp {
     /// Returns the operator that `lexeme` denotes after `left`, if any.
     fn from_lexeme(lexeme: Lexeme<'_>, left: &PipelineExpr) -> Option<Self> {
         match left {
-            PipelineExpr::Spansets(_) => spanset_op(lexeme).map(Self::Spansets),
+            PipelineExpr::Spansets(_) => {
+                find_named(SpansetOp::all(), SpansetOp::symbol, lexeme.text).map(Self::Spansets)
+            }
             PipelineExpr::Number(_) | PipelineExpr::Scalar(_) | PipelineExpr::ScalarPipeline => {
                 let op = scalar_op(lexeme.token)?;
                 Some(if op.is_comparison() {
@@ -329,33 +345,4 @@ pub(crate) fn scalar_op(token: Token) -> Option<BinaryOp> {
         Token::Ge => BinaryOp::Ge,
         _ => return None,
     })
-}
-
-fn spanset_op(lexeme: Lexeme<'_>) -> Option<SpansetOp> {
-    let (relation, mode) = match (lexeme.token, lexeme.text) {
-        (Token::And, _) => return Some(SpansetOp::And),
-        (Token::Or, _) => return Some(SpansetOp::Or),
-        (Token::Gt, _) => (SpanRelation::Child, StructuralOpMode::Related),
-        (Token::Lt, _) => (SpanRelation::Parent, StructuralOpMode::Related),
-        (Token::NotMatch, _) => (SpanRelation::Sibling, StructuralOpMode::Unrelated),
-        (Token::Structural, text) => parse_structural_op(text),
-        _ => return None,
-    };
-    Some(SpansetOp::Structural { relation, mode })
-}
-
-fn parse_structural_op(text: &str) -> (SpanRelation, StructuralOpMode) {
-    let (mode, relation) = match text.as_bytes() {
-        [b'!', ..] => (StructuralOpMode::Unrelated, &text[1..]),
-        [b'&', ..] => (StructuralOpMode::Union, &text[1..]),
-        _ => (StructuralOpMode::Related, text),
-    };
-    let relation = match relation {
-        ">" => SpanRelation::Child,
-        "<" => SpanRelation::Parent,
-        ">>" => SpanRelation::Descendant,
-        "<<" => SpanRelation::Ancestor,
-        _ => SpanRelation::Sibling,
-    };
-    (relation, mode)
 }

@@ -1,5 +1,8 @@
 //! The typed tree of a whole query: spansets, pipelines, metrics.
 
+use takt_model::named;
+
+use crate::names::{HintName, find_named};
 use crate::tree::{BinaryOp, Expr, Field, Filter, Static};
 
 /// A whole query.
@@ -28,17 +31,19 @@ pub struct Order {
     pub ascending: bool,
 }
 
-/// The property of a trace by which results are sorted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OrderKey {
-    Start,
-    Duration,
+named! {
+    /// The property of a trace by which results are sorted.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum OrderKey {
+        Start => "start",
+        Duration => "duration",
+    }
 }
 
 /// The hint that selects the time at which a metrics query counts a span: `start` or `end`.
 ///
 /// Its value is written without quotes.
-pub const SPAN_TIME_HINT: &str = "span_time";
+pub const SPAN_TIME_HINT: &str = HintName::SpanTime.name();
 
 /// A query hint: `name = literal` within `with(…)`.
 #[derive(Debug, Clone, PartialEq)]
@@ -222,6 +227,28 @@ impl Query {
     pub fn hint(&self, name: &str) -> Option<&Static> {
         let named = self.hints.iter().find(|hint| hint.name == name);
         named.map(|hint| &hint.value)
+    }
+}
+
+impl Hint {
+    /// Returns the hint's name, if it is one that users can set.
+    #[must_use]
+    pub fn known_name(&self) -> Option<HintName> {
+        find_named(HintName::ALL, HintName::name, &self.name)
+    }
+}
+
+impl SpansetOp {
+    /// Returns every operator between spansets.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        use SpanRelation::{Ancestor, Child, Descendant, Parent, Sibling};
+        use StructuralOpMode::{Related, Union, Unrelated};
+
+        let structural = [Related, Unrelated, Union].into_iter().flat_map(|mode| {
+            [Child, Parent, Descendant, Ancestor, Sibling]
+                .map(|relation| Self::Structural { relation, mode })
+        });
+        [Self::And, Self::Or].into_iter().chain(structural)
     }
 }
 

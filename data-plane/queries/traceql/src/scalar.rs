@@ -2,6 +2,7 @@
 
 use crate::error::{ExpectedInput, ParseError, SyntaxErrorKind};
 use crate::expression;
+use crate::names::AggregateName;
 use crate::parser::Parser;
 use crate::pipeline::{PipelineExpr, is_metrics_operator};
 use crate::query::{Aggregate, MetricsExpr, ScalarExpr};
@@ -16,8 +17,8 @@ impl Parser<'_> {
     /// Parses a numeric literal with any leading minus signs.
     pub(crate) fn parse_number(&mut self) -> Result<PipelineExpr, ParseError> {
         let lexeme = self.advance();
-        let number = match (lexeme.token, lexeme.text) {
-            (Token::Sub, _) => {
+        let number = match lexeme.token {
+            Token::Sub => {
                 let start = self.peek();
                 let operand =
                     self.parse_nested(|parser| parser.parse_fragment_at_precedence(NEG_POWER))?;
@@ -26,8 +27,6 @@ impl Parser<'_> {
                 };
                 static_math::negate(&number)
             }
-            (Token::Word, "minInt") => Some(Static::Int(i64::MIN)),
-            (Token::Word, _) => Some(Static::Int(i64::MAX)),
             _ => expression::number_literal(lexeme),
         };
         let out_of_range =
@@ -35,19 +34,22 @@ impl Parser<'_> {
         number.map(PipelineExpr::Number).ok_or_else(out_of_range)
     }
 
-    /// Parses an aggregate, such as `count()` or `max(expression)`.
-    pub(crate) fn parse_aggregate(&mut self) -> Result<PipelineExpr, ParseError> {
-        let of = match self.advance().text {
-            "count" => {
+    /// Parses the parentheses that follow the name of an aggregate.
+    pub(crate) fn parse_aggregate(
+        &mut self,
+        name: AggregateName,
+    ) -> Result<PipelineExpr, ParseError> {
+        let of = match name {
+            AggregateName::Count => {
                 self.parse_parenthesised(|_| Ok(()))?;
                 return Ok(PipelineExpr::Scalar(ScalarExpr::Aggregate(
                     Aggregate::Count,
                 )));
             }
-            "max" => Aggregate::Max,
-            "min" => Aggregate::Min,
-            "avg" => Aggregate::Avg,
-            _ => Aggregate::Sum,
+            AggregateName::Max => Aggregate::Max,
+            AggregateName::Min => Aggregate::Min,
+            AggregateName::Avg => Aggregate::Avg,
+            AggregateName::Sum => Aggregate::Sum,
         };
         let operand = self.parse_parenthesised(Self::parse_expression)?;
         Ok(PipelineExpr::Scalar(ScalarExpr::Aggregate(of(operand))))

@@ -2,6 +2,7 @@
 
 mod any_attribute;
 mod arbitrary;
+mod vocabulary;
 mod whole;
 
 use proptest::prelude::*;

@@ -1,4 +1,6 @@
 //! The lexer. An attribute name and its scope form one token, because even `span.foo+1` is a single name.
+//!
+//! The patterns must be literals, so they repeat the scopes, units and operators. `tests::vocabulary` checks them.
 
 use logos::Logos;
 

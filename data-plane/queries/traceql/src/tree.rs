@@ -64,22 +64,24 @@ pub enum UnaryOp {
     Not,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BinaryOp {
-    Add,
-    Sub,
-    Mul,
-    Div,
-    Mod,
-    Pow,
-    Eq,
-    Ne,
-    Lt,
-    Le,
-    Gt,
-    Ge,
-    And,
-    Or,
+named! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum BinaryOp {
+        Add => "+",
+        Sub => "-",
+        Mul => "*",
+        Div => "/",
+        Mod => "%",
+        Pow => "^",
+        Eq => "=",
+        Ne => "!=",
+        Lt => "<",
+        Le => "<=",
+        Gt => ">",
+        Ge => ">=",
+        And => "&&",
+        Or => "||",
+    }
 }
 
 /// An attribute or intrinsic of a span or, if `parent` is set, of its parent span.
@@ -95,16 +97,18 @@ pub enum FieldKind {
     Intrinsic(Intrinsic),
 }
 
-/// The scope in which an attribute is looked up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Scope {
-    /// `.x`: the span first, then its resource, events, links and instrumentation scope.
-    Any,
-    Span,
-    Resource,
-    Event,
-    Link,
-    Instrumentation,
+named! {
+    /// The scope in which an attribute is looked up. Its name is the text before the dot.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Scope {
+        /// `.x`: the span first, then its resource, events, links and instrumentation scope.
+        Any => "",
+        Span => "span",
+        Resource => "resource",
+        Event => "event",
+        Link => "link",
+        Instrumentation => "instrumentation",
+    }
 }
 
 named! {
@@ -248,22 +252,7 @@ impl Kind {
 impl BinaryOp {
     #[must_use]
     pub const fn symbol(self) -> &'static str {
-        match self {
-            Self::Add => "+",
-            Self::Sub => "-",
-            Self::Mul => "*",
-            Self::Div => "/",
-            Self::Mod => "%",
-            Self::Pow => "^",
-            Self::Eq => "=",
-            Self::Ne => "!=",
-            Self::Lt => "<",
-            Self::Le => "<=",
-            Self::Gt => ">",
-            Self::Ge => ">=",
-            Self::And => "&&",
-            Self::Or => "||",
-        }
+        self.name()
     }
 
     /// Returns the equivalent comparison for swapped operands, such as `>` for `<`.

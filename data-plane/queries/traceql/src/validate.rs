@@ -7,7 +7,7 @@ use crate::query::{
 };
 use crate::tree::Expr;
 
-mod types;
+pub(crate) mod types;
 
 pub(crate) use types::check_condition;
 

@@ -13,7 +13,7 @@ use takt_engine::{
     ConfidenceBound, MetricsPlan, PartialMetrics, Series, SteppedTimeRange, Value, evaluate,
 };
 use takt_model::{RequestCategory, TenantId, TimeRange, UnixNano};
-use takt_traceql::{Hint, MetricsExpr, MetricsFunction, Query, QueryBody, Static};
+use takt_traceql::{Hint, HintName, MetricsExpr, MetricsFunction, Query, QueryBody, Static};
 use takt_wire::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample,
     TimeSeries,
@@ -36,7 +36,7 @@ use crate::plan::{self, CompiledMetrics, QueryPlan};
 use undercount::Undercount;
 
 /// The hint that selects the lower or upper bound of the confidence interval.
-const BOUND: &str = "bound";
+const BOUND: &str = HintName::Bound.name();
 const WEIGHTED_WARNING: &str = "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
 const SALTED_WARNING: &str = "a sampling policy sets `hash_salt`, so Takt cannot estimate how many traces that policy dropped; the counts do not include those dropped traces";
 const NO_BASE_RATE_WARNING: &str = "no sampling policy keeps a fraction of all traces, so Takt cannot estimate how many traces match no policy; those traces are missing from the counts and the confidence intervals";

@@ -2,10 +2,11 @@
 
 use std::fmt::{Display, Formatter, Result, Write};
 
+use crate::names::{AggregateName, MetricsFunctionName, SecondStageName, StageName};
 use crate::query::{
     Aggregate, CompareArgs, Hint, MetricsExpr, MetricsFunction, MetricsQuery, MetricsSecondStage,
-    Order, OrderKey, Pipeline, Query, QueryBody, SPAN_TIME_HINT, ScalarExpr, ScalarFilter,
-    SpanRelation, SpansetExpr, SpansetOp, Stage, StructuralOpMode,
+    Order, Pipeline, Query, QueryBody, SPAN_TIME_HINT, ScalarExpr, ScalarFilter, SpanRelation,
+    SpansetExpr, SpansetOp, Stage, StructuralOpMode,
 };
 use crate::tree::{BinaryOp, Static};
 
@@ -27,10 +28,7 @@ impl Display for Query {
 
 impl Display for Order {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let key = match self.key {
-            OrderKey::Start => "start",
-            OrderKey::Duration => "duration",
-        };
+        let key = self.key.name();
         let direction = if self.ascending { "asc" } else { "desc" };
         write!(f, "order by {key} {direction}")
     }
@@ -63,9 +61,14 @@ impl Display for Stage {
         match self {
             Self::Spansets(spansets) => spansets.fmt(f),
             Self::Scalar(filter) => write!(f, "{filter}"),
-            Self::By(key) => write!(f, "by({key})"),
-            Self::Coalesce => f.write_str("coalesce()"),
-            Self::Select(fields) => write!(f, "select({})", CommaSeparated(fields)),
+            Self::By(key) => write!(f, "{}({key})", StageName::By.name()),
+            Self::Coalesce => write!(f, "{}()", StageName::Coalesce.name()),
+            Self::Select(fields) => write!(
+                f,
+                "{}({})",
+                StageName::Select.name(),
+                CommaSeparated(fields)
+            ),
         }
     }
 }
@@ -159,11 +162,11 @@ fn write_scalar_binary(
 impl Display for Aggregate {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         match self {
-            Self::Count => f.write_str("count()"),
-            Self::Max(of) => write!(f, "max({of})"),
-            Self::Min(of) => write!(f, "min({of})"),
-            Self::Avg(of) => write!(f, "avg({of})"),
-            Self::Sum(of) => write!(f, "sum({of})"),
+            Self::Count => write!(f, "{}()", AggregateName::Count.name()),
+            Self::Max(of) => write!(f, "{}({of})", AggregateName::Max.name()),
+            Self::Min(of) => write!(f, "{}({of})", AggregateName::Min.name()),
+            Self::Avg(of) => write!(f, "{}({of})", AggregateName::Avg.name()),
+            Self::Sum(of) => write!(f, "{}({of})", AggregateName::Sum.name()),
         }
     }
 }
@@ -187,8 +190,12 @@ impl Display for MetricsExpr {
             Self::Then { of, stage } => {
                 write_operand(f, of, matches!(**of, Self::Binary { .. }))?;
                 match stage {
-                    MetricsSecondStage::TopK(limit) => write!(f, " | topk({limit})"),
-                    MetricsSecondStage::BottomK(limit) => write!(f, " | bottomk({limit})"),
+                    MetricsSecondStage::TopK(limit) => {
+                        write!(f, " | {}({limit})", SecondStageName::TopK.name())
+                    }
+                    MetricsSecondStage::BottomK(limit) => {
+                        write!(f, " | {}({limit})", SecondStageName::BottomK.name())
+                    }
                     MetricsSecondStage::Compare { op, value } => {
                         write!(f, " {} {value:?}", op.symbol())
                     }
@@ -244,17 +251,18 @@ impl MetricsFunction {
     /// Returns the function's name, which is also the name of its series in a query without `by`.
     #[must_use]
     pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Rate => "rate",
-            Self::CountOverTime => "count_over_time",
-            Self::MinOverTime(_) => "min_over_time",
-            Self::MaxOverTime(_) => "max_over_time",
-            Self::AvgOverTime(_) => "avg_over_time",
-            Self::SumOverTime(_) => "sum_over_time",
-            Self::QuantileOverTime(..) => "quantile_over_time",
-            Self::HistogramOverTime(_) => "histogram_over_time",
-            Self::Compare(_) => "compare",
-        }
+        let function = match self {
+            Self::Rate => MetricsFunctionName::Rate,
+            Self::CountOverTime => MetricsFunctionName::Count,
+            Self::MinOverTime(_) => MetricsFunctionName::Min,
+            Self::MaxOverTime(_) => MetricsFunctionName::Max,
+            Self::AvgOverTime(_) => MetricsFunctionName::Avg,
+            Self::SumOverTime(_) => MetricsFunctionName::Sum,
+            Self::QuantileOverTime(..) => MetricsFunctionName::Quantile,
+            Self::HistogramOverTime(_) => MetricsFunctionName::Histogram,
+            Self::Compare(_) => MetricsFunctionName::Compare,
+        };
+        function.name()
     }
 }
 

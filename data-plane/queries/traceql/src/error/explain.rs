@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::missing_braces::suggest_query;
 use super::{ExpectedInput, ParseError, SyntaxErrorKind};
-use crate::names::{closest_match, scoped_intrinsics, suggest_keyword};
+use crate::names::{attribute_scopes, closest_match, scoped_intrinsics, suggest_keyword};
 
 /// Number of characters of a long line to show on each side of the error.
 const CONTEXT: usize = 60;
@@ -87,16 +87,6 @@ const FOREIGN: [(&str, &str); 6] = [
     ("NOT", "!"),
 ];
 
-/// The words with which an attribute can start.
-pub(super) const ATTRIBUTE_SCOPES: [&str; 6] = [
-    "span",
-    "resource",
-    "event",
-    "link",
-    "instrumentation",
-    "parent",
-];
-
 /// Namespaces of OpenTelemetry's semantic conventions that describe a resource.
 pub(super) const RESOURCE_NAMESPACES: [&str; 8] = [
     "cloud",
@@ -141,7 +131,7 @@ fn suggest_fix(problem: &SyntaxErrorKind, line: &str, column: usize) -> Option<S
 /// Suggests a scope for a dotted name, such as `service.name`. Returns `None` if the name has a scope.
 fn suggest_scope(name: &str) -> Option<String> {
     let (first, rest) = name.split_once('.')?;
-    if !first.starts_with(char::is_alphabetic) || ATTRIBUTE_SCOPES.contains(&first) {
+    if !first.starts_with(char::is_alphabetic) || attribute_scopes().any(|scope| scope == first) {
         return None;
     }
     let mut intrinsics = scoped_intrinsics("trace:").iter();
@@ -154,7 +144,7 @@ fn suggest_scope(name: &str) -> Option<String> {
         ));
     }
     // A word that resembles a scope can also be part of the attribute's name, as in `source.address`.
-    Some(match closest_match(first, ATTRIBUTE_SCOPES.into_iter()) {
+    Some(match closest_match(first, attribute_scopes()) {
         Some(scope) => format!(
             "did you mean `{scope}.{rest}`? If not, {}",
             list_scopes(name)

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use regex::Regex;
 use takt_model::TraceId;
 
-use super::explain::{ATTRIBUTE_SCOPES, RESOURCE_NAMESPACES};
+use super::explain::RESOURCE_NAMESPACES;
+use crate::names::attribute_scopes;
 use crate::parse;
 use crate::tree::INTRINSIC_TAGS;
 
@@ -188,8 +189,9 @@ fn needs_no_quotes(name: &str, operator: &str, value: &str) -> bool {
 
 /// Whether `text` begins with a dot or a scope.
 fn is_attribute(text: &str) -> bool {
-    text.split_once('.')
-        .is_some_and(|(scope, _)| scope.is_empty() || ATTRIBUTE_SCOPES.contains(&scope))
+    text.split_once('.').is_some_and(|(scope, _)| {
+        scope.is_empty() || attribute_scopes().any(|known| known == scope)
+    })
 }
 
 /// Converts a pattern in which `*` stands for any text.

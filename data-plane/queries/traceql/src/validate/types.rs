@@ -4,7 +4,7 @@ use crate::error::ParseError;
 use crate::tree::{BinaryOp, Expr, Field, FieldKind, Filter, Intrinsic, Scope, Static, UnaryOp};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ExprType {
+pub(crate) enum ExprType {
     Nil,
     Int,
     Float,
@@ -207,7 +207,7 @@ fn type_of_static(literal: &Static) -> ExprType {
     }
 }
 
-fn type_of_field(field: &Field) -> ExprType {
+pub(crate) fn type_of_field(field: &Field) -> ExprType {
     let FieldKind::Intrinsic(intrinsic) = field.kind else {
         return ExprType::Any;
     };
