@@ -13,3 +13,6 @@ const BIDI_CONTROLS = /[\u202a-\u202e\u2066-\u2069]/g;
 /** Escapes the bidirectional controls in untrusted text, as in `<U+202E>`. */
 export const escapeBidi = (text: string) =>
   text.replace(BIDI_CONTROLS, (one) => `<U+${one.charCodeAt(0).toString(16).toUpperCase()}>`);
+
+/** Escapes the characters that have a meaning in a regular expression. */
+export const escapeRegex = (text: string) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");

@@ -1,4 +1,5 @@
-import { escapeRegex, fieldName, toTraceQlLiteral } from "../traceql/values";
+import { escapeRegex } from "../format/text";
+import { fieldName, toTraceQlLiteral } from "../traceql/values";
 import type { OtlpValue } from "./span";
 
 export type AttributeScope = "span" | "resource" | "event" | "link";

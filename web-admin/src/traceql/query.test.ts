@@ -38,6 +38,12 @@ test("a metrics function counts only outside strings and comments", () => {
   expect(parseQuery("({ } | rate()) * 2")).toEqual({ stages: [], metric: "({ } | rate()) * 2" });
 });
 
+test("slashes in a name start no comment, and slashes after a value do", () => {
+  expect(parseQuery("{ span.a://b = 1 } | rate()")).toEqual({ stages: ["{ span.a://b = 1 }"], metric: "rate()" });
+  expect(parseQuery("{ } | count() > 1// | rate()")).toEqual({ stages: ["{ }", "count() > 1"] });
+  expect(printQuery(parseQuery("{ } /* unclosed"))).toBe("{ } /* unclosed");
+});
+
 test("hints of a query stay at its end, and a chart ignores its columns and order", () => {
   const rate = (q: string) => buildMetricsQuery(parseQuery(q), "rate()");
   expect(rate('{ name = "with (a)" }')).toBe('{ name = "with (a)" } | rate()');

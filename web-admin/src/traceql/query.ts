@@ -1,5 +1,8 @@
 // Splits a query into its parts, so that the console can edit it. The server alone decides whether a query is valid.
 
+import { anyOf, missingDelimiter, type Token, tokenize } from "./tokens";
+import { type HintName, METRICS_FUNCTIONS } from "./vocabulary.gen";
+
 /** A query as `STAGE | STAGE … | METRIC … | order by ORDER with (HINTS)`. */
 export type Query = {
   /** The spanset expression and the pipeline stages after it. Empty for arithmetic on metrics queries. */
@@ -12,14 +15,28 @@ export type Query = {
   hints?: string | undefined;
 };
 
-const STRING_OR_COMMENT = /"(?:[^"\\]|\\.)*"|`[^`]*`|(?<![\w./])(?:\/\/.*|\/\*[\s\S]*?\*\/)/g;
-const METRIC = String.raw`(?:rate|\w+_over_time|compare)\s*\(`;
+const METRIC = String.raw`${anyOf(METRICS_FUNCTIONS)}\s*\(`;
 
-export const withoutComments = (text: string) =>
-  text.replace(STRING_OR_COMMENT, (found) => (found.startsWith("/") ? " " : found));
+/** Replaces each token with the result of `replace`, and keeps the space between tokens. */
+function replaceTokens(text: string, replace: (token: Token) => string): string {
+  let result = "";
+  let end = 0;
+  for (const token of tokenize(text)) {
+    result += text.slice(end, token.from) + replace(token);
+    end = token.to;
+  }
+  return result + text.slice(end);
+}
 
-/** Replaces strings with underscores, so that patterns do not match inside them. Positions stay the same. */
-const maskStrings = (text: string) => text.replace(STRING_OR_COMMENT, (found) => "_".repeat(found.length));
+/** Removes comments. An unclosed one stays, so that the server reports it. */
+const withoutComments = (q: string) =>
+  replaceTokens(q, (token) => (token.kind === "comment" && missingDelimiter(token) !== "*/" ? " " : token.text));
+
+/** Replaces strings, comments and attributes with as many underscores, so that patterns do not match inside them. */
+const maskStrings = (q: string) =>
+  replaceTokens(q, ({ kind, text }) =>
+    ["string", "comment", "attribute"].includes(kind) ? "_".repeat(text.length) : text,
+  );
 
 /** Replaces strings and the contents of brackets with underscores. Positions stay the same. */
 export function maskNested(text: string): string {
@@ -76,13 +93,13 @@ export function callArguments(name: string, text: string): string[] | undefined 
 }
 
 /** Returns the value of a hint. Like the server, it uses the first one of that name. */
-export const hintValue = ({ hints = "" }: Query, name: string) =>
+export const hintValue = ({ hints = "" }: Query, name: HintName) =>
   callArguments("with", hints)
     ?.map((hint) => splitTopLevel(hint, /=/g))
     .find(([key]) => key === name)?.[1];
 
 /** Adds a hint such as `dropped=true`, and removes any other of the same name. */
-export function withHint(query: Query, hint: string): Query {
+export function withHint(query: Query, hint: `${HintName}=${string}`): Query {
   const name = hint.split("=")[0];
   const others = callArguments("with", query.hints ?? "")?.filter((other) => other.split("=")[0]?.trim() !== name);
   return { ...query, hints: `with (${[...(others ?? []), hint].join(", ")})` };

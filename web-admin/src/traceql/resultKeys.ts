@@ -1,8 +1,10 @@
 // A search result has the keys of attributes without their scopes, unless the query has the hint `scoped_keys`.
 
-import { codeTokens, isField } from "./tokens";
+import { anyOf, codeTokens, isField } from "./tokens";
+import { ATTRIBUTE_SCOPES } from "./vocabulary.gen";
 
-const SCOPE = /^(parent\.)?(?:span:|(?:span|resource|event|link|instrumentation)?\.)/;
+const KEY_SCOPES = ATTRIBUTE_SCOPES.filter((scope) => scope !== "parent");
+const SCOPE = new RegExp(String.raw`^(parent\.)?(?:span:|${anyOf(KEY_SCOPES)}?\.)`);
 
 const unquote = (name: string) =>
   name.replace(/"((?:[^"\\]|\\.)*)"/g, (_, quoted: string) => quoted.replace(/\\(["\\])/g, "$1"));

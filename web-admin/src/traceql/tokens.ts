@@ -1,5 +1,20 @@
 // Splits TraceQL into tokens, as the server's lexer does. The text may be incomplete or invalid.
 
+import { escapeRegex } from "../format/text";
+import {
+  ATTRIBUTE_SCOPES,
+  DURATION_INTRINSICS,
+  DURATION_UNITS,
+  ENUM_INTRINSICS,
+  INTRINSIC_SCOPES,
+  NUMBER_INTRINSICS,
+  OPERATORS,
+  STRING_INTRINSICS,
+} from "./vocabulary.gen";
+
+/** Returns a pattern that matches the first of `words` that fits. */
+export const anyOf = (words: readonly string[]) => `(?:${words.map(escapeRegex).join("|")})`;
+
 const QUOTED = String.raw`"(?:[^"\\\n]|\\.)*`;
 const NAME_PART = String.raw`(?:[^\s{}()=~!<>&|^,"]|${QUOTED}(?:"|\\?$))`;
 const DECIMAL = String.raw`(?:\d[\d_]*(?:\.\d*)?|\.\d+)`;
@@ -8,10 +23,10 @@ const DECIMAL = String.raw`(?:\d[\d_]*(?:\.\d*)?|\.\d+)`;
 const PATTERNS = {
   comment: String.raw`//.*|/\*[\s\S]*?(?:\*/|$)`,
   string: String.raw`${QUOTED}(?:"|\\?$)?|\x60[^\x60]*\x60?`,
-  number: String.raw`0[xob][\da-fA-F_]+|(?:${DECIMAL}(?:[nuµμm]s|[smhdwy]))+|${DECIMAL}(?:[eE][+-]?\d+)?`,
-  attribute: String.raw`(?:span|resource|event|link|instrumentation|parent)?\.${NAME_PART}*`,
-  word: String.raw`(?:span|trace|event|link|instrumentation):\w*|[A-Za-z_]\w*`,
-  operator: String.raw`&&|\|\||[=!]~|[!<>]?=|[!&]?(?:>>?|<<?|~)|[|!+*/%^-]`,
+  number: String.raw`0[xob][\da-fA-F_]+|(?:${DECIMAL}${anyOf(DURATION_UNITS)})+|${DECIMAL}(?:[eE][+-]?\d+)?`,
+  attribute: String.raw`${anyOf(ATTRIBUTE_SCOPES)}?\.${NAME_PART}*`,
+  word: String.raw`${anyOf(INTRINSIC_SCOPES)}:\w*|[A-Za-z_]\w*`,
+  operator: anyOf(OPERATORS),
   punctuation: String.raw`\S`,
 };
 const TOKEN = new RegExp(
@@ -35,11 +50,16 @@ export function* tokenize(query: string): Generator<Token> {
 /** Returns the tokens of a text without its comments. */
 export const codeTokens = (query: string) => [...tokenize(query)].filter(({ kind }) => kind !== "comment");
 
-const INTRINSIC =
-  /^(?:\w+:\w+|duration|name|status|statusMessage|kind|rootName|rootServiceName|traceDuration|nestedSet(?:Left|Right|Parent))$/;
+/** Every way to write an intrinsic. */
+export const INTRINSIC_SPELLINGS = [
+  ...DURATION_INTRINSICS,
+  ...ENUM_INTRINSICS,
+  ...NUMBER_INTRINSICS,
+  ...STRING_INTRINSICS,
+];
 
 /** Whether a token names an attribute or an intrinsic. */
-export const isField = ({ kind, text }: Token) => kind === "attribute" || (kind === "word" && INTRINSIC.test(text));
+export const isField = ({ kind, text }: Token) => kind === "attribute" || INTRINSIC_SPELLINGS.includes(text);
 
 const CLOSED_QUOTES = new RegExp(`^(?:[^"]|${QUOTED}")*$`);
 

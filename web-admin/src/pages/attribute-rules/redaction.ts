@@ -1,4 +1,5 @@
 import type { AttributeRule } from "../../format/attributeRule";
+import { escapeRegex } from "../../format/text";
 import { firstUsableName } from "../access/choosePolicy";
 
 // A rule's name has no spaces, so it cannot equal these choices.
@@ -8,7 +9,7 @@ export const ONE_VALUE = "one value";
 /** Returns the rules for a redaction, or undefined if there are none. `choice` can also be the name of a rule. */
 export function redactionRules(rules: readonly AttributeRule[], choice: string, value: string) {
   if (choice === ONE_VALUE) {
-    const pattern = value.trim().replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+    const pattern = escapeRegex(value.trim());
     const rule: AttributeRule = { name: "value", action: "mask", pattern };
     return pattern ? [rule] : undefined;
   }

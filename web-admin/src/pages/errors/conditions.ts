@@ -1,8 +1,8 @@
 // Translates an error group into TraceQL conditions.
 
+import { escapeRegex } from "../../format/text";
 import { equalsCondition } from "../../trace/filters";
 import { HTTP_STATUS } from "../../trace/semconv";
-import { escapeRegex } from "../../traceql/values";
 import type { ErrorGroupStats } from "./report";
 
 /** The server truncates a message at 200 bytes, so a pattern of this length may be incomplete. */

@@ -1,10 +1,14 @@
-import { codeTokens } from "../../traceql/tokens";
+import { anyOf, codeTokens, INTRINSIC_SPELLINGS } from "../../traceql/tokens";
+import { AGGREGATES, ATTRIBUTE_SCOPES, INTRINSIC_SCOPES, STAGES } from "../../traceql/vocabulary.gen";
 
 /** A query, or a value to look for everywhere. A value that could be part of a name also has the query `inNames`. */
 export type SearchInput = { q: string } | { value: string; inNames?: string };
 
-const CONDITION =
-  /^(?:(?:resource|span|event|link|instrumentation|parent)?\.\S+|(?:span|trace|event|link):\w+|name|status|kind|duration|rootName|rootServiceName|traceDuration)\s*(?:[<>=]|![=~])/;
+const FIELD = String.raw`${anyOf(ATTRIBUTE_SCOPES)}?\.\S+|${anyOf(INTRINSIC_SCOPES)}:\w+|${anyOf(INTRINSIC_SPELLINGS)}`;
+const CONDITION = new RegExp(String.raw`^(?:${FIELD})\s*(?:[<>=]|![=~])`);
+
+/** The calls with which a query can start. `coalesce()` needs a spanset before it. */
+const FIRST_CALLS = [...AGGREGATES, ...STAGES].filter((name) => name !== "coalesce");
 
 /** Whether a text begins with a span filter or a pipeline stage, after any arithmetic that leads up to it. */
 function startsLikeQuery(text: string): boolean {
@@ -12,7 +16,7 @@ function startsLikeQuery(text: string): boolean {
   const at = tokens.findIndex(({ kind, text }) => kind !== "number" && kind !== "operator" && !"()".includes(text));
   const [previous = "(", first = "", next] = [at - 1, at, at + 1].map((index) => tokens[index]?.text);
   if (first === "{") return previous === "(" || previous === "!";
-  return /^(?:count|sum|avg|min|max|by|select)$/.test(first) && next === "(";
+  return FIRST_CALLS.includes(first) && next === "(";
 }
 
 /** Interprets the text in the query editor. */

@@ -5,6 +5,7 @@ import { formatCount } from "../../../format/quantity";
 import { formatDuration } from "../../../format/time";
 import { codeTokens } from "../../../traceql/tokens";
 import { valueText } from "../../../traceql/values";
+import { DURATION_INTRINSICS } from "../../../traceql/vocabulary.gen";
 import type { HeatMapGrid } from "../../../ui/heatMapGrid";
 
 /** The time range of a request and its step, in seconds. */
@@ -25,8 +26,7 @@ export const describeStep = (metric: string, seconds: number) =>
     ? `per ${seconds % 60 === 0 ? `${seconds / 60} min` : `${seconds} s`}`
     : undefined;
 
-export const isDurationField = (field: string | undefined) =>
-  /^(?:(?:span:|trace:|parent\.)?duration|traceDuration|event:timeSinceStart)$/.test(field ?? "");
+export const isDurationField = (field: string | undefined) => DURATION_INTRINSICS.includes(field ?? "");
 
 /** Returns the end of each step that overlaps the time range. The server aligns steps to multiples of their length. */
 export function stepEnds({ start, end, step }: SteppedRange): number[] {
